@@ -5,6 +5,7 @@ the metadata, then accept clients. Shutdown: hand over the leaderships, close th
 then write the clean-shutdown marker.
 """
 
+import errno
 import logging
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import replace
@@ -14,13 +15,14 @@ from broker.api.assembly import build_apis
 from broker.api.coordinator_setup import BrokerCoordinators
 from broker.api.guards.access import access_control_of
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
+from broker.log.reserve import DiskReserve
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.failover import FailoverTracker
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from broker.metadata.link.discovery import discover_cluster_id, wait_until_joined
 from broker.metadata.live_properties import LiveProperties
 from broker.metrics.cluster_metrics import cluster_metrics
-from broker.metrics.node_metrics import network_metrics, replica_metrics
+from broker.metrics.node_metrics import damage_metrics, network_metrics, replica_metrics
 from broker.metrics.offset_reports import OffsetReports
 from broker.network.connection import ConnectionLimits
 from broker.network.listener import ClientListener, Connections, ListenerLimits, SecurePort
@@ -36,6 +38,8 @@ from broker.replication.leader_streams import LeaderStreams
 from broker.replication.log_maintenance import LogMaintenance
 from broker.replication.manager import ReplicaManager
 from broker.replication.readiness import out_of_sync
+from broker.replication.repair import LogRepair
+from broker.replication.scrubber import Scrubber
 from broker.replication.throttles import Throttles
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.latencies import RequestLatencies
@@ -45,8 +49,7 @@ from cluster.ids import Endpoint
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
 from cluster.metrics import Metric
-from cluster.seams import Clock, Disk, Net, Rng, Spawner
-from cluster.storage import FREE_BYTES_MIN
+from cluster.seams import Clock, Disk, Net, Rng, Spawner, Unreadable
 
 log = logging.getLogger(__name__)
 
@@ -54,9 +57,12 @@ log = logging.getLogger(__name__)
 UNFENCE_TIMEOUT_MS = 24 * 3600 * 1000
 CONTROLLED_SHUTDOWN_MS = 10_000
 CONNECTIONS_GRACE_MS = 2000
-#: How long a broker with a full disk waits for a controlled shutdown before it checks for free space again.
-FULL_DISK_SHUTDOWN_MS = 2000
+#: How long a broker that must restart, or has a full disk, waits for its leaderships to move.
+HAND_OVER_MS = 2000
+#: How often a broker with a full disk checks for free space.
 FULL_DISK_RETRY_MS = 200
+#: How often the broker checks that the supervisor has not released the disk reserve for the controller.
+RESERVE_CHECK_MS = 500
 #: File descriptors that are reserved for logs and for connections to other nodes.
 FILES_RESERVED = 1024
 
@@ -69,7 +75,9 @@ class BrokerServer:
     """One broker process. Construct it inside the running event loop, then call `start` once and `stop` once.
 
     `fail_stop` ends the process at once, with a message. `await_room` does the same, but the node restarts the broker
-    when its disk has free space. `files_max` is the process's limit of open files. `secure_port` creates the port for a
+    when its disk has free space, and with `restart` it does so at once.
+
+    `files_max` is the process's limit of open files. `secure_port` creates the port for a
     listener that has TLS or is shared with other nodes, and returns None for other listeners. `read_stores` reads
     certificates, and `fetch` reads a URL. Requests are timed only if `latencies` is given.
     """
@@ -85,6 +93,7 @@ class BrokerServer:
         spawner: Spawner,
         fail_stop: Callable[[str], None],
         await_room: Callable[[str], None],
+        restart: Callable[[str], None],
         files_max: int = 1 << 20,
         secure_port: Callable[[BoundListener], SecurePort | None] | None = None,
         fetch: Callable[[str], Awaitable[bytes]] | None = None,
@@ -102,8 +111,10 @@ class BrokerServer:
         self._spawner = spawner
         self._fail_stop = fail_stop
         self._await_room = await_room
-        #: Whether this broker is handing over its leaderships because its disk is full.
-        self._is_handing_over_leaderships = False
+        self._restart = restart
+        self._reserve = DiskReserve(disk, self._properties.integer("blumfeld.disk.reserve.bytes"))
+        self._is_waiting_for_space = False
+        self._is_restarting = False
         self._link_settings = LinkSettings(
             heartbeat_interval_ms=self._properties.integer("broker.heartbeat.interval.ms")
         )
@@ -153,6 +164,8 @@ class BrokerServer:
         self._replicas: ReplicaManager | None = None
         self._link: ControllerLink | None = None
         self._maintenance: LogMaintenance | None = None
+        self._repair: LogRepair | None = None
+        self._scrubber: Scrubber | None = None
         self._apis: ApiTable | None = None
         self._offset_reports: OffsetReports | None = None
 
@@ -198,6 +211,7 @@ class BrokerServer:
         )
         self._assemble(logs, identity)
         assert self._link is not None, "_assemble creates the link"
+        self._check_reserve()
         self._link.start()
         await self._link.wait_unfenced(UNFENCE_TIMEOUT_MS)
         self._connections.start()
@@ -242,6 +256,8 @@ class BrokerServer:
         """Yield the metrics of this broker."""
         if self._replicas is not None:
             yield from replica_metrics(self._replicas)
+        if self._repair is not None and self._scrubber is not None:
+            yield from damage_metrics(self._repair, self._scrubber)
         if self._latencies is not None:
             names = [listener.advertised.name for listener in self._listeners]
             yield from network_metrics({name: self._connections.count_on(name) for name in names}, self._latencies)
@@ -291,6 +307,25 @@ class BrokerServer:
             group_commit=group_commit,
             fail_stop=self._fail_stop,
             on_disk_full=self._on_disk_full,
+            on_damage=self._on_damage,
+            await_space=self._await_room,
+        )
+        logs.on_disk_full = self._on_storage_error
+        self._repair = repair = LogRepair(
+            broker_id=config.node_id,
+            logs=logs,
+            replicas=replicas,
+            net=self._net,
+            flusher=flusher,
+            clock=clock,
+            restart=self._begin_restart,
+        )
+        self._scrubber = scrubber = Scrubber(
+            logs=logs,
+            clock=clock,
+            properties=self._live,
+            on_damage=repair.on_damage,
+            on_storage_error=self._on_storage_error,
         )
         self._link = link = ControllerLink(
             net=self._net,
@@ -316,6 +351,7 @@ class BrokerServer:
             access=self._access,
             unsent_bytes=lambda: self._connections.unsent_bytes,
         )
+        replicas.on_replica_opened.append(coordinators.find_leaderships)
         LeaderStreams(
             net=self._net,
             clock=clock,
@@ -345,6 +381,7 @@ class BrokerServer:
             client_quotas=self._client_quotas,
             access=self._access,
             read_stores=self._read_stores,
+            repair=repair,
         )
         self._offset_reports = OffsetReports(
             net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=ApiTable(coordinators.handlers)
@@ -357,6 +394,9 @@ class BrokerServer:
             ("group-commit", group_commit.run()),
             ("isr", isr_updater.run()),
             ("deadlines", isr_updater.run_timers()),
+            ("repair", repair.run()),
+            ("scrubber", scrubber.run()),
+            ("disk-reserve", self._watch_reserve()),
             *maintenance.tasks(),
         ):
             self._spawner.spawn(task, name)
@@ -402,26 +442,57 @@ class BrokerServer:
         assert self._replicas is not None, "storage errors occur only after _assemble"
         self._replicas.on_storage_error(error)
 
+    def _on_damage(self, error: Unreadable) -> None:
+        assert self._repair is not None, "logs are read only after _assemble"
+        self._repair.on_unreadable(error)
+
+    async def _watch_reserve(self) -> None:
+        while not self._is_waiting_for_space:
+            self._check_reserve()
+            await self._clock.sleep_ms(RESERVE_CHECK_MS)
+
+    def _check_reserve(self) -> None:
+        try:
+            if not self._reserve.hold():
+                raise OSError(errno.ENOSPC, "no space for the reserve")
+        except OSError as error:
+            self._on_storage_error(error)
+
     def _on_disk_full(self, error: OSError) -> None:
-        if not self._is_handing_over_leaderships:
-            self._is_handing_over_leaderships = True
-            log.error("the disk of the log directory is full: appends are refused until there is space (%s)", error)
-            self._spawner.spawn(self._shut_down_for_full_disk(), "full-disk")
+        if not self._is_waiting_for_space:
+            self._is_waiting_for_space = True
+            self._reserve.release()
+            log.error(
+                "the disk of the log directory is full (%s): appends are refused until you delete a topic or records, "
+                "shorten a retention or enlarge the disk",
+                error,
+            )
+            self._spawner.spawn(self._wait_for_space(), "full-disk")
 
-    async def _shut_down_for_full_disk(self) -> None:
-        """Hand over the leaderships, then end the process. Partitions that no other broker can lead stay readable here
-        until the disk has free space.
+    async def _wait_for_space(self) -> None:
+        """Hand over the leaderships, keep applying deletions, and restart when the disk has free space.
 
-        A controlled shutdown cannot be cancelled, so the broker can only come back as a new process.
+        Partitions that no other broker can lead stay readable here. A controlled shutdown cannot be cancelled, so the
+        broker can only come back as a new process.
         """
-        link, replicas = self._link, self._replicas
-        assert link is not None, "storage errors occur only after _assemble"
-        assert replicas is not None
-        while not await link.shut_down(FULL_DISK_SHUTDOWN_MS) or any(replicas.leaders()):
-            if self._disk.has_capacity(FREE_BYTES_MIN):
-                break
+        link = self._images()
+        while not self._reserve.has_space_to_resume():
+            if not link.is_fenced:
+                await link.shut_down(HAND_OVER_MS)
             await self._clock.sleep_ms(FULL_DISK_RETRY_MS)
-        self._await_room("the disk of the log directory is full: free some space, and this broker restarts")
+        await self._hand_over_and_restart("the disk has free space again")
+
+    def _begin_restart(self, reason: str) -> None:
+        if not self._is_restarting:
+            self._is_restarting = True
+            self._spawner.spawn(self._hand_over_and_restart(reason), "restart")
+
+    async def _hand_over_and_restart(self, reason: str) -> None:
+        """Hand over the leaderships, then end the process so that the node starts a new one."""
+        link = self._images()
+        if not link.is_fenced:
+            await link.shut_down(HAND_OVER_MS)
+        self._restart(reason)
 
 
 def _endpoint_of(image: MetadataImage, broker_id: int) -> Endpoint | None:

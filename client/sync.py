@@ -126,6 +126,7 @@ class Admin(_Facade[admin.Admin]):
     describe_features = _blocking(admin.Admin.describe_features)
     update_features = _blocking(admin.Admin.update_features)
     describe_log_dirs = _blocking(admin.Admin.describe_log_dirs)
+    give_up_damaged = _blocking(admin.Admin.give_up_damaged)
     describe_user_scram_credentials = _blocking(admin.Admin.describe_user_scram_credentials)
     alter_user_scram_credentials = _blocking(admin.Admin.alter_user_scram_credentials)
     create_acls = _blocking(admin.Admin.create_acls)

@@ -13,11 +13,20 @@ from cluster.seams import Buffer, Disk, Unreadable
 FULL: Final = frozenset((errno.ENOSPC, errno.EDQUOT))
 #: Errno values for running out of file descriptors. These errors are transient and do not indicate a disk failure.
 OUT_OF_DESCRIPTORS: Final = frozenset((errno.EMFILE, errno.ENFILE))
-#: Free space that a full disk must regain before it is used again.
-FREE_BYTES_MIN: Final = 8 * 2**20
+#: The free space that a controller or a broker needs to start.
+FREE_BYTES_MIN: Final = 2**20
+#: The file in a log directory that holds disk space in reserve.
+RESERVE_FILE: Final = ".blumfeld-reserve"
+#: A disk with more free space than this is never nearly full.
+_AMPLE_BYTES: Final = 5 * 2**30
 
 #: Suffix of a file that is still being written. Such a file left by a crash may be removed at any time.
 TEMPORARY_SUFFIX: Final = ".tmp"
+
+
+def is_nearly_full(free_bytes: int, size_bytes: int) -> bool:
+    """Return whether less than a tenth of a disk, and less than 5 GiB, is free."""
+    return free_bytes < min(size_bytes // 10, _AMPLE_BYTES)
 
 
 def replace_file(disk: Disk, path: str, content: Buffer, *, durable: bool = True) -> None:
@@ -39,6 +48,14 @@ def replace_file(disk: Disk, path: str, content: Buffer, *, durable: bool = True
     disk.rename(temporary, path)
     if durable:
         disk.fsync_dir(path.rpartition("/")[0])
+
+
+def restore_file(disk: Disk, path: str, content: bytes) -> bool:
+    """Durably rewrite the file at `path` unless it holds `content`, and return whether that was necessary."""
+    if read_optional_file(disk, path, len(content)) == content:
+        return False
+    replace_file(disk, path, content)
+    return True
 
 
 def read_file(disk: Disk, path: str, size_bytes_max: int) -> bytes | None:

@@ -154,6 +154,12 @@ class BrokerCoordinators:
         self._transactions.on_image(image)
         self._share_groups.on_image(image)
 
+    def find_leaderships(self) -> None:
+        """Load the shards of replicas that were opened after their image was applied."""
+        self._groups.find_leaderships()
+        self._transactions.find_leaderships()
+        self._share_groups.find_leaderships()
+
 
 def _transaction_config(properties: BrokerProperties) -> TransactionConfig:
     return TransactionConfig(

@@ -1,12 +1,11 @@
 """Reads a partition's log for a client, and turns disk failures into error codes.
 
-A failed read is not retried: either the log directory or the one damaged partition goes offline.
+Clients retry a read that hit damage, and succeed once the damage is repaired.
 """
 
 from collections.abc import Callable
 from typing import Protocol, TypeVar
 
-from broker.replication.partition import Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.seams import Unreadable
 
@@ -19,16 +18,14 @@ class StorageErrors(Protocol):
     def on_storage_error(self, error: OSError) -> None: ...
 
 
-def read_or_fail(storage: StorageErrors, partition: Partition, action: Callable[[], ResultT]) -> ResultT:
-    """Return the result of `action`, which reads the log of `partition`.
+def read_or_fail(storage: StorageErrors, action: Callable[[], ResultT]) -> ResultT:
+    """Return the result of `action`, which reads a log.
 
     Raises the KafkaErrors of `action`, and KAFKA_STORAGE_ERROR.
     """
     try:
         return action()
     except Unreadable as error:
-        # Take the partition offline rather than serve damaged records.
-        partition.go_offline(f"its log is damaged: {error}")
         storage.on_storage_error(error)
         raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from None
     except OSError as error:

@@ -60,6 +60,11 @@ class LeaderEpochs:
         at = bisect_right(self._starts, offset) - 1
         return self._epochs[at] if at >= 0 else UNDEFINED_EPOCH
 
+    def next_start_after(self, offset: int, default: int) -> int:
+        """The start offset of the first epoch that starts above `offset`, or `default` if there is none."""
+        at = bisect_right(self._starts, offset)
+        return self._starts[at] if at < len(self._starts) else default
+
     def end_offset_for(self, epoch: int, log_end_offset: int) -> EpochEnd:
         """Return the largest known epoch that is at most `epoch`, and its end offset.
 

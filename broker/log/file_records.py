@@ -59,9 +59,10 @@ def records_to_send(
     *,
     min_one_batch: bool,
     on_failure: Callable[[OSError], None],
+    verify: bool = True,
 ) -> RecordsToSend:
     """Like `log.read_to_send`, but pass later disk errors to `on_failure`."""
-    found = log.read_to_send(offset, max_bytes, limit_offset, min_one_batch=min_one_batch)
+    found = log.read_to_send(offset, max_bytes, limit_offset, min_one_batch=min_one_batch, verify=verify)
     if isinstance(found.data, Buffer):
         return found
     return RecordsToSend(FileRecords(found.data, log, on_failure), found.next_offset)

@@ -9,6 +9,7 @@ i32) and (timestamp i64, relative offset i32), big endian.
 from struct import Struct
 from typing import Final, Literal, Protocol
 
+from cluster.records.batch import BatchHeader
 from cluster.seams import File
 
 OFFSET_ENTRY: Final = Struct(">ii")
@@ -77,6 +78,29 @@ class FileEntries:
     def __getitem__(self, number: int) -> tuple[int, int]:
         first, second = self._layout.unpack(self._file.pread(self._layout.size, number * self._layout.size))
         return first, second
+
+
+class IndexCheck:
+    """Matches the entries of a segment's two indexes with its batches, which must be passed in order."""
+
+    def __init__(self, base_offset: int, offset_index: bytes, time_index: bytes) -> None:
+        self._base_offset = base_offset
+        self._offsets = MemoryEntries(OFFSET_ENTRY, offset_index)
+        self._times = MemoryEntries(TIME_ENTRY, time_index)
+        self._offsets_matched = self._times_matched = 0
+
+    def on_batch(self, position: int, header: BatchHeader) -> None:
+        relative = header.last_offset - self._base_offset
+        self._offsets_matched += _has_entry(self._offsets, self._offsets_matched, (relative, position))
+        self._times_matched += _has_entry(self._times, self._times_matched, (header.latest_timestamp, relative))
+
+    @property
+    def all_matched(self) -> bool:
+        return (self._offsets_matched, self._times_matched) == (len(self._offsets), len(self._times))
+
+
+def _has_entry(entries: Entries, number: int, entry: tuple[int, int]) -> bool:
+    return number < len(entries) and entries[number] == entry
 
 
 def floor_by_first(entries: Entries, value: int) -> int:

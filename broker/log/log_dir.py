@@ -22,14 +22,23 @@ from broker.log.checkpoints import (
     render_offsets,
 )
 from broker.log.config import LogConfig
+from broker.log.damage import StoredLog
 from broker.log.files import FileCache
 from broker.log.partition_log import FlushPlan, PartitionLog
-from broker.log.recovery import LoadContext, create_log, load_log, load_topic_id
+from broker.log.recovery import LoadContext, create_log, load_log, load_topic_id, open_unloaded
 from broker.log.scan import LogCorrupt
 from broker.log.summaries import LogSummary, parse_summaries, render_summaries
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.seams import Disk, File
-from cluster.storage import FULL, OUT_OF_DESCRIPTORS, TEMPORARY_SUFFIX, read_file, read_optional_file, replace_file
+from cluster.storage import (
+    FULL,
+    OUT_OF_DESCRIPTORS,
+    TEMPORARY_SUFFIX,
+    read_file,
+    read_optional_file,
+    replace_file,
+    restore_file,
+)
 
 _SMALL_FILE_MAX: Final = 64 * 1024
 _OFFSET_CHECKPOINTS: Final = (
@@ -53,8 +62,12 @@ class LogDir:
         #: The broker epoch at the last shutdown if that was clean. None otherwise, and on the first start.
         self.previous_broker_epoch = previous_broker_epoch
         self.logs: dict[TopicPartition, PartitionLog] = {}
-        #: Partitions that could not be loaded, until they are deleted.
+        #: Partitions that could not be loaded, until they are repaired or deleted.
         self.corrupt: dict[TopicPartition, LogCorrupt] = {}
+        #: The segments of those among them that have any.
+        self._unloaded: dict[TopicPartition, StoredLog] = {}
+        #: Called when a checkpoint cannot be written because the disk is full. It may free space for a second attempt.
+        self.on_disk_full: Callable[[OSError], None] = lambda error: None
         found = disk.listdir("")
         #: Directories of deleted partitions that have not been removed yet.
         self._deleted: dict[str, None] = dict.fromkeys(filter(names.is_deleted_directory, found))
@@ -65,12 +78,12 @@ class LogDir:
             if (stray := names.parse_stray_directory(name)) is not None
         }
         self._lock = lock
-        self._files = FileCache(disk)
+        self.files = FileCache(disk)
         #: The contents of the offset checkpoints on disk, by file name.
         self._checkpoints = {name: _read_offsets(disk, name) for name in _OFFSET_CHECKPOINTS}
         #: Whether partition directories were renamed since the log directory was last synced.
         self._has_unsynced_renames = False
-        #: A spare descriptor, closed when the process has run out of them: see `_with_spare_descriptor`.
+        #: A spare descriptor, closed when the process has run out of them: see `_with_reserves`.
         self._spare = disk.open(names.META_PROPERTIES)
         self._closed = False
 
@@ -117,18 +130,45 @@ class LogDir:
             before_gaps=self._on_gaps,
         )
         try:
-            log = load_log(self._files, partition, context)
+            log = load_log(self.files, partition, context)
         except LogCorrupt as error:
             self.corrupt[partition] = error
+            unloaded = open_unloaded(self.files, partition, context)
+            if unloaded is not None:
+                self._unloaded[partition] = unloaded
             return
         if log.topic_id == ZERO_UUID and log.log_end_offset == 0:
             # Power was lost before its topic id was written. The log is created again when it is needed.
             log.close()
-            self._files.discard_directory(log.directory)
+            self.files.discard_directory(log.directory)
             self._unlink_all(log.directory)
             return
         self.logs[partition] = log
         log.close_idle_file()
+
+    def reload(self, partition: TopicPartition, config: LogConfig) -> None:
+        """Try again to load a corrupt log, after some of its damage was repaired."""
+        del self.corrupt[partition]
+        self._unloaded.pop(partition, None)
+        self._load(partition, config, clean=False)
+
+    def stored(self, partition: TopicPartition) -> StoredLog | None:
+        """Return the segments of a log, whether it is loaded or corrupt, or None if there are none."""
+        log = self.logs.get(partition)
+        return self._unloaded.get(partition) if log is None else log.stored()
+
+    def recovery_point_of(self, partition: TopicPartition) -> int:
+        """Return the checkpointed recovery point, or 0."""
+        return self._checkpoints[names.RECOVERY_POINT_CHECKPOINT].get(partition, 0)
+
+    def allow_gaps(self, partition: TopicPartition) -> None:
+        """Durably allow offset gaps in a log, whether it is loaded or corrupt."""
+        if partition in self.logs:
+            self.logs[partition].allow_gaps()
+            return
+        self._write_offsets(names.CLEANER_CHECKPOINT, {**self._checkpoints[names.CLEANER_CHECKPOINT], partition: 0})
+        for segment in self._unloaded[partition].segments:
+            segment.dense = False
 
     def create_partition(self, partition: TopicPartition, topic_id: Uuid, config: LogConfig) -> PartitionLog:
         """Create an empty log. Its directory must not exist; remove a corrupt log with `delete_partition` first.
@@ -143,7 +183,7 @@ class LogDir:
             if partition in checkpointed:
                 self._write_offsets(name, {p: o for p, o in checkpointed.items() if p in self.logs and p != partition})
         try:
-            log = create_log(self._files, partition, topic_id, config, self._on_recovery_point_lowered, self._on_gaps)
+            log = create_log(self.files, partition, topic_id, config, self._on_recovery_point_lowered, self._on_gaps)
         except OSError:
             self._unlink_all(names.partition_directory(partition))
             raise
@@ -164,6 +204,10 @@ class LogDir:
         """Return the topic id of the log stored for `partition`, or ZERO_UUID if it is unknown."""
         log = self.logs.get(partition)
         return load_topic_id(self.disk, names.partition_directory(partition)) if log is None else log.topic_id
+
+    def belongs_to(self, partition: TopicPartition, topic_id: Uuid) -> bool:
+        """Return whether the log stored for `partition` has this topic id, or none that can be read."""
+        return self.topic_id_of(partition) in (topic_id, ZERO_UUID)
 
     def may_have_records(self, partition: TopicPartition) -> bool:
         """Return whether the log stored for `partition` has, or may have had, records."""
@@ -193,6 +237,7 @@ class LogDir:
     def _close_and_rename(self, partition: TopicPartition, target: str) -> str:
         """Close the log, rename its directory to `target` if it exists, and drop its checkpoint entries."""
         log = self.logs.pop(partition, None)
+        self._unloaded.pop(partition, None)
         damaged = self.corrupt.pop(partition, None) is not None
         if not damaged:
             # A recovery point without a directory would look like a lost log, and would block a new one.
@@ -200,7 +245,7 @@ class LogDir:
         directory = names.partition_directory(partition)
         if log is not None:
             log.close()
-        self._files.discard_directory(directory)
+        self.files.discard_directory(directory)
         if self.disk.exists(directory):
             self.disk.rename(directory, target)
             self._has_unsynced_renames = True
@@ -215,7 +260,7 @@ class LogDir:
     def sync_renames(self) -> None:
         """Make the renames of deleted and stray partitions durable."""
         if self._has_unsynced_renames:
-            self._with_spare_descriptor(lambda: self.disk.fsync_dir(""))
+            self._with_reserves(lambda: self.disk.fsync_dir(""))
             self._has_unsynced_renames = False
 
     def forget_recovery_points(self, partitions: Iterable[TopicPartition]) -> None:
@@ -231,7 +276,11 @@ class LogDir:
 
         Startup verifies only unsynced data if the log has a leader epoch checkpoint, so this deletes that checkpoint.
         """
-        checkpoint = f"{path.partition('/')[0]}/{names.LEADER_EPOCH_CHECKPOINT}"
+        directory = path.partition("/")[0]
+        partition = names.parse_partition_directory(directory)
+        if partition is not None and partition in self.logs:
+            self.logs[partition].forget_epoch_checkpoint()
+        checkpoint = f"{directory}/{names.LEADER_EPOCH_CHECKPOINT}"
         if self.disk.exists(checkpoint):
             self.disk.unlink(checkpoint)
 
@@ -281,24 +330,34 @@ class LogDir:
             {partition: log.clean_end_offset for partition, log in self.logs.items() if log.may_have_gaps},
         )
 
+    def restore_small_files(self) -> list[str]:
+        """Rewrite the checkpoints and meta.properties if they differ from the state in memory. Return their paths."""
+        contents = {name: render_offsets(each) for name, each in self._checkpoints.items() if self.disk.exists(name)}
+        contents[names.META_PROPERTIES] = render_meta_properties(self.meta)
+        return [path for path, content in contents.items() if restore_file(self.disk, path, content)]
+
     def _write_offsets(self, name: str, offsets: dict[TopicPartition, int]) -> None:
         # Keep the entries of corrupt logs. Otherwise the next start would truncate them rather than reject them.
         for partition in self.corrupt.keys() & self._checkpoints[name].keys():
             offsets.setdefault(partition, self._checkpoints[name][partition])
         if offsets != self._checkpoints[name]:
-            self._with_spare_descriptor(lambda: replace_file(self.disk, name, render_offsets(offsets)))
+            self._with_reserves(lambda: replace_file(self.disk, name, render_offsets(offsets)))
             self._checkpoints[name] = offsets
 
-    def _with_spare_descriptor(self, work: Callable[[], None]) -> None:
-        """Run `work`. If the process is out of file descriptors, close the spare one and retry."""
+    def _with_reserves(self, work: Callable[[], None]) -> None:
+        """Run `work`. If disk space or file descriptors have run out, release what is in reserve and retry."""
         try:
             work()
         except OSError as error:
-            if error.errno not in OUT_OF_DESCRIPTORS:
+            if error.errno in FULL:
+                self.on_disk_full(error)
+                work()
+            elif error.errno in OUT_OF_DESCRIPTORS:
+                self._spare.close()
+                work()
+                self._spare = self.disk.open(names.META_PROPERTIES)
+            else:
                 raise
-            self._spare.close()
-            work()
-            self._spare = self.disk.open(names.META_PROPERTIES)
 
     def _on_recovery_point_lowered(self, log: PartitionLog) -> None:
         if self._checkpoints[names.RECOVERY_POINT_CHECKPOINT].get(log.partition, 0) > log.recovery_point:
@@ -376,7 +435,7 @@ class LogDir:
             self._closed = True
             for log in self.logs.values():
                 log.close()
-            self._files.close()
+            self.files.close()
             self._spare.close()
             self._lock.close()
 

@@ -1,8 +1,8 @@
 """Reads whole batches from a log.
 
-To find an offset it tries the in-memory tail, then the position where an earlier read ended, then the index. Bytes that
-this process did not write or verify itself are checksummed before they are returned, so that corrupt data is never
-served.
+To find an offset it tries the in-memory tail, then the position where an earlier read ended, then the index. Batches
+are verified on every read, so that damage is never served. The one exception is a leader's newest batches on their way
+to an in-sync follower, which verifies their checksums itself.
 """
 
 from struct import Struct
@@ -53,13 +53,28 @@ class RecordsToSend(NamedTuple):
 
 
 class _Range(NamedTuple):
-    """A range of whole batches in a segment file that need no verification."""
+    """A range of whole batches in the active segment."""
 
     segment: Segment
     start: int
     end: int
     base_offset: int
     next_offset: int
+
+
+class _Chunk(NamedTuple):
+    """Bytes read at `position` of a segment. The first `size` of them are whole, verified batches."""
+
+    data: bytes
+    size: int
+    base_offset: int
+    next_offset: int
+    segment: Segment
+    position: int
+
+    def to_slice(self) -> LogSlice:
+        data = self.data[: self.size]
+        return LogSlice(data, self.base_offset, self.next_offset, self.segment.base_offset, self.position)
 
 
 class LogReader:
@@ -106,25 +121,33 @@ class LogReader:
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool
     ) -> LogSlice:
         """Implement `PartitionLog.read`."""
+        return self._read(offset, max_bytes, limit_offset, log_end_offset, min_one_batch).to_slice()
+
+    def _read(self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, min_one_batch: bool) -> _Chunk:
         if offset >= limit_offset:
-            return self._empty_slice(offset)
+            return self._empty_chunk(offset)
         segment = self._segments.active
         first_batch = self._tail.batch_of(offset) if offset >= segment.base_offset else None
         if first_batch is not None:
             found = self._range_in_tail(segment, first_batch, max_bytes, limit_offset, log_end_offset, min_one_batch)
-            return self._empty_slice(offset) if found is None else self._read_range(found)
+            if found is None:
+                return self._empty_chunk(offset)
+            size = found.end - found.start
+            return self._read_verified(segment, first_batch, offset, size, limit_offset, log_end_offset, False)
         for segment in self._segments.from_offset(offset):
-            start = self._position_in(segment, offset)
-            if start is not None:
-                return self._read_by_scanning(segment, start, offset, max_bytes, limit_offset, min_one_batch)
+            first = self._first_batch_in(segment, offset)
+            if first is not None:
+                return self._read_verified(
+                    segment, first, offset, max_bytes, limit_offset, log_end_offset, min_one_batch
+                )
             if segment.dense:
                 raise LogCorrupt(segment.path(LOG_SUFFIX), segment.size, offset, "the segment ends too early")
-        return self._empty_slice(offset)
+        return self._empty_chunk(offset)
 
     def read_to_send(
-        self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool
+        self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool, verify: bool
     ) -> RecordsToSend:
-        """Return the batches that `read` would, or fewer. Large ranges stay in the file until they are sent."""
+        """Implement `PartitionLog.read_to_send`. Large ranges stay in the file until they are sent."""
         if self._recent and limit_offset >= log_end_offset == self._recent_end and self._recent_size <= max_bytes:
             pieces: list[bytes] = []
             for base_offset, batches in self._recent:
@@ -132,41 +155,21 @@ class LogReader:
                     pieces.append(batches)
             if pieces:
                 return RecordsToSend(b"".join(pieces), log_end_offset)
-        found = None
-        if offset < limit_offset:
-            found = self._range(offset, max_bytes, limit_offset, log_end_offset, min_one_batch)
-        if found is None:
-            read = self.read(offset, max_bytes, limit_offset, log_end_offset, min_one_batch=min_one_batch)
-        elif found.end - found.start < SENDFILE_SIZE_MIN:
-            read = self._read_range(found)
-        else:
-            return RecordsToSend(found.segment.file.file_range(found.end - found.start, found.start), found.next_offset)
-        return RecordsToSend(read.data, read.next_offset)
+        active = self._segments.active
+        if not verify and active.base_offset <= offset < limit_offset and not active.damage:
+            first_batch = self._tail.batch_of(offset)
+            if first_batch is not None:
+                found = self._range_in_tail(active, first_batch, max_bytes, limit_offset, log_end_offset, min_one_batch)
+                return RecordsToSend(b"", offset) if found is None else self._send_unverified(found)
+        chunk = self._read(offset, max_bytes, limit_offset, log_end_offset, min_one_batch)
+        if chunk.size < SENDFILE_SIZE_MIN:
+            return RecordsToSend(chunk.data[: chunk.size], chunk.next_offset)
+        # Drop the verified copy, so that a slow consumer holds no memory.
+        return RecordsToSend(chunk.segment.file.file_range(chunk.size, chunk.position), chunk.next_offset)
 
-    def _range(
-        self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, min_one_batch: bool
-    ) -> _Range | None:
-        """Return a range of batches that can be located without reading them, or None."""
-        segment = self._segments.active
-        first_batch = self._tail.batch_of(offset) if offset >= segment.base_offset else None
-        if first_batch is not None:
-            return self._range_in_tail(segment, first_batch, max_bytes, limit_offset, log_end_offset, min_one_batch)
+    def _empty_chunk(self, offset: int) -> _Chunk:
         segment = self._segments.floor(offset)
-        # An index lookup is only worthwhile for a large read of batches that need no verification.
-        if max_bytes < SENDFILE_SIZE_MIN or segment.trusted_from >= segment.size:
-            return None
-        start = self._position_in(segment, offset)
-        if start is None or start < segment.trusted_from:
-            return None
-        last = segment.indexed_before(start + max_bytes)
-        if last is None or last[0] - start < SENDFILE_SIZE_MIN or last[1] > limit_offset:
-            return None
-        self._add_hint(last[1], segment, last[0])
-        return _Range(segment, start, last[0], offset, last[1])
-
-    def _empty_slice(self, offset: int) -> LogSlice:
-        segment = self._segments.floor(offset)
-        return LogSlice(b"", offset, offset, segment.base_offset, segment.size)
+        return _Chunk(b"", 0, offset, offset, segment, segment.size)
 
     def _range_in_tail(
         self,
@@ -197,79 +200,91 @@ class LogReader:
         return _Range(segment, start, end, base_offset, next_offset)
 
     @staticmethod
-    def _read_range(found: _Range) -> LogSlice:
+    def _send_unverified(found: _Range) -> RecordsToSend:
         segment, start, end, base_offset, next_offset = found
+        if end - start >= SENDFILE_SIZE_MIN:
+            return RecordsToSend(segment.file.file_range(end - start, start), next_offset)
         data = segment.file.pread(end - start, start)
         if len(data) != end - start:
             raise LogCorrupt(segment.file.path, start + len(data), base_offset, "the file is shorter than the log")
-        return LogSlice(data, base_offset, next_offset, segment.base_offset, start)
+        return RecordsToSend(data, next_offset)
 
-    def _position_in(self, segment: Segment, offset: int) -> int | None:
-        """Return the position in `segment` of the batch that contains `offset` or follows it, or None."""
+    def _first_batch_in(self, segment: Segment, offset: int) -> tuple[int, int] | None:
+        """Return (lowest possible base offset, position) of the batch that contains `offset` or follows it, or None."""
         hint = self._hints.get(offset)
         if hint is not None and hint[0] is segment and hint[1] < segment.size:
-            return hint[1]
+            return offset, hint[1]
         found = segment.locate(offset)
-        return found[0] if found is not None else None
+        return (found[1].base_offset, found[0]) if found is not None else None
 
-    def _read_by_scanning(
-        self, segment: Segment, start: int, offset: int, max_bytes: int, limit_offset: int, min_one_batch: bool
-    ) -> LogSlice:
-        """Read a chunk, and follow the batch headers to find the end of its last whole batch."""
-        file = segment.file
-        left = segment.size - start
-        data = file.pread(min(max(max_bytes, HEADER_SIZE), left), start)
-        allowed = max_bytes
-        if min_one_batch:
-            first_size = self._parse_header(data, 0, segment, start)[1]
-            if first_size > max_bytes:
-                allowed = first_size
-                if len(data) < allowed:
-                    data = file.pread(allowed, start)
-        end = 0
-        base_offset = next_offset = offset
-        expected_offset: int | None = None
-        while end + HEADER_SIZE <= len(data):
-            base, size, epoch, last_offset, crc = self._parse_header(data, end, segment, start + end)
-            if end + size > min(allowed, len(data)):
-                break
-            if start + end < segment.trusted_from:
-                intact = crc32c(memoryview(data)[end + CRC_START : end + size]) == crc
-                follows = expected_offset is None or (
-                    base == expected_offset if segment.dense else base >= expected_offset
-                )
-                # The checksum covers neither offset nor epoch.
-                same_epoch = self._epochs.epoch_of(last_offset) in (epoch, UNDEFINED_EPOCH)
-                if not (intact and follows and same_epoch):
-                    raise LogCorrupt(file.path, start + end, base, "the batch is corrupt")
-            # The last offset can be trusted only now that the batch is verified.
-            if last_offset >= limit_offset:
-                break
-            if end == 0:
-                base_offset = base
-            end += size
-            expected_offset = next_offset = last_offset + 1
+    def _read_verified(
+        self,
+        segment: Segment,
+        first_batch: tuple[int, int],
+        offset: int,
+        max_bytes: int,
+        limit_offset: int,
+        log_end_offset: int,
+        min_one_batch: bool,
+    ) -> _Chunk:
+        """Read a chunk, and return its whole batches up to any damage. Raises LogCorrupt if the first is damaged."""
+        expected_offset, start = first_batch
+        left = segment.sound_until(start) - start
+        data = segment.file.pread(min(max(max_bytes, HEADER_SIZE), left), start)
+        if len(data) < HEADER_SIZE:
+            raise LogCorrupt(segment.file.path, start, expected_offset, "the batch is damaged or missing")
+        first_offset, first_length = _HEADER_PREFIX.unpack_from(data)[:2]
+        if max_bytes < first_length + LOG_OVERHEAD <= left:
+            if not min_one_batch:
+                return self._empty_chunk(offset)
+            data = segment.file.pread(first_length + LOG_OVERHEAD, start)
+        end_offset = self._segments.end_of(segment, log_end_offset)
+        end, next_offset = self._verify(segment, data, start, expected_offset, limit_offset, end_offset)
         if end == 0:
-            return self._empty_slice(offset)
+            return self._empty_chunk(offset)
         self._add_hint(next_offset, segment, start + end)
-        return LogSlice(data if end == len(data) else data[:end], base_offset, next_offset, segment.base_offset, start)
+        return _Chunk(data, end, first_offset, next_offset, segment, start)
+
+    def _verify(
+        self, segment: Segment, data: bytes, start: int, first_offset: int, limit_offset: int, end_offset: int
+    ) -> tuple[int, int]:
+        """Return the size and the next offset of the sound batches below `limit_offset` that `data` starts with.
+
+        `data` was read at `start` of a segment that ends at `end_offset`, and must hold all of its first batch.
+        """
+        view, size, dense, unpack = memoryview(data), len(data), segment.dense, _HEADER_PREFIX.unpack_from
+        end = previous_end = 0
+        offset = previous_offset = first_offset
+        known_epoch = epoch_end_offset = -1
+        while end + HEADER_SIZE <= size:
+            base_offset, length, epoch, magic, crc, _, last_offset_delta = unpack(data, end)
+            batch_end, last_offset = end + LOG_OVERHEAD + length, base_offset + last_offset_delta
+            if last_offset >= epoch_end_offset:
+                known_epoch = self._epochs.epoch_of(last_offset)
+                epoch_end_offset = self._epochs.next_start_after(last_offset, end_offset)
+            # The checksum does not cover the base offset, the length, the leader epoch or the magic.
+            if (
+                (base_offset != offset and (dense or base_offset < offset))
+                or last_offset >= end_offset
+                or length < BATCH_LENGTH_MIN
+                or batch_end > size
+                or (epoch != known_epoch and known_epoch != UNDEFINED_EPOCH)
+                or magic != MAGIC
+                or crc32c(view[end + CRC_START : batch_end]) != crc
+            ):
+                break
+            if last_offset >= limit_offset and not segment.overlaps(start + batch_end, last_offset + 1):
+                return end, offset
+            previous_end, previous_offset = end, offset
+            end, offset = batch_end, last_offset + 1
+        if end and segment.overlaps(start + end, offset):
+            end, offset = previous_end, previous_offset
+        if end == 0:
+            raise LogCorrupt(segment.file.path, start, first_offset, "the batch is damaged")
+        return end, offset
 
     def _add_hint(self, offset: int, segment: Segment, position: int) -> None:
         """Remember the position of `offset`, where the next read is likely to start."""
         if len(self._hints) >= HINTS_MAX:
             evict_oldest(self._hints)
         self._hints[offset] = (segment, position)
-
-    @staticmethod
-    def _parse_header(data: bytes, at: int, segment: Segment, position: int) -> tuple[int, int, int, int, int]:
-        """Return (base offset, size, epoch, last offset, checksum) of the batch at `data[at:]`, at file `position`."""
-        if len(data) - at < HEADER_SIZE:
-            raise LogCorrupt(segment.file.path, position, -1, "the file is shorter than the log")
-        base_offset, batch_length, epoch, magic, crc, _, last_offset_delta = _HEADER_PREFIX.unpack_from(data, at)
-        if (
-            magic != MAGIC
-            or last_offset_delta < 0
-            or not BATCH_LENGTH_MIN <= batch_length <= segment.size - position - LOG_OVERHEAD
-        ):
-            raise LogCorrupt(segment.file.path, position, base_offset, "invalid batch header")
-        return base_offset, batch_length + LOG_OVERHEAD, epoch, base_offset + last_offset_delta, crc

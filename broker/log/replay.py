@@ -78,10 +78,10 @@ def restore_producers(
     """Return the producer state at `end_offset`, from the newest usable snapshot and the batches after it.
 
     `snapshots` holds the offsets of the trusted snapshots, in ascending order. Aborted transactions whose marker is at
-    or above `index_from` are added to their segment's index again.
+    or above `index_from` are added to their segment's index again; those batches must be verified already.
     """
     states, offset = _newest_snapshot(files.disk, directory, segments.first.base_offset, snapshots)
-    if offset == end_offset:
+    if offset >= end_offset:
         return states
     for segment in segments.from_offset(offset):
         if segment.base_offset >= end_offset:
@@ -89,7 +89,8 @@ def restore_producers(
         found = segment.locate(offset)
         if found is None:
             continue
-        for position, header in segment.walk(found[0], found[1].base_offset):
+        is_verified = index_from is not None and segment.base_offset >= index_from
+        for position, header in segment.walk(found[0], found[1].base_offset, verify=not is_verified):
             if header.base_offset >= end_offset:
                 break
             completed = apply_batch(
@@ -100,6 +101,8 @@ def restore_producers(
             )
             if index_from is not None and header.base_offset >= index_from:
                 index_completed(segment, states, completed)
+            if header.next_offset >= end_offset:
+                break
     return states
 
 

@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
@@ -23,10 +23,34 @@ from cluster.seams import File, Unreadable
 VERIFY_CHUNK: Final = 1024 * 1024
 #: Bytes read at a time when only headers are needed: about the distance between two index entries.
 WALK_CHUNK: Final = 8 * 1024
+#: The smallest unit that a disk can fail to read.
+_SECTOR: Final = 512
+#: The offsets of one segment differ by at most this much.
+_GAP_MAX: Final = (1 << 31) - 1
+
+
+class Damage(NamedTuple):
+    """The bytes of a segment from `start` to `end` are damaged. They held the offsets from `first_offset` on.
+
+    `end` and `next_offset` are exclusive.
+    """
+
+    start: int
+    end: int
+    first_offset: int
+    next_offset: int
+
+    @property
+    def size(self) -> int:
+        return self.end - self.start
+
+    @property
+    def has_offsets(self) -> bool:
+        return self.first_offset < self.next_offset
 
 
 class LogCorrupt(Unreadable):
-    """A log file has damaged batches. The partition must not be served from this log."""
+    """A log file has damaged batches. They must not be served."""
 
     def __init__(self, path: str, position: int, offset: int, reason: str) -> None:
         super().__init__(path, f"{path}, byte {position}, expected offset {offset}: {reason}")
@@ -95,7 +119,7 @@ def batch_error(header: BatchHeader, remaining: int, expected_offset: int, dense
         return f"magic {header.magic}"
     if not BATCH_LENGTH_MIN <= header.batch_length <= remaining - (HEADER_SIZE - BATCH_LENGTH_MIN):
         return f"batch length {header.batch_length} with {remaining} bytes left"
-    if header.base_offset != expected_offset and (dense or header.base_offset < expected_offset):
+    if header.base_offset != expected_offset and (dense or not 0 < header.base_offset - expected_offset <= _GAP_MAX):
         return f"base offset {header.base_offset}"
     if header.last_offset_delta < 0:
         return f"last offset delta {header.last_offset_delta}"
@@ -113,6 +137,17 @@ def _read(file: File, length: int, position: int, expected_offset: int) -> bytes
             if length <= HEADER_SIZE:
                 raise LogCorrupt(file.path, position, expected_offset, "the disk cannot read it") from error
             length = max(length // 2, HEADER_SIZE)
+
+
+def read_or_zeros(file: File, length: int, position: int) -> bytes:
+    """Read exactly `length` bytes, with zeros for those that are missing or unreadable."""
+    try:
+        return file.pread(length, position).ljust(length, b"\0")
+    except Unreadable:
+        first = max(length // 2 - (position + length // 2) % _SECTOR, _SECTOR - position % _SECTOR)
+        if first >= length:
+            return bytes(length)
+        return read_or_zeros(file, first, position) + read_or_zeros(file, length - first, position + first)
 
 
 def _long_checksum_matches(file: File, position: int, header: BatchHeader) -> bool:

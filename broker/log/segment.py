@@ -20,7 +20,7 @@ from broker.log.index import (
     floor_by_first,
     floor_by_second,
 )
-from broker.log.scan import VERIFY_CHUNK, scan_batches
+from broker.log.scan import VERIFY_CHUNK, Damage, LogCorrupt, read_or_zeros, scan_batches
 from broker.log.summaries import ActiveSummary
 from broker.log.txn_index import TxnIndex
 from cluster.records.batch import HEADER, HEADER_SIZE, LOG_OVERHEAD, MAGIC, NO_TIMESTAMP, BatchHeader
@@ -70,8 +70,10 @@ class Segment:
         self.dense = dense
         #: Bytes of whole batches. After a failed write the file may be longer.
         self.size = size
-        #: Bytes from here on were written or verified by this process. Earlier bytes are verified when they are read.
-        self.trusted_from = size
+        #: The damage that has been found and not repaired yet, sorted by position.
+        self.damage: list[Damage] = []
+        #: Incremented when the log file is replaced, which moves its batches.
+        self.file_version = 0
         #: The size of the larger of the two indexes, while the segment is active.
         self.index_bytes = 0
         #: The file was truncated, possibly by the previous process, and must not be written before `sync_truncation`. A
@@ -105,7 +107,7 @@ class Segment:
     def create(self) -> None:
         """Create the segment as an empty active one, truncating any existing file of this name."""
         self.keep_open().truncate(0)
-        self.size = self.trusted_from = 0
+        self.size = 0
         self._reset_entries()
         # There are no index files: those of an earlier segment of this name were removed with it.
         self._entry_counts_on_disk = _NO_ENTRIES
@@ -121,7 +123,7 @@ class Segment:
             self.has_unsynced_truncation = True
             file.truncate(end)
         self.size = end
-        self.trusted_from = min(self.trusted_from, end)
+        self.damage = [each for each in self.damage if each.end <= end]
         if not self.active:
             written = self._entry_counts_on_disk
             if end and written != _NO_ENTRIES:
@@ -243,7 +245,7 @@ class Segment:
         """
         file = self.keep_open()
         self._reset_entries()
-        self.size = self.trusted_from = 0
+        self.size = 0
         expected_offset, epoch = self.base_offset, leader_epoch_min
         must_drop_cache = uncached_from is not None
         while True:
@@ -317,6 +319,82 @@ class Segment:
         if max_timestamp > (NO_TIMESTAMP if last is None else last[0]):
             times.append(max_timestamp, self._offset_of_max_timestamp - self.base_offset)
 
+    # --- Damage
+
+    def add_damage(self, damage: Damage) -> None:
+        """Record `damage` in place of any that it overlaps."""
+        others = [each for each in self.damage if each.end < damage.start or each.start > damage.end]
+        self.damage = sorted([*others, damage])
+
+    def sound_until(self, position: int) -> int:
+        """Return where the first known damage at or after `position` starts, or the size if there is none."""
+        for damage in self.damage:
+            if damage.end > position:
+                return max(damage.start, position)
+        return self.size
+
+    def overlaps(self, position: int, offset: int) -> bool:
+        """Return whether the batch at `position` starts below `offset`, the end of the batch before it.
+
+        In a segment with gaps, this is the only sign that the earlier batch's base offset may be too high.
+        """
+        following = None if self.dense or self.sound_until(position) == position else self._header_at(position)
+        return following is not None and following.base_offset < offset
+
+    def overwrite(self, damage: Damage, batches: bytes) -> None:
+        """Write `batches` over the start of `damage`, and forget that damage."""
+        assert len(batches) <= damage.size
+        self.file.pwrite((batches,), damage.start)
+        self.damage.remove(damage)
+        self._last_batch = None
+
+    def on_file_replaced(self, size: int) -> None:
+        """Forget what was known about the batches of this sealed segment."""
+        assert not self.active
+        self.size = size
+        self.damage = []
+        self.file_version += 1
+        self._last_batch = self._max_timestamp = self.first_timestamp = None
+
+    def remove_indexes(self) -> None:
+        """Delete the files of both indexes. They are rebuilt when they are needed."""
+        for suffix in (names.INDEX_SUFFIX, names.TIME_INDEX_SUFFIX):
+            self._files.discard(self.path(suffix))
+            if self._files.disk.exists(self.path(suffix)):
+                self._files.disk.unlink(self.path(suffix))
+        self._entry_counts_on_disk = None
+
+    def index_contents(self) -> tuple[bytes, bytes]:
+        """Return the offset index and the time index. A missing one is empty."""
+        if self._offsets is not None and self._times is not None:
+            return self._offsets.content, self._times.content
+        return self._read_index(names.INDEX_SUFFIX), self._read_index(names.TIME_INDEX_SUFFIX)
+
+    def indexed_start(self, offset: int) -> tuple[int, int]:
+        """Return (position, base offset) of an indexed batch before `offset`, or of the first batch.
+
+        Unlike a lookup, this passes over wrong index entries instead of rebuilding the index, which damage prevents.
+        """
+        entries = MemoryEntries(OFFSET_ENTRY, self.index_contents()[0])
+        return self._last_valid_start(entries, floor_by_first(entries, offset - self.base_offset - 1))
+
+    def indexed_start_before(self, position: int) -> tuple[int, int]:
+        """Like `indexed_start`, for a batch that starts before `position`."""
+        entries = MemoryEntries(OFFSET_ENTRY, self.index_contents()[0])
+        return self._last_valid_start(entries, floor_by_second(entries, position - 1))
+
+    def _last_valid_start(self, entries: Entries, number: int) -> tuple[int, int]:
+        for candidate in range(number, -1, -1):
+            position = entries[candidate][1]
+            header = self._header_for_entry(entries[candidate])
+            if header is not None and self.sound_until(position) > position:
+                try:
+                    next(self.walk(position, header.base_offset))
+                except LogCorrupt:
+                    continue
+                return position, header.base_offset
+        return 0, self.base_offset
+
     # --- Lookups
 
     @property
@@ -359,10 +437,10 @@ class Segment:
             self._last_batch = last
         return last
 
-    def walk(self, start: int, expected_offset: int) -> Iterator[tuple[int, BatchHeader]]:
-        """Yield (position, header) for the batches from the batch boundary `start` on, without verifying checksums."""
+    def walk(self, start: int, expected_offset: int, *, verify: bool = True) -> Iterator[tuple[int, BatchHeader]]:
+        """Yield (position, header) for the batches from the batch boundary `start` on. `verify` checks checksums."""
         return scan_batches(
-            self.file, start, self.size, expected_offset=expected_offset, dense=self.dense, verify=False
+            self.file, start, self.size, expected_offset=expected_offset, dense=self.dense, verify=verify
         )
 
     def locate(self, offset: int) -> tuple[int, BatchHeader] | None:
@@ -372,16 +450,6 @@ class Segment:
             if header.last_offset >= offset:
                 return position, header
         return None
-
-    def indexed_before(self, position: int) -> tuple[int, int] | None:
-        """(position, base offset) of the last batch in the index that starts at or before `position`; None for none."""
-        entries = self._offset_entries
-        number = floor_by_second(entries, position)
-        if number < 0:
-            return None
-        entry = entries[number]
-        header = self._header_for_entry(entry)
-        return None if header is None else (entry[1], header.base_offset)
 
     def batches_since(self, timestamp: int) -> Iterator[tuple[int, BatchHeader]]:
         """Yield (position, header) for the batches that have, or may have, a timestamp of at least `timestamp`."""
@@ -403,29 +471,46 @@ class Segment:
         )
 
     def rebuild_indexes(self) -> int:
-        """Rebuild both indexes from the batches, and return the next offset. Raises LogCorrupt."""
-        was_active = self.active
-        end = self.size
-        self._reset_entries()
-        self.size = 0
-        next_offset = self.base_offset
-        walk = scan_batches(
-            self.file,
-            0,
-            end,
-            expected_offset=self.base_offset,
+        """Rebuild both indexes from the batches around the known damage, and return the next offset.
+
+        Raises LogCorrupt at other damage, and leaves the indexes as they were.
+        """
+        scratch = Segment(
+            self._files,
+            self._directory,
+            self.base_offset,
+            size=0,
+            has_txn_index=False,
+            interval_bytes=self._interval_bytes,
             dense=self.dense,
-            verify=True,
-            chunk_size=VERIFY_CHUNK,
         )
-        try:
-            for _, header in walk:
-                self.index_batch(header, header.last_offset)
+        scratch._reset_entries()
+        next_offset = self.base_offset
+        for damage in (*self.damage, None):
+            end = self.size if damage is None else damage.start
+            for _, header in scan_batches(
+                self.file,
+                scratch.size,
+                end,
+                expected_offset=next_offset,
+                dense=self.dense,
+                verify=True,
+                chunk_size=VERIFY_CHUNK,
+            ):
+                scratch.index_batch(header, header.last_offset)
                 next_offset = header.next_offset
-        finally:
-            self.size = end
+            if damage is not None:
+                scratch.size, next_offset = damage.end, damage.next_offset
+        was_active = self.active
+        self._offsets, self._times, self._entry_counts_on_disk = scratch._offsets, scratch._times, None
+        self._bytes_since_entry, self.index_bytes = scratch._bytes_since_entry, scratch.index_bytes
+        self._max_timestamp, self._offset_of_max_timestamp = scratch._max_timestamp, scratch._offset_of_max_timestamp
+        self.first_timestamp = scratch.first_timestamp
         if not was_active:
-            self.seal()
+            try:
+                self.seal()
+            finally:
+                self._offsets = self._times = None
         return next_offset
 
     # --- Internals
@@ -532,12 +617,18 @@ class Segment:
             return FileEntries(layout, self._files.get(self.path(suffix)))
 
     def _start_for(self, offset: int) -> tuple[int, int]:
-        """Return (position, base offset) of the nearest indexed batch that starts at or below `offset`."""
+        """Return (position, base offset) of a nearby batch that starts at or below `offset`, after any known damage."""
+        earliest = (0, self.base_offset)
+        for damage in self.damage:
+            if damage.next_offset <= offset:
+                earliest = (damage.end, damage.next_offset)
+            elif damage.first_offset <= offset:
+                raise LogCorrupt(self.path(names.LOG_SUFFIX), damage.start, damage.first_offset, "the batch is damaged")
         for _ in range(2):
             entries = self._offset_entries
             number = floor_by_first(entries, offset - self.base_offset)
-            if number < 0:
-                return 0, self.base_offset
+            if number < 0 or entries[number][1] < earliest[0]:
+                return earliest
             entry = entries[number]
             header = self._header_for_entry(entry)
             if header is not None:
@@ -563,7 +654,7 @@ class Segment:
     def _header_at(self, position: int) -> BatchHeader | None:
         if not 0 <= position <= self.size - HEADER_SIZE:
             return None
-        header = BatchHeader._make(HEADER.unpack(self.file.pread(HEADER_SIZE, position)))
+        header = BatchHeader._make(HEADER.unpack(read_or_zeros(self.file, HEADER_SIZE, position)))
         return header if header.magic == MAGIC else None
 
     def _load_max_timestamp(self) -> None:

@@ -1,13 +1,14 @@
 """The aborted transactions of a segment, in Kafka's .txnindex format.
 
 The file exists only once there is an entry. read_committed consumers get the entries that overlap what they fetch.
-Source: KIP-98.
+The format has no checksum, so the entries are kept in memory once they have been read or written. Source: KIP-98.
 """
 
 from struct import Struct
 from typing import Final, NamedTuple
 
 from broker.log.files import FileCache
+from cluster.storage import read_optional_file, replace_file
 
 _ENTRY: Final = Struct(">hqqqq")
 _VERSION: Final = 0
@@ -30,29 +31,43 @@ class TxnIndex:
         self._files = files
         self.path = path
         self.exists = exists
+        #: The whole entries of the file. None until they are read.
+        self._content: bytearray | None = None if exists else bytearray()
+
+    def _load(self) -> bytearray:
+        if self._content is None:
+            file = self._files.get(self.path)
+            size = file.size()
+            self._content = bytearray(file.pread(size - size % _ENTRY.size, 0))
+        return self._content
 
     def entries(self) -> list[AbortedTxn]:
         """Return the entries in marker order, skipping those of another version and a partial one at the end."""
-        if not self.exists:
-            return []
-        file = self._files.get(self.path)
-        size = file.size()
-        content = file.pread(size - size % _ENTRY.size, 0)
-        return [AbortedTxn(*fields[1:]) for fields in _ENTRY.iter_unpack(content) if fields[0] == _VERSION]
+        return [AbortedTxn(*fields[1:]) for fields in _ENTRY.iter_unpack(self._load()) if fields[0] == _VERSION]
 
     def append(self, aborted: AbortedTxn) -> None:
+        content, entry = self._load(), _ENTRY.pack(_VERSION, *aborted)
         if not self.exists:
             self._files.disk.open(self.path, create=True).close()
             self.exists = True
-        file = self._files.get(self.path)
-        size = file.size()
-        file.pwrite((_ENTRY.pack(_VERSION, *aborted),), size - size % _ENTRY.size)
+        self._files.get(self.path).pwrite((entry,), len(content))
+        content += entry
 
     def truncate(self, offset: int) -> None:
         """Forget the transactions whose marker is at or above `offset`."""
         if self.exists:
-            kept = sum(entry.last_offset < offset for entry in self.entries())
-            self._files.get(self.path).truncate(kept * _ENTRY.size)
+            size = sum(entry.last_offset < offset for entry in self.entries()) * _ENTRY.size
+            self._files.get(self.path).truncate(size)
+            del self._load()[size:]
+
+    def restore(self) -> bool:
+        """Rewrite the file if it differs from the entries in memory, and return whether it did."""
+        content, disk = self._load(), self._files.disk
+        if not content or (read_optional_file(disk, self.path, len(content) + _ENTRY.size) or b"").startswith(content):
+            return False
+        self._files.discard(self.path)
+        replace_file(disk, self.path, content)
+        return True
 
     def remove(self) -> None:
         """Delete the index and its file."""
@@ -60,3 +75,4 @@ class TxnIndex:
             self._files.discard(self.path)
             self._files.disk.unlink(self.path)
             self.exists = False
+            self._content = bytearray()

@@ -8,6 +8,8 @@ from typing import Final
 
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import LeaderRole, Partition
+from broker.replication.repair import LogRepair
+from broker.replication.scrubber import Scrubber
 from broker.replication.traffic import TrafficByTopic
 from broker.requests.latencies import RequestLatencies
 from cluster.metrics import Metric, Series, counter, gauge
@@ -38,6 +40,22 @@ def replica_metrics(replicas: ReplicaManager) -> Iterator[Metric]:
     sizes = [(each.topic, each.partition, each.log.size_bytes) for each in partitions]
     yield Metric("kafka_log_log_size", "gauge", "Bytes in a replica's log.", _PARTITION_LABELS, sizes)
     yield gauge("blumfeld_log_size_bytes", "Bytes in all logs of this broker.", sum(size for _, _, size in sizes))
+    yield gauge(
+        "blumfeld_disk_full", "1 while this broker refuses appends for lack of space.", int(replicas.is_disk_full)
+    )
+
+
+def damage_metrics(repair: LogRepair, scrubber: Scrubber) -> Iterator[Metric]:
+    ranges = repair.damaged_ranges()
+    yield gauge("blumfeld_damaged_ranges", "Damaged ranges of offsets that are not repaired yet.", len(ranges))
+    yield gauge("blumfeld_lost_ranges", "Damaged ranges that no replica has a copy of.", sum(r.is_lost for r in ranges))
+    for name, help, value in (
+        ("repaired_ranges", "Damaged ranges that were copied from another replica.", repair.repaired_ranges),
+        ("repaired_bytes", "Bytes that were copied from other replicas for repairs.", repair.repaired_bytes),
+        ("scrubbed_bytes", "Bytes of logs that were verified in the background.", scrubber.verified_bytes),
+        ("rewritten_files", "Damaged indexes and checkpoints that were written again.", scrubber.rewritten_files),
+    ):
+        yield counter(f"blumfeld_{name}_total", help, value)
 
 
 def _leader_metrics(partitions: list[Partition]) -> Iterator[Metric]:

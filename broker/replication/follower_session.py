@@ -20,7 +20,7 @@ from broker.replication.partition import FollowerRole, Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.rpc.replication_pb2 import FollowerFrame, Hello, Refusal, Subscribe
-from cluster.seams import Buffer
+from cluster.seams import Buffer, Unreadable
 
 #: The delay before a rejected subscription is retried, while either side waits for newer metadata.
 RETRY_MS = 50
@@ -39,7 +39,9 @@ class FollowerSession:
     """The subscriptions on one stream. Calls `wake` when `next_frame` or `take_unsynced` has something to return.
 
     `retry_later(key)` must call `follow` after a delay. `on_bad_batches(partition, error)` reports batches that are
-    corrupt or do not continue the log, and must also call `follow` after a delay.
+    corrupt or do not continue the log, and must also call `follow` after a delay. With `is_disk_full`, batches are
+    reported in that way too, and only the leader's offsets are applied, so that deleted records are still removed.
+    `on_damage` is called if damage in the local log prevents a truncation.
     """
 
     def __init__(
@@ -51,7 +53,11 @@ class FollowerSession:
         wake: Callable[[], None],
         retry_later: Callable[[TopicIdPartition], None],
         on_bad_batches: Callable[[Partition, KafkaError], None],
+        on_damage: Callable[[OSError], None],
+        is_disk_full: bool = False,
     ) -> None:
+        self._on_damage = on_damage
+        self._is_disk_full = is_disk_full
         self.leader_id = leader_id
         self._wake = wake
         self._retry_later = retry_later
@@ -140,6 +146,9 @@ class FollowerSession:
     def _append(self, subscription: _Subscription, batches: memoryview, high_watermark: int, log_start: int) -> None:
         partition = subscription.partition
         try:
+            if self._is_disk_full and len(batches):
+                partition.append_from_leader(batches[:0], high_watermark, log_start)
+                raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk is full")
             partition.append_from_leader(batches, high_watermark, log_start)
         except KafkaError as error:
             # Unsubscribe only this partition. The others on the stream are not affected.
@@ -208,7 +217,12 @@ class FollowerSession:
         if not self._is_current(subscription):
             return
         if refusal.diverging and partition.log.latest_epoch >= 0:
-            partition.truncate(_checked_offset(_truncation_offset(partition, refusal)))
+            try:
+                partition.truncate(_checked_offset(_truncation_offset(partition, refusal)))
+            except Unreadable as error:
+                self._on_damage(error)
+                self._retry_later(partition.key)
+                return
             self.follow(partition)
         elif refusal.diverging or refusal.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             start = refusal.diverging_end_offset if refusal.diverging else refusal.log_start_offset

@@ -26,7 +26,7 @@ from broker.replication.partition import Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
-from cluster.seams import Buffer, Payload
+from cluster.seams import Buffer, Payload, Unreadable
 
 #: Maximum number of partitions that a follower may subscribe to on one stream.
 SUBSCRIPTIONS_MAX = 100_000
@@ -59,6 +59,7 @@ class Subscription:
         "partition",
         "queued",
         "session",
+        "verify_until",
     )
 
     def __init__(self, session: "LeaderSession", handle: int, partition: Partition, next_offset: int) -> None:
@@ -67,6 +68,9 @@ class Subscription:
         self.partition = partition
         #: The first offset that has not been sent.
         self.next_offset = next_offset
+        #: The batches that the log had at the time of subscribing are verified before they are sent. A follower
+        #: subscribes again after it has rejected a batch, so its leader then finds the damage.
+        self.verify_until = partition.log.log_end_offset
         self.high_watermark_sent = -1
         self.log_start_sent = -1
         #: `queued`: this subscription is in the session's send queue. `data_due`: it has records to send, and not only
@@ -399,9 +403,17 @@ class LeaderSession:
                 self._schedule_resume(now_ms, min(pause_ms, PAUSE_MS_MAX))
             else:
                 start, end = subscription.next_offset, log.log_end_offset
-                result = records_to_send(
-                    log, start, remaining_bytes, end, min_one_batch=True, on_failure=self._on_failure
-                )
+                verify = start < subscription.verify_until or start < partition.high_watermark
+                try:
+                    result = records_to_send(
+                        log, start, remaining_bytes, end, min_one_batch=True, on_failure=self._on_failure, verify=verify
+                    )
+                except Unreadable as error:
+                    # The follower retries until the damage is repaired. Its other partitions are not affected.
+                    self._on_failure(error)
+                    self._end(subscription.handle, now_ms)
+                    self._reject(subscription.handle, ErrorCode.KAFKA_STORAGE_ERROR)
+                    return 0
                 size = len(result.data)
             if size:
                 payload.append(result.data)

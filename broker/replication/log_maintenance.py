@@ -9,15 +9,16 @@ from broker.log import names
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.cleaner.policy import DirtyPart
-from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.replication.flusher import Flusher
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
+from broker.replication.segment_access import PAUSE_MS
+from broker.replication.space_reclaimer import reclaim_space
 from cluster.config.properties import BrokerProperties
-from cluster.seams import Clock
-from cluster.storage import FULL
+from cluster.seams import Clock, Unreadable
+from cluster.storage import FULL, is_nearly_full
 
 log = logging.getLogger(__name__)
 
@@ -31,8 +32,6 @@ IDLE_FLUSH_BATCH = 200
 SHUTDOWN_SYNC_BATCH = 256
 #: How often to check for logs whose creation was deferred.
 CREATE_INTERVAL_MS = 50
-#: The pause between two compaction steps, each of which takes about as long.
-PAUSE_MS = 1
 
 
 class LogMaintenance:
@@ -124,11 +123,32 @@ class LogMaintenance:
             await self._close_idle_logs()
             self._replicas.retry_unopened()
             self._run_reporting_errors(self._unlink_expired)
+            if self._is_short_of_space():
+                await self._reclaim_space()
 
     async def create_deferred_logs(self) -> None:
         """Create the logs of new replicas that were deferred because too many arrived at once."""
         while True:
             await self._clock.sleep_ms(PAUSE_MS if self._replicas.create_deferred_logs() else CREATE_INTERVAL_MS)
+
+    def _is_short_of_space(self) -> bool:
+        disk = self._logs.disk
+        try:
+            return self._replicas.is_disk_full or is_nearly_full(disk.free_bytes(), disk.size_bytes())
+        except OSError as error:
+            self._replicas.on_storage_error(error)
+            return False
+
+    async def _reclaim_space(self) -> None:
+        """Remove everything that is deleted or past retention, without the usual delays."""
+        self._run_reporting_errors(partial(self._unlink_expired, at_once=True))
+        for partition in self._replicas.partitions():
+            try:
+                if not partition.log.closed:
+                    await reclaim_space(self._logs, partition, self._flusher, self._clock)
+            except OSError as error:
+                self._replicas.on_storage_error(error)
+        self._run_reporting_errors(partial(self._unlink_expired, at_once=True))
 
     def _apply_retention_to(self, partition: Partition) -> None:
         now_ms = self._clock.wall_ms()
@@ -143,7 +163,7 @@ class LogMaintenance:
         due: list[tuple[PartitionLog, DirtyPart]] = []
         for partition in self._replicas.partitions():
             each = partition.log
-            if each.config.compacted and partition.role is not None:
+            if each.config.compacted and partition.role is not None and not each.stored().damage():
                 try:
                     dirty = dirty_part_of(each, now_ms=now_ms, high_watermark=partition.high_watermark)
                 except OSError as error:
@@ -155,6 +175,8 @@ class LogMaintenance:
 
     async def _compact_log(self, partition_log: PartitionLog, dirty: DirtyPart) -> bool:
         """Compact one log, and return whether the compaction completed."""
+        if self._replicas.is_disk_full:
+            return False
         latest = OffsetMap.of_size(self._properties.integer("log.cleaner.dedupe.buffer.size"))
         compaction = CompactionPass(partition_log, dirty, latest, self._clock.wall_ms())
         started_ms = self._clock.now_ms()
@@ -170,6 +192,8 @@ class LogMaintenance:
             if partition_log.closed:
                 # The partition and its files were deleted.
                 return False
+            if isinstance(error, Unreadable):
+                self._run_reporting_errors(compaction.abandon)
             if error.errno not in FULL:
                 self._replicas.on_storage_error(error)
                 return False
@@ -218,22 +242,22 @@ class LogMaintenance:
             except OSError as error:
                 self._replicas.on_storage_error(error)
 
-    def _unlink_expired(self) -> None:
+    def _unlink_expired(self, *, at_once: bool = False) -> None:
         now_ms = self._clock.now_ms()
         for partition in self._replicas.partitions():
             for path in partition.log.take_removed_files():
                 self._files_to_unlink[path] = now_ms + partition.log.config.file_delete_delay_ms
-        for path in [path for path, due_ms in self._files_to_unlink.items() if due_ms <= now_ms]:
+        for path in [path for path, due_ms in self._files_to_unlink.items() if at_once or due_ms <= now_ms]:
             del self._files_to_unlink[path]
             if self._logs.disk.exists(path):
                 self._logs.disk.unlink(path)
         directories = self._logs.deleted_directories()
-        delay_ms = LogConfig().file_delete_delay_ms
+        delay_ms = self._properties.integer("log.segment.delete.delay.ms")
         self._directories_to_remove = {
             directory: self._directories_to_remove.get(directory, now_ms + delay_ms) for directory in directories
         }
         for directory, due_ms in self._directories_to_remove.items():
-            if due_ms <= now_ms:
+            if at_once or due_ms <= now_ms:
                 self._logs.remove_directory(directory)
 
     def _run_reporting_errors(self, work: Callable[[], None]) -> None:

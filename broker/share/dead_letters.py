@@ -132,7 +132,7 @@ class DeadLetterWriter:
         source.leader_role()
         if not source.log.log_start_offset <= offset < source.log.log_end_offset:
             return {}
-        data = self._read_log(source, lambda: source.log.read(offset, 0)).data
+        data = self._read_log(lambda: source.log.read(offset, 0)).data
         return {record.offset: record for record in decode_records(data, parse_header(data))} if data else {}
 
     async def _produce_some(self, topic: TopicImage, number: int, letters: list[_DeadLetter]) -> list[int]:

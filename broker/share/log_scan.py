@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple, Protocol, TypeVar
 
 from broker.log.txn_index import AbortedTxn
-from broker.replication.partition import Partition
 from cluster.records.batch import BatchHeader, iterate_batches
 from cluster.wire.messages.share_fetch import AcquiredRecords
 
@@ -17,8 +16,8 @@ ResultT = TypeVar("ResultT")
 
 
 class LogAccess(Protocol):
-    def __call__(self, partition: Partition, action: Callable[[], ResultT]) -> ResultT:
-        """Return the result of `action`, which reads the partition's log. Raises KafkaError if the disk fails."""
+    def __call__(self, action: Callable[[], ResultT]) -> ResultT:
+        """Return the result of `action`, which reads a log. Raises KafkaError if the disk fails."""
         ...
 
 

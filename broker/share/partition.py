@@ -168,7 +168,7 @@ class SharePartition:
         if duration_ms is None:
             return latest
         timestamp = max(self._services.clock.wall_ms() - duration_ms, 0)
-        found = self._services.read_log(partition, lambda: partition.log.offset_for_timestamp(timestamp))
+        found = self._services.read_log(lambda: partition.log.offset_for_timestamp(timestamp))
         return latest if found is None else min(found.offset, latest)
 
     def close_if_unused(self) -> None:
@@ -281,18 +281,14 @@ class SharePartition:
     def _scan(self, window: DeliveryWindow, wanted: range, end_offset: int, budget: FetchBudget) -> Scan:
         partition_log, read_log = self.partition.log, self._services.read_log
         size = max(int(self._bytes_per_offset * len(wanted)) + _READ_MARGIN_BYTES, budget.bytes_min)
-        found = read_log(
-            self.partition, lambda: partition_log.read(wanted.start, min(size, budget.bytes_left), end_offset)
-        )
+        found = read_log(lambda: partition_log.read(wanted.start, min(size, budget.bytes_left), end_offset))
         if not found.data:
             # Compaction has removed all records up to `end_offset`.
             return Scan([], [(wanted.start, end_offset - 1)], end_offset)
         self._bytes_per_offset = len(found.data) / (found.next_offset - found.base_offset)
         aborted = []
         if window.settings.read_committed:
-            aborted = read_log(
-                self.partition, lambda: partition_log.aborted_transactions(found.base_offset, found.next_offset)
-            )
+            aborted = read_log(lambda: partition_log.aborted_transactions(found.base_offset, found.next_offset))
         return scan_batches(found.data, wanted, budget.bytes_left, aborted, min_one_batch=not budget.has_records)
 
     # Acknowledging and releasing.

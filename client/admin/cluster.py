@@ -31,6 +31,12 @@ from cluster.wire.messages.list_offsets import (
     ListOffsetsTopic,
 )
 from cluster.wire.messages.log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
+from cluster.wire.messages.topics import (
+    DAMAGED_RECORDS,
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsTopic,
+)
 
 
 class ElectionType(IntEnum):
@@ -52,6 +58,20 @@ class ReplicaSize:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DamagedOffsets:
+    """Offsets that a replica cannot serve until they are repaired. Both are inclusive."""
+
+    partition: TopicPartition
+    first_offset: int
+    last_offset: int
+    #: Whether all other replicas have responded that they have no sound copy either.
+    is_lost: bool
+
+    def __str__(self) -> str:
+        return f"offsets {self.first_offset} to {self.last_offset} of {self.partition.topic}/{self.partition.partition}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class LogDir:
     """A broker's log directory. The disk sizes are -1 if the broker does not report them."""
 
@@ -62,6 +82,8 @@ class LogDir:
     replicas: Mapping[TopicPartition, ReplicaSize]
     #: Directories of logs that the broker keeps although they are not in the metadata. Only Blumfeld reports these.
     strays: tuple[str, ...] = ()
+    #: Only Blumfeld reports damage.
+    damage: tuple[DamagedOffsets, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,6 +160,24 @@ class ClusterAdmin(AdminCalls):
             for item in topic.partitions
             if item.error_code == ErrorCode.NONE
         }
+
+    async def give_up_damaged(self, node_id: int, damage: DamagedOffsets, *, timeout_ms: int | None = None) -> None:
+        """Tell a broker to remove offsets that `describe_log_dirs` reports as damaged, unless it still finds a copy."""
+        deadline = self._cluster.deadline(timeout_ms)
+        item = DeleteRecordsPartition(
+            partition_index=damage.partition.partition,
+            offset=DAMAGED_RECORDS,
+            first_damaged_offset=damage.first_offset,
+            last_damaged_offset=damage.last_offset,
+        )
+        request = DeleteRecordsRequest(
+            topics=[DeleteRecordsTopic(name=damage.partition.topic, partitions=[item])],
+            timeout_ms=self._broker_timeout_ms(deadline),
+        )
+        response = await self._call(node_id, request, deadline)
+        for result in (result for topic in response.topics for result in topic.partitions):
+            if result.error_code != ErrorCode.NONE:
+                raise failure(result.error_code, f"{damage} on broker {node_id}")
 
     async def elect_leaders(
         self,
@@ -261,6 +301,15 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int) -> list[LogDir]:
                 for replica in topic.partitions
             },
             strays=tuple(result.strays),
+            damage=tuple(
+                DamagedOffsets(
+                    partition=TopicPartition(each.topic, each.partition_index),
+                    first_offset=each.first_offset,
+                    last_offset=each.last_offset,
+                    is_lost=each.is_lost,
+                )
+                for each in result.damage
+            ),
         )
         for result in response.results
     ]

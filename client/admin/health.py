@@ -14,10 +14,11 @@ from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.outage import majority
 from cluster.renamed import add_former_names
-from cluster.storage import FREE_BYTES_MIN
+from cluster.storage import FREE_BYTES_MIN, is_nearly_full
 
 #: A controller that is unresponsive or behind for longer is unhealthy. Kafka's controller.quorum.fetch.timeout.ms.
 _CONTROLLER_LAG_MS_MAX: Final = 2000
+_NO_COPY: Final = "and no replica has a sound copy: see blumfeld topic give-up --help"
 #: Errors that mean a check was impossible, not that the cluster is unhealthy, with the reason to display.
 _UNCHECKED_REASONS: Final = {
     ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "this user may not describe the cluster",
@@ -137,6 +138,16 @@ class Health:
         """Return one sentence per problem, most severe first. The list is empty for a healthy cluster."""
         return [*self._outage(), *self._partition_problems(), *self._node_problems(), *self._disk_problems()]
 
+    def warnings(self) -> list[str]:
+        """Return one sentence for each thing that is not a problem yet, but will become one."""
+        return [
+            f"the disk of broker {node_id} is nearly full: {each.usable_bytes >> 20:,} MiB are left"
+            for node_id, dirs in self.log_dirs.items()
+            if not isinstance(dirs, KafkaError)
+            for each in dirs
+            if each.usable_bytes >= FREE_BYTES_MIN and is_nearly_full(each.usable_bytes, each.total_bytes)
+        ]
+
     def unchecked(self) -> list[str]:
         """Return the checks that could not be made, each with the reason."""
         responses: dict[str, list[object]] = {"controllers": [self.quorum], "disks": list(self.log_dirs.values())}
@@ -194,6 +205,9 @@ class Health:
             if strays:
                 message = f"broker {node_id} keeps {count(strays, 'log')} that the metadata does not know"
                 yield f"{message}: see blumfeld salvage --help"
+            for damage in (damage for each in dirs for damage in each.damage):
+                state = _NO_COPY if damage.is_lost else "which is looking for a sound copy"
+                yield f"{damage} are damaged on broker {node_id}, {state}"
             yield from (f"the disk of broker {node_id} is full" for each in dirs if is_full(each))
             yield from (f"the disk of broker {node_id} fails: {each.error}" for each in dirs if each.error is not None)
 

@@ -13,6 +13,8 @@ LARGE_BATCHES_MIN_LEVEL: Final = 5
 NODE_KEY_MIN_LEVEL: Final = 5
 #: The lowest `feature_level_max` of a broker that supports share groups and Streams groups.
 SHARE_GROUPS_MIN_LEVEL: Final = 6
+#: The lowest `feature_level_max` of a broker that sends copies of its batches for the repair of another replica.
+REPLICA_COPIES_MIN_LEVEL: Final = 6
 
 #: Level 1 enables share groups (KIP-932).
 SHARE_VERSION: Final = "share.version"

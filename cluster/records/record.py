@@ -297,6 +297,26 @@ def _append_nullable(out: bytearray, value: bytes | None) -> None:
         out += value
 
 
+def build_empty_batch(base_offset: int, next_offset: int, leader_epoch: int) -> bytes:
+    """Return a batch without records that stands for the offsets from `base_offset` to `next_offset` (exclusive)."""
+    header = BatchHeader(
+        base_offset=base_offset,
+        batch_length=0,
+        leader_epoch=leader_epoch,
+        magic=batch.MAGIC,
+        crc=0,
+        attributes=0,
+        last_offset_delta=next_offset - 1 - base_offset,
+        base_timestamp=batch.NO_TIMESTAMP,
+        max_timestamp=batch.NO_TIMESTAMP,
+        producer_id=batch.NO_PRODUCER_ID,
+        producer_epoch=batch.NO_PRODUCER_EPOCH,
+        base_sequence=batch.NO_SEQUENCE,
+        record_count=0,
+    )
+    return bytes(assemble(header, b""))
+
+
 def assemble(header: BatchHeader, payload: Buffer) -> bytearray:
     """Build a batch from `header` and an already compressed `payload`, computing its length and checksum."""
     sized = header._replace(batch_length=batch.BATCH_LENGTH_MIN + len(payload))

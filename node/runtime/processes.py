@@ -25,6 +25,8 @@ _PR_SET_NAME = 15
 EXIT_REFUSED = 3
 #: Exit code of a role whose disk is full. It is restarted when space is free.
 EXIT_DISK_FULL = 4
+#: The broker asks to be started again.
+EXIT_RESTART = 5
 
 #: Signals that a parent handles. A child resets them to the default action.
 _HANDLED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)

@@ -44,7 +44,7 @@ from controller.server import ControllerServer
 from node.monitoring.channel import Channel, Report, Request
 from node.runtime.logs import set_up_logging
 from node.runtime.node_auth import NodeAuth
-from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED
+from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, EXIT_RESTART
 from node.runtime.readiness_file import report_readiness
 
 log = logging.getLogger(__name__)
@@ -121,6 +121,7 @@ def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: 
             spawner=spawner,
             fail_stop=lambda reason: _fail_stop("broker", RuntimeError(reason)),
             await_room=lambda reason: _exit_now("broker", reason, EXIT_DISK_FULL),
+            restart=_exit_for_restart,
             files_max=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
             secure_port=_port_factory(config, net),
             fetch=web.fetch,
@@ -262,6 +263,12 @@ def _exit_now(task: str, reason: str, code: int) -> None:
     log.critical("%s failed, exiting: %s", task, reason)
     logging.shutdown()
     os._exit(code)
+
+
+def _exit_for_restart(reason: str) -> None:
+    log.warning("the broker restarts: %s", reason)
+    logging.shutdown()
+    os._exit(EXIT_RESTART)
 
 
 def _is_full_disk(error: BaseException) -> bool:

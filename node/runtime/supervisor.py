@@ -2,7 +2,8 @@
 
 The two roles are separate processes so that one's work cannot delay the other's heartbeats. Neither outlives the
 parent. A crashed controller is restarted from its journal. A crashed broker stops the whole node, because its disk may
-have failed. A role that exits because the disk is full is restarted once there is free space. A node with a metrics
+have failed. A role that exits because the disk is full is restarted once there is free space,
+for which the disk reserve is released. A node with a metrics
 port has a third child, the monitor, whose failure never stops the node.
 """
 
@@ -10,19 +11,20 @@ import logging
 import os
 import signal
 from collections.abc import Callable
+from contextlib import suppress
 from time import monotonic, sleep
 
 from cluster.config.node import NodeConfig
 from cluster.host.disk import HostDisk
-from cluster.storage import FREE_BYTES_MIN
-from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, SignalQueue, describe_exit, fork, reap
+from cluster.storage import FREE_BYTES_MIN, RESERVE_FILE
+from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, EXIT_RESTART, SignalQueue, describe_exit, fork, reap
 
 log = logging.getLogger(__name__)
 
 #: If the controller crashes more often than this within a minute, the node stops.
 CONTROLLER_RESTARTS_PER_MINUTE = 5
-#: Delay before the controller is restarted.
-CONTROLLER_RESTART_DELAY_S = 0.1
+#: Delay before a role is restarted.
+RESTART_DELAY_S = 0.1
 #: Minimum time between two starts of the monitor.
 MONITOR_RESTART_INTERVAL_S = 5.0
 #: Time allowed for each role to shut down before it is killed.
@@ -71,11 +73,20 @@ class Supervisor:
                 log.critical("node %d is stopping: %s", self._config.node_id, failures[0])
                 self._stop()
                 return 1
-            if self._waiting_for_space and HostDisk(self._config.log_dir).has_capacity(FREE_BYTES_MIN):
+            # Wait for a timeout, in which a running broker has noticed the full disk and stopped appending.
+            if self._waiting_for_space and received is None and self._make_space():
                 log.info("node %d: the disk has free space again", self._config.node_id)
                 starts, self._waiting_for_space = self._waiting_for_space, []
                 for start in starts:
                     start()
+
+    def _make_space(self) -> bool:
+        """Release the disk reserve if a role cannot start otherwise, and return whether it can start."""
+        disk = HostDisk(self._config.log_dir)
+        if not disk.has_capacity(FREE_BYTES_MIN):
+            with suppress(FileNotFoundError):
+                disk.unlink(RESERVE_FILE)
+        return disk.has_capacity(FREE_BYTES_MIN)
 
     def _fork(self, role: str, main: RoleMain) -> int:
         config = self._config
@@ -101,6 +112,10 @@ class Supervisor:
             return None
         if pid == self._broker:
             self._broker = None
+            if code == EXIT_RESTART:
+                sleep(RESTART_DELAY_S)
+                self._start_broker()
+                return None
             if code == EXIT_DISK_FULL:
                 self._wait_for_space(self._start_broker, "broker")
                 return None
@@ -121,7 +136,7 @@ class Supervisor:
             return f"its controller exited ({describe_exit(code)}), {len(self._restart_times) + 1} times in a minute"
         self._restart_times.append(now)
         log.error("controller %d exited (%s) and is being restarted", self._config.node_id, describe_exit(code))
-        sleep(CONTROLLER_RESTART_DELAY_S)
+        sleep(RESTART_DELAY_S)
         self._start_controller()
         return None
 

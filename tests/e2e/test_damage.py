@@ -1,6 +1,6 @@
 """Disks that rot, fill up and forget while a node is down, or while it runs.
 
-A node recovers, or stays out with a clear word in its log. Whatever was acknowledged stays, the other nodes go on, and
+A node repairs its data, or stays out and logs why. Whatever was acknowledged stays, the other nodes go on, and
 in the end all replicas hold the same bytes.
 """
 
@@ -9,19 +9,21 @@ import shutil
 import signal
 import subprocess
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from cluster.errors import ErrorCode
-from cluster.records.batch import iterate_batches
+from cluster.records.batch import checksum_matches, iterate_batches
 from cluster.records.record import decode_records
+from cluster.storage import RESERVE_FILE
 from cluster.wire.codec import records_view
 from node.local.cluster import ClusterError
-from tests.e2e.harness import Cluster, Load, read_all, running_cluster, wait_for
+from tests.e2e.harness import Cluster, Load, blumfeld, read_all, running_cluster, wait_for
 from tests.e2e.processes import is_running
 from tests.e2e.raw import Raw
 
@@ -35,6 +37,8 @@ SETTINGS = {
     "replica.high.watermark.checkpoint.interval.ms": "200",
     "log.segment.bytes": "16384",
     "log.index.interval.bytes": "512",
+    "blumfeld.log.scrub.backoff.ms": "1000",
+    "blumfeld.log.scrub.bytes.per.second": str(64 * 2**20),
 }
 
 
@@ -193,7 +197,7 @@ def test_a_partition_that_is_damaged_while_its_node_is_down_is_whole_again(clust
     for node_id in NODES:
         assert "Traceback" not in log_text(cluster, node_id)
     for node_id in (1, 2):
-        assert "damaged:" not in log_text(cluster, node_id), "the others had nothing to do with it"
+        assert "are damaged (" not in log_text(cluster, node_id), "the others had nothing to do with it"
 
 
 def create_led_by_victim(cluster: Cluster, *topics: str) -> None:
@@ -217,50 +221,31 @@ def wait_led_by_victim(cluster: Cluster, *topics: str) -> None:
 
 
 def read_from_victim(cluster: Cluster, *topics: str) -> None:
-    """What a start does not look at is noticed by whoever reads it.
-
-    A broker that finds one of its logs damaged ends, and fetches that log again after its next start; so it takes as
-    many starts as there are hidden damages until the victim leads and everything is read from it.
-    """
-    left = list(topics)
-    for _ in topics:
-        wait_led_by_victim(cluster, *topics)
-        while left:
-            stored = read_from(cluster, VICTIM, left[-1])
-            if stored is None:
-                break
-            assert stored == list(range(RECORDS)), left[-1]
-            left.pop()
-        if not left:
-            return
-        wait_for(lambda: cluster.node(VICTIM).pid is None or None, "the end of the node")
-        assert f"a log is damaged: {left[-1]}-0" in log_text(cluster, VICTIM)
-        cluster.start(VICTIM)
-    raise AssertionError(f"{left} are damaged again and again")
+    """Read all records from the victim, whose broker may have to repair them or restart first."""
+    for topic in topics:
+        wait_for(
+            lambda topic=topic: read_from(cluster, VICTIM, topic) == list(range(RECORDS)) or None, f"all of {topic}"
+        )
+    wait_led_by_victim(cluster, *topics)
 
 
 def read_from(cluster: Cluster, node_id: int, topic: str) -> list[int] | None:
-    """The numbers of the records that a node has, in order; None when it ends instead of answering."""
+    """The numbers of the records that a node has, in order; None if it does not serve all of them."""
     found: list[int] = []
     try:
         with Raw(cluster.node(node_id).port) as raw:
-            # Others may have heard of its leadership before it has itself.
-            not_yet = ErrorCode.NOT_LEADER_OR_FOLLOWER
-            # Followers serve newer versions (KIP-392).
-            wait_for(
-                lambda: raw.fetch(topic, 0, version=10).error_code != not_yet or None, f"{topic} led by node {node_id}"
-            )
             while True:
-                answer = raw.fetch(topic, len(found))
-                if answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR:
+                # Only leaders serve this version (KIP-392).
+                answer = raw.fetch(topic, len(found), version=10)
+                if answer.error_code in (ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.NOT_LEADER_OR_FOLLOWER):
                     return None
                 assert answer.error_code == ErrorCode.NONE
                 data = bytes(records_view(answer.records) or b"")
                 if not data:
-                    assert len(found) == answer.high_watermark
                     return found
                 for position, header in iterate_batches(data):
                     assert header.base_offset == len(found)
+                    assert checksum_matches(data, header, position)
                     records = decode_records(data, header, position)
                     found += [int((record.value or b"").split()[0]) for record in records]
     except ConnectionError:
@@ -371,6 +356,41 @@ def test_a_torn_end_of_the_journal_is_cut_off(cluster: Cluster) -> None:
 # While the node runs.
 
 
+def test_damage_in_all_copies_is_repaired_and_what_is_lost_is_named_until_it_is_given_up(cluster: Cluster) -> None:
+    create_led_by_victim(cluster, "rot")
+    fill(cluster, "rot")
+    wait_equal(cluster, "rot")
+    written, pids = content(cluster, VICTIM, "rot"), [cluster.node(node_id).pid for node_id in NODES]
+    for node_id in NODES:
+        flip(logs(cluster, node_id, "rot")[0], 3000 * node_id)
+    flip(logs(cluster, VICTIM, "rot")[-1], 7)
+    check_stored(cluster, "rot")
+    wait_for(lambda: all(content(cluster, node_id, "rot") == written for node_id in NODES) or None, "the repair")
+
+    _, lost = next(iterate_batches(logs(cluster, VICTIM, "rot")[1].read_bytes()))
+    for node_id in NODES:
+        cluster.pause(node_id)
+    for node_id in NODES:
+        flip(logs(cluster, node_id, "rot")[1], 70)
+    for node_id in NODES:
+        cluster.resume(node_id)
+    named = f"offsets {lost.base_offset} to {lost.last_offset} of rot/0"
+
+    def is_named() -> bool | None:
+        status = blumfeld("cluster", "status", "-b", cluster.bootstrap, check=False).stdout
+        return (status.startswith("unhealthy") and named in status and status.count("no replica has") == 3) or None
+
+    wait_for(is_named, "the lost offsets in the status")
+    assert blumfeld("topic", "give-up", "rot", "-b", cluster.bootstrap).stdout == f"gave up {named}\n"
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "rot", "enable.auto.commit": False})
+    consumer.assign([TopicPartition("rot", 0, 0)])
+    offsets = [message.offset() for message in consumer.consume(RECORDS - lost.record_count, 30)]
+    consumer.close()
+    assert offsets == [n for n in range(RECORDS) if not lost.base_offset <= n <= lost.last_offset]
+    wait_equal(cluster, "rot")
+    assert [cluster.node(node_id).pid for node_id in NODES] == pids
+
+
 def test_a_directory_that_goes_away_ends_its_node_and_nothing_is_lost(cluster: Cluster) -> None:
     create_led_by_victim(cluster, "gone")
     pid = cluster.node(VICTIM).pid
@@ -410,7 +430,10 @@ def test_a_full_disk_takes_one_broker_out_until_there_is_room_and_nothing_is_los
             wait_for(lambda: cluster.leader("full") != VICTIM or None, "another leader")
             before = len(load.times)
             wait_for(lambda: len(load.times) > before + load.per_second or None, "progress")
-            wait_for(lambda: "can be written to its disk" in log_text(cluster, VICTIM) or None, "a word about the disk")
+            wait_for(
+                lambda: "the disk of the log directory is full" in log_text(cluster, VICTIM) or None,
+                "a word about the disk",
+            )
             assert cluster.node(VICTIM).pid is not None, "the node itself is there"
             (own / "ballast").unlink()
             cluster.wait_full_isr("full")
@@ -422,6 +445,33 @@ def test_a_full_disk_takes_one_broker_out_until_there_is_room_and_nothing_is_los
     cluster.start(VICTIM)
     cluster.wait_full_isr("full")
     wait_equal(cluster, "full")
+
+
+@pytest.mark.parametrize("remedy", ["delete big", "delete-records big --before end", "alter big --set retention.ms=1"])
+def test_disks_that_one_topic_has_filled_are_emptied_by_a_command(tmp_path: Path, remedy: str) -> None:
+    with ExitStack() as stack:
+        with running_cluster(tmp_path / "lab") as cluster:
+            cluster.create_topic("orders")
+            cluster.create_topic("big")
+        for disk in (data(cluster, node_id) for node_id in NODES):
+            saved = disk.rename(disk.with_name("saved"))
+            disk.mkdir()
+            if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=24m", "none", str(disk)], check=False).returncode:
+                pytest.skip("no disk can be made that is small enough")
+            stack.callback(subprocess.run, ["umount", "-l", str(disk)], check=True)
+            shutil.copytree(saved, disk, dirs_exist_ok=True, ignore=shutil.ignore_patterns(RESERVE_FILE))
+        stack.callback(blumfeld, "down", "--dir", str(tmp_path / "lab"))
+        cluster.start(*NODES)
+        producer = Producer({"bootstrap.servers": cluster.bootstrap, "message.timeout.ms": 3000, "log_level": 0})
+        for _ in range(270):
+            producer.produce("big", bytes(100_000))
+        producer.flush(30)
+        assert blumfeld("cluster", "status", "-b", cluster.bootstrap, check=False).stdout.startswith("unhealthy")
+        blumfeld("topic", *remedy.split(), "-b", cluster.bootstrap)
+        blumfeld("cluster", "status", "--wait", "--timeout", "30s", "-b", cluster.bootstrap)
+        fill(cluster, "orders")
+        for node_id in NODES:
+            wait_for(lambda n=node_id: shutil.disk_usage(data(cluster, n)).free > 12 << 20 or None, "free space")
 
 
 def _fill_up(path: Path) -> None:

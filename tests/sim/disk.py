@@ -18,6 +18,7 @@ from cluster.seams import Buffer, Unreadable
 from tests.sim.loop import Process, ProcessExit
 
 SECTOR: Final = 512
+LARGE_DISK: Final = 1 << 40
 
 
 class Inode:
@@ -32,6 +33,10 @@ class Inode:
         self.given_up: list[tuple[int, int]] = []
         #: Of these the medium answers errors, until something else is written there.
         self.unreadable: list[tuple[int, int]] = []
+        #: Bit rot: for each position, the bits that programs read wrongly until the byte is written again.
+        self.rot: dict[int, int] = {}
+        #: Space that the file occupies without content.
+        self.allocated = 0
         self.changes = 0
         self.lock: Process | None = None
         self.is_locked = False
@@ -40,6 +45,8 @@ class Inode:
         self.changes += 1
         self.pending.append((self.changes, offset, data))
         _apply(self.content, offset, data)
+        if self.rot:
+            self.rot = {at: bits for at, bits in self.rot.items() if at < offset or (data and at >= offset + len(data))}
         if self.given_up or self.unreadable:
             self.given_up = _without(self.given_up, offset, data)
             self.unreadable = _without(self.unreadable, offset, data)
@@ -85,7 +92,11 @@ class Inode:
         for start, end in self.unreadable:
             if start < offset + length and offset < end:
                 raise Unreadable(path, f"the medium has lost bytes {start} to {end}")
-        return bytes(self.content[offset : offset + length])
+        data = self.content[offset : offset + length]
+        for at, bits in self.rot.items():
+            if offset <= at < offset + len(data):
+                data[at - offset] ^= bits
+        return bytes(data)
 
     def lose_power(self, rng: random.Random) -> None:
         fate = rng.choice(list(_Fate))
@@ -214,7 +225,10 @@ class Health:
     #: Of a sync being fifty times as slow.
     hiccup: float = 0.003
     slowness: float = 1.0
+    #: Others have taken all space, and take all that is freed.
     full: bool = False
+    #: The size of a disk that only its own files can fill; None for a disk that is large enough.
+    capacity: int | None = None
     #: The next sync fails. As on Linux, that is said once: what it should have written looks written.
     sync_fails: bool = False
     #: The sectors that it should have written cannot be read from then on.
@@ -238,6 +252,26 @@ class Medium:
         health = self.health
         hiccup = 50 if self._random.random() < health.hiccup else 1
         return self._random.uniform(*health.sync_s) * max(health.slowness, hiccup)
+
+    def files(self) -> dict[str, Inode]:
+        """Every file, by path."""
+        found, folders = {}, [("", self.root)]
+        while folders:
+            prefix, folder = folders.pop()
+            for name, node in sorted(folder.entries.items()):
+                if isinstance(node, Folder):
+                    folders.append((f"{prefix}{name}/", node))
+                else:
+                    found[prefix + name] = node
+        return found
+
+    def used_bytes(self) -> int:
+        return sum(len(inode.content) + inode.allocated for inode in self.files().values())
+
+    def free_bytes(self) -> int:
+        if self.health.full:
+            return 0
+        return LARGE_DISK if self.health.capacity is None else max(self.health.capacity - self.used_bytes(), 0)
 
     def partial(self, length: int) -> int:
         """How much of a write a full disk takes."""
@@ -308,8 +342,8 @@ class SimFile:
         self._disk.on_change()
         data = b"".join(buffers)
         medium = self._disk.medium
-        if medium.health.full and offset + len(data) > len(inode.content):
-            fits = medium.partial(len(data))
+        if offset + len(data) - len(inode.content) > medium.free_bytes():
+            fits = medium.partial(len(data)) if medium.health.full else medium.free_bytes()
             if fits:
                 inode.change(offset, data[:fits])
             raise OSError(errno.ENOSPC, "no space left on device", self.path)
@@ -420,7 +454,8 @@ class SimDisk:
         return isinstance(self._find(path), Folder)
 
     def file_size(self, path: str) -> int:
-        return self.open(path).size()
+        file = self.open(path)
+        return file.size() + file._inode.allocated
 
     def mkdir(self, path: str) -> None:
         folder = self.medium.root
@@ -487,13 +522,19 @@ class SimDisk:
         return f"/disk/{path}"
 
     def free_bytes(self) -> int:
-        return 0 if self.medium.health.full else self.size_bytes()
+        return self.medium.free_bytes()
+
+    def allocate(self, path: str, size: int) -> bool:
+        if size > self.free_bytes():
+            return False
+        self.open(path, create=True)._inode.allocated = size
+        return True
 
     def has_capacity(self, size: int) -> bool:
         return size <= self.free_bytes()
 
     def size_bytes(self) -> int:
-        return 1 << 40
+        return self.medium.health.capacity or LARGE_DISK
 
     def _parent(self, path: str) -> tuple[Folder, str]:
         parts = _parts(path)

@@ -9,6 +9,7 @@ import asyncio
 from typing import assert_never
 
 from tests.sim.invariants import Observer
+from tests.sim.rot import Rot
 from tests.sim.scenario import NODES
 from tests.sim.schedule import Fault, FaultKind, Target
 from tests.sim.world import Machine, World
@@ -41,6 +42,7 @@ class Injector:
         #: whole again.
         self._fragile: dict[int, int] = {}
         self._cuts: list[tuple[str, str]] = []
+        self._rot = Rot(world)
 
     async def run(self) -> None:
         """Start each fault at its time; returns when the last one has begun."""
@@ -69,7 +71,7 @@ class Injector:
             world.power_on(machine)
             for medium in machine.media.values():
                 medium.health.full = medium.health.sync_fails = False
-                medium.health.slowness = 1.0
+                medium.health.slowness, medium.health.capacity = 1.0, None
             for role in ROLES:
                 running = machine.running.get(role)
                 if running is not None:
@@ -119,6 +121,12 @@ class Injector:
                 )
             case FaultKind.SLOW_DISK | FaultKind.FULL_DISK | FaultKind.SYNC_ERROR:
                 await self._disk(machine, fault)
+            case FaultKind.FILL_ALL:
+                await self._fill_all(fault)
+            case FaultKind.BIT_ROT:
+                flipped = self._rot.flip(machine)
+                self._observer.count(f"left out: {fault.kind}" if flipped is None else f"fault {fault.kind}")
+                self._observer.count(f"rot in: {flipped}")
             case FaultKind.CLOCK_JUMP:
                 self._jump(machine, fault)
             case _:
@@ -192,7 +200,7 @@ class Injector:
         are there again; nobody may even fall silent when one replica is enough to acknowledge.
         """
         lazy = [topic for topic in self._world.scenario.topics if not topic.group_commit]
-        if not lazy or fault.kind in (FaultKind.SLOW_DISK, FaultKind.CLOCK_JUMP):
+        if not lazy or fault.kind in (FaultKind.SLOW_DISK, FaultKind.CLOCK_JUMP, FaultKind.BIT_ROT):
             return True
         image = self._observer.image
         whole = all(set(state.isr) == set(state.replicas) for _, _, state in image.partitions())
@@ -255,6 +263,17 @@ class Injector:
         await asyncio.sleep(fault.duration_s)
         for each in health:
             each.full = False
+
+    async def _fill_all(self, fault: Fault) -> None:
+        self._count(fault)
+        media = [machine.media["broker"] for machine in self._world.machines.values()]
+        for machine in self._world.machines.values():
+            self._expect_disk_trouble(machine, fault)
+        for medium in media:
+            medium.health.capacity = medium.used_bytes()
+        await asyncio.sleep(fault.duration_s)
+        for medium in media:
+            medium.health.capacity = None
 
     async def _fail_sync(self, machine: Machine, fault: Fault) -> None:
         """The next sync of one role fails, if there is one in time."""

@@ -24,7 +24,7 @@ from cluster.ids import ZERO_UUID, TopicIdPartition, TopicPartition, Uuid
 from cluster.metadata.commands import CommandEnvelope
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.serde import codec
-from cluster.records.batch import NO_PRODUCER_ID
+from cluster.records.batch import HEADER_SIZE, NO_PRODUCER_ID
 from cluster.seams import StateMachine
 from controller.server import ControllerServer
 from tests.sim.disk import Medium
@@ -120,6 +120,8 @@ class Observer:
         self.committed: dict[TopicIdPartition, Committed] = {}
         self.image = MetadataImage()
         self.coverage: dict[str, int] = {}
+        #: The replicas in whose log a bit was flipped, by node. Only they may be found damaged.
+        self.rotted: set[tuple[int, TopicPartition]] = set()
         self._by_name: dict[TopicPartition, Committed] = {}
         self.brokers: dict[int, WatchedBroker] = {}
         self._left: dict[tuple[int, TopicIdPartition], Left] = {}
@@ -142,6 +144,14 @@ class Observer:
         """Offset behind the last committed record of the topic that has that name now; 0 where nothing is known."""
         known = self._by_name.get(partition)
         return 0 if known is None else known.end
+
+    def on_served(self, partition: TopicPartition, data: bytes) -> None:
+        """H1: what a consumer gets is a part of the committed log, byte for byte."""
+        known = self._by_name.get(partition)
+        if known is not None and data:
+            first = known.index_of(int.from_bytes(data[:8], "big"))
+            if not b"".join(known.batches[first : first + len(data) // HEADER_SIZE]).startswith(data):
+                raise Violation(f"H1: a consumer of {partition} got bytes that were not written")
 
     def leader_of(self, key: TopicIdPartition) -> int | None:
         """The broker that leads `key` in its current epoch and knows it; None while there is none."""
@@ -367,7 +377,7 @@ class Observer:
                     if progress.disconnected_since_ms is not None:
                         self._check_gone(broker, partition, follower, progress.broker_epoch)
         logs = broker.server._logs
-        if logs is not None and logs.corrupt:
+        if logs is not None and any((broker.node, name) not in self.rotted for name in logs.corrupt):
             raise Violation(f"S23: broker {broker.node} found damaged logs: {logs.corrupt}")
 
     @staticmethod
@@ -389,7 +399,10 @@ class Observer:
             self.committed[key] = Committed(key, name)
             self._by_name[TopicPartition(partition.topic, partition.partition)] = self.committed[key]
         left = self._left.pop((broker.node, key), None)
-        if left is not None:
+        if left is not None and (broker.node, partition.log.partition) in self.rotted and not mirror.batches:
+            # Its leader did not send a copy. S1 and S3 keep it out of the ISR until it has everything again.
+            self.count("damaged logs fetched again")
+        elif left is not None:
             before, keep = left.mirror, left.keep
             # Truncations may not have reached the medium, while a checkpoint of what was committed later did: what is
             # above the common prefix goes when the leader is asked, and nobody is served before.

@@ -32,15 +32,19 @@ from broker.coordinator.transactions import shard
 from broker.coordinator.transactions.markers import MarkerSender
 from broker.coordinator.transactions.shard import Decision, TransactionShard
 from broker.coordinator.transactions.transaction import State, Transaction
+from broker.log import damage, reader
+from broker.log.index import IndexCheck
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import FlushPlan, PartitionLog
 from broker.log.producer_state import ProducerEntry, ProducerStates
 from broker.log.reader import LogReader
 from broker.log.segment import Segment
+from broker.replication import repair
 from broker.replication.follower_session import FollowerSession
 from broker.replication.isr import CommittedIsr, PendingExpand
 from broker.replication.leader_session import LeaderSession
 from broker.replication.partition import LeaderRole, Partition
+from broker.replication.scrubber import Scrubber
 from broker.share.partition import SharePartition
 from broker.share.settings import DeliveryDefaults
 from broker.share.window import DeliveryWindow
@@ -58,10 +62,12 @@ from controller.clients import ClientTable
 from controller.raft import quorum
 from controller.raft.barrier import Barrier
 from controller.raft.journal import Journal, VoterMembership
+from controller.raft.voter import Voter
 from tests.sim.disk import Inode, SimFile
 from tests.sim.run import run
 from tests.sim.scenario import (
     Scenario,
+    draw_with_bit_rot,
     draw_with_copiers,
     draw_with_groups,
     draw_with_share_group,
@@ -141,6 +147,48 @@ def recovery_believes_every_checksum(patch: Patch) -> None:
 
 def read_positions_outlive_a_truncation(patch: Patch) -> None:
     patch.setattr(LogReader, "forget", lambda _self: None)
+
+
+def reads_do_not_verify_checksums(patch: Patch) -> None:
+    class AnyChecksum:
+        def __ne__(self, _other: object) -> bool:
+            return False
+
+    patch.setattr(reader, "crc32c", lambda _data: AnyChecksum())
+    patch.setattr("broker.log.scan.checksum_matches", lambda *_: True)
+
+
+def leader_epochs_of_batches_are_not_verified(patch: Patch) -> None:
+    patch.setattr(damage.StoredLog, "epoch_matches", lambda *_: True)
+
+
+def logs_are_not_scrubbed(patch: Patch) -> None:
+    patch.setattr(Scrubber, "_bytes_per_second", 0)
+
+
+def indexes_are_not_scrubbed(patch: Patch) -> None:
+    patch.setattr(IndexCheck, "all_matched", True)
+
+
+def a_repair_writes_nothing(patch: Patch) -> None:
+    patch.setattr(Segment, "overwrite", lambda self, found, _batches: self.damage.remove(found))
+
+
+def a_copy_from_a_diverged_replica_is_accepted(patch: Patch) -> None:
+    patch.setattr(repair, "usable_part", lambda _log, _damage, copy: copy if copy.batches else None)
+
+
+def a_controller_does_not_verify_its_files(patch: Patch) -> None:
+    patch.setattr(Voter, "has_damaged_files", lambda _self: False)
+
+
+def a_controller_that_lost_its_journal_to_damage_votes_at_once(patch: Patch) -> None:
+    create = Journal.create
+
+    def create_as_voter(self: Journal, membership: VoterMembership) -> None:
+        create(self, VoterMembership.VOTER if ".new/" in self._path else membership)
+
+    patch.setattr(Journal, "create", create_as_voter)
 
 
 def the_high_watermark_waits_for_nobody(patch: Patch) -> None:
@@ -636,6 +684,21 @@ MUTANTS: Final = (
     Mutant(
         votes_are_forgotten_with_the_process,
         test="tests/unit/controller/raft/test_election.py::test_a_vote_survives_a_restart",
+    ),
+    Mutant(reads_do_not_verify_checksums, ("H1", "H2"), draw=draw_with_bit_rot),
+    Mutant(leader_epochs_of_batches_are_not_verified, ("H2",), draw=draw_with_bit_rot),
+    Mutant(logs_are_not_scrubbed, ("H2",), draw=draw_with_bit_rot),
+    Mutant(indexes_are_not_scrubbed, ("H2",), draw=draw_with_bit_rot),
+    Mutant(a_repair_writes_nothing, ("H2", "L", "T3"), draw=draw_with_bit_rot),
+    Mutant(a_controller_does_not_verify_its_files, ("H2",), draw=draw_with_bit_rot),
+    Mutant(
+        a_copy_from_a_diverged_replica_is_accepted,
+        test="tests/unit/broker/replication/test_repair.py::test_a_replica_whose_log_has_diverged_is_not_copied_from",
+    ),
+    Mutant(
+        a_controller_that_lost_its_journal_to_damage_votes_at_once,
+        test="tests/unit/controller/raft/test_quorum.py::"
+        "test_a_voter_with_a_damaged_file_keeps_it_aside_and_votes_only_after_it_has_copied_from_a_majority",
     ),
     Mutant(commits_are_taken_of_any_generation, ("S19",), draw=draw_with_groups),
     Mutant(commits_are_taken_of_anybody, ("S19",), draw=draw_with_groups),

@@ -2,7 +2,8 @@
 
 A run has two phases. In the first the faults of the scenario strike while clients write and read; in the second all of
 them are taken back, and within thirty simulated seconds every partition must have its leader (L1) and its full ISR
-(L2), take writes (L3) and commits of offsets (L5), and have equal replicas (L4). At the end everything that was
+(L2), take writes (L3) and commits of offsets (L5), and have equal replicas (L4)
+without damage (H2, H3). At the end everything that was
 acknowledged must be there, and nothing be left in the servers of clients that are gone (L6, L7).
 """
 
@@ -22,6 +23,7 @@ from tests.sim.counters import leaks
 from tests.sim.faults import Injector
 from tests.sim.groups import REST_S
 from tests.sim.loop import Violation
+from tests.sim.rot import changed_batches, remaining_rot
 from tests.sim.scenario import Scenario
 from tests.sim.workload import Workload
 from tests.sim.world import World
@@ -173,6 +175,10 @@ async def _recover(world: World, workload: Workload) -> None:
     await workload.stop_writing()
     if not await world.wait_for(lambda: _equal(world), RECOVERY_S):
         raise Violation(f"L4: replicas differ {RECOVERY_S} s after the last write")
+    if not await world.wait_for(lambda: not remaining_rot(world), RECOVERY_S, every_s=0.5):
+        raise Violation(f"H2: still damaged {RECOVERY_S} s after the last write: {remaining_rot(world)}")
+    if changed := changed_batches(world):
+        raise Violation(f"H3: a repair changed {changed[0]}")
     if not await workload.read_all(RECOVERY_S):
         raise Violation(f"L4: not everything can be read within {RECOVERY_S} s")
     await workload.finish_share_group(RECOVERY_S)

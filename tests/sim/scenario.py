@@ -41,6 +41,13 @@ SHARE_PROPERTIES: Final = {
     "group.share.delivery.count.limit": str(SHARE_DELIVERY_LIMIT),
     "group.share.partition.max.record.locks": "100",
 }
+#: Frequent recovery points, because damage above them counts as an incomplete write; and a quick scrubber.
+HEALING_PROPERTIES: Final = {
+    "log.flush.offset.checkpoint.interval.ms": "1000",
+    "blumfeld.log.scrub.backoff.ms": "4000",
+    "blumfeld.log.scrub.bytes.per.second": str(64 * 2**20),
+}
+_DRAWN_APART: Final = (FaultKind.BIT_ROT, FaultKind.FILL_ALL)
 #: Between two writes of one producer -> how often that is drawn. Little is written in most seeds: an hour takes less of
 #: the processor then, and it is faults that find bugs.
 _PAUSES_S: Final = {(0.005, 0.03): 1, (0.02, 0.1): 1, (0.1, 0.4): 3, (0.1, 0.6): 3, (0.3, 1.2): 3}
@@ -163,7 +170,7 @@ class Scenario:
 
 def draw(seed: int, duration_s: float = 40.0) -> Scenario:
     """The scenario of a seed. Every third has a share group, which is drawn apart from the rest."""
-    drawn = draw_without_share_group(seed, duration_s)
+    drawn = _with_disk_faults(draw_without_share_group(seed, duration_s), _disk_faults(seed, duration_s))
     rng = random.Random(seed * 67_867_967 + 7)
     return _with_share_group(drawn, rng) if rng.random() < 1 / 3 else drawn
 
@@ -238,6 +245,33 @@ def draw_with_share_group(seed: int, duration_s: float = 40.0) -> Scenario:
     """The scenario of a seed with a share group, and without other groups or transactions."""
     drawn = replace(draw_without_share_group(seed, duration_s), groups=(), copying=None, committers=0)
     return _with_share_group(drawn, random.Random(seed))
+
+
+def _disk_faults(seed: int, duration_s: float) -> tuple[Fault, ...]:
+    """Bit rot in every third seed and full disks in every sixth, drawn apart like groups."""
+    rng = random.Random(seed * 86_028_121 + 11)
+    faults = draw_bit_rot(rng, duration_s) if rng.random() < 1 / 3 else ()
+    if rng.random() < 1 / 6:
+        at_s = round(rng.uniform(2.0, max(duration_s - 1.0, 2.0)), 3)
+        faults += (Fault(at_s=at_s, kind=FaultKind.FILL_ALL, duration_s=rng.choice((1.0, 3.0, 6.0))),)
+    return faults
+
+
+def draw_bit_rot(rng: random.Random, duration_s: float) -> tuple[Fault, ...]:
+    times = sorted(round(rng.uniform(2.0, max(duration_s - 1.0, 2.0)), 3) for _ in range(rng.choice((5, 20, 60))))
+    return tuple(Fault(at_s=at_s, kind=FaultKind.BIT_ROT, node=rng.choice(NODES)) for at_s in times)
+
+
+def draw_with_bit_rot(seed: int, duration_s: float = 40.0) -> Scenario:
+    """The scenario of a seed with bit rot, and without a share group."""
+    return _with_disk_faults(draw_without_share_group(seed, duration_s), draw_bit_rot(random.Random(seed), duration_s))
+
+
+def _with_disk_faults(drawn: Scenario, disk_faults: tuple[Fault, ...]) -> Scenario:
+    if not disk_faults:
+        return drawn
+    faults = sorted((*drawn.faults, *disk_faults), key=lambda fault: fault.at_s)
+    return replace(drawn, properties=drawn.properties | HEALING_PROPERTIES, faults=tuple(faults))
 
 
 def draw_copying(rng: random.Random) -> CopyingPlan:
@@ -342,7 +376,7 @@ def _properties(rng: random.Random) -> dict[str, str]:
 
 
 def _faults(rng: random.Random, duration_s: float) -> tuple[Fault, ...]:
-    kinds = rng.sample(list(FaultKind), rng.randint(2, 7))
+    kinds = rng.sample([kind for kind in FaultKind if kind not in _DRAWN_APART], rng.randint(2, 7))
     gap_s = rng.choice((0.8, 2.0, 5.0))
     faults = []
     at_s = 2.0

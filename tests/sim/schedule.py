@@ -40,6 +40,10 @@ class FaultKind(StrEnum):
     FULL_DISK = "full disk"
     SYNC_ERROR = "sync error"
     CLOCK_JUMP = "clock jump"
+    #: The brokers' disks fill up with their own files, so that only their reserves are left.
+    FILL_ALL = "fill all"
+    #: One bit changes in some file of the node.
+    BIT_ROT = "bit rot"
 
 
 class Target(StrEnum):
@@ -51,7 +55,7 @@ class Target(StrEnum):
 
 
 #: Kinds that strike everybody, and so have no target.
-_EVERYBODY: Final = (FaultKind.KILL_ALL, FaultKind.POWER_ALL)
+_EVERYBODY: Final = (FaultKind.KILL_ALL, FaultKind.POWER_ALL, FaultKind.FILL_ALL)
 _BETWEEN: Final = (FaultKind.CUT, FaultKind.CUT_ONE_WAY)
 _CRASHES: Final = (FaultKind.CRASH_BROKER, FaultKind.CRASH_CONTROLLER)
 

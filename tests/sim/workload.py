@@ -141,6 +141,7 @@ class Consumer:
         await self._client.pause()
 
     def _take(self, partition: TopicPartition, data: bytes) -> None:
+        self._observer.on_served(partition, data)
         position = self.positions[partition]
         records = []
         for at, header in iterate_batches(data):

@@ -165,6 +165,7 @@ class World:
             spawner=spawner,
             fail_stop=lambda reason: self._fail_stop(machine, process, reason),
             await_room=lambda reason: self._fail_stop(machine, process, reason),
+            restart=lambda reason: self._fail_stop(machine, process, reason),
         )
         observer, medium = self.observer, machine.media["broker"]
         observer.on_broker_start(machine.node, process, server, medium)
@@ -191,6 +192,7 @@ class World:
             settings = RaftSettings(
                 snapshot_entries=self.scenario.snapshot_entries,
                 retained_entries=5,
+                scrub_interval_ms=5000,
                 append_entries_period_ms=self.scenario.raft_heartbeat_ms,
             )
             return PySyncObjQuorum(node, config.voters, net, disk, clock, rng, spawner, observed, settings)

@@ -7,13 +7,15 @@ unknown partition.
 
 DescribeLogDirs, versions 1-5. Version 3 adds a top-level error (KIP-784), version 4 the size of the disk (KIP-827),
 version 5 whether a directory is cordoned (KIP-1066), which it never is. From version 2, a client can request the stray
-logs with a tagged field of ours.
+logs and the damaged offsets with a tagged field of ours. A broker whose disk is full reports no usable bytes, because
+its reserve is not for records.
 """
 
 from collections.abc import Iterable
 from typing import Protocol
 
 from broker.replication.partition import Partition
+from broker.replication.repair import LogRepair
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -24,6 +26,7 @@ from cluster.wire.messages.log_dirs import (
     AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
     AlterReplicaLogDirTopicResult,
+    DescribeLogDirsDamage,
     DescribeLogDirsPartition,
     DescribeLogDirsRequest,
     DescribeLogDirsResponse,
@@ -34,6 +37,8 @@ from cluster.wire.messages.log_dirs import (
 
 class Replicas(Protocol):
     """The part of the replica manager that these APIs use."""
+
+    is_disk_full: bool
 
     def partition(self, topic: str, number: int) -> Partition:
         """Return the local replica. Raises KafkaError if it is unknown, on another broker, or offline."""
@@ -59,7 +64,8 @@ class DiskSpace(Protocol):
 class LogDirsApi:
     """Handles the log directory APIs. `log_dir` is the path of the log directory, as shown to clients."""
 
-    def __init__(self, *, log_dir: str, replicas: Replicas, disk: DiskSpace) -> None:
+    def __init__(self, *, log_dir: str, replicas: Replicas, disk: DiskSpace, repair: LogRepair | None) -> None:
+        self._repair = repair
         self._log_dir = log_dir
         self._replicas = replicas
         self._disk = disk
@@ -110,8 +116,18 @@ class LogDirsApi:
         )
         if request.include_strays:
             result.strays = self._replicas.strays()
+            result.damage = [
+                DescribeLogDirsDamage(
+                    topic=each.partition.topic,
+                    partition_index=each.partition.partition,
+                    first_offset=each.first_offset,
+                    last_offset=each.next_offset - 1,
+                    is_lost=each.is_lost,
+                )
+                for each in (self._repair.damaged_ranges() if self._repair is not None else ())
+            ]
         try:
-            result.usable_bytes = self._disk.free_bytes()
+            result.usable_bytes = 0 if self._replicas.is_disk_full else self._disk.free_bytes()
             result.total_bytes = self._disk.size_bytes()
         except OSError as error:
             self._replicas.on_storage_error(error)

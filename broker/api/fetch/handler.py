@@ -142,7 +142,6 @@ class FetchApi:
         on_failure = self._replicas.on_storage_error
         return read_or_fail(
             self._replicas,
-            partition,
             lambda: records_to_send(
                 log, offset, max_bytes, limit_offset, min_one_batch=min_one_batch, on_failure=on_failure
             ),
@@ -154,7 +153,7 @@ class FetchApi:
         Raises KafkaError.
         """
         log = partition.log
-        found = read_or_fail(self._replicas, partition, lambda: log.aborted_transactions(first_offset, end_offset))
+        found = read_or_fail(self._replicas, lambda: log.aborted_transactions(first_offset, end_offset))
         return [AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset) for each in found]
 
     def add_leader_hints(self, response: FetchResponse, context: RequestContext) -> None:

@@ -127,9 +127,9 @@ class OffsetsApi:
             limit = log.last_stable_offset(latest) if read_committed else latest
             return TimestampOffset(limit, leader_epoch=role.leader_epoch)
         if timestamp == MAX_TIMESTAMP:
-            found = read_or_fail(self._replicas, partition, log.offset_of_max_timestamp)
+            found = read_or_fail(self._replicas, log.offset_of_max_timestamp)
         else:
-            found = read_or_fail(self._replicas, partition, lambda: log.offset_for_timestamp(timestamp))
+            found = read_or_fail(self._replicas, lambda: log.offset_for_timestamp(timestamp))
         high_watermark = partition.high_watermark
         limit = log.last_stable_offset(high_watermark) if read_committed else high_watermark
         if found is not None and found.offset < limit:

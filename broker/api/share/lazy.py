@@ -61,3 +61,7 @@ class LazyShareGroups:
         if SHARE_GROUP_STATE in image.topic_ids or self._has_state_topic:
             self._has_state_topic = True
             self._share_groups.coordinator.on_image(image)
+
+    def find_leaderships(self) -> None:
+        if self._has_state_topic:
+            self._share_groups.coordinator.find_leaderships()

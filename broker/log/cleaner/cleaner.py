@@ -237,12 +237,15 @@ class CompactionPass:
         The bytes are valid until the next step.
         """
         position, expected_offset, records = 0, segment.base_offset, 0
+        end_offset = self._log.stored().end_of(segment)
         chunk, at = memoryview(b""), 0
         while position < segment.size:
             size = HEADER_SIZE
             if at + HEADER_SIZE <= len(chunk):
                 header = BatchHeader._make(HEADER.unpack_from(chunk, at))
                 fault = batch_error(header, segment.size - position, expected_offset, segment.dense, -1)
+                if not fault and header.next_offset > end_offset:
+                    fault = f"last offset {header.last_offset} in a segment that ends before {end_offset}"
                 if fault:
                     raise LogCorrupt(segment.path(names.LOG_SUFFIX), position, expected_offset, fault)
                 size = header.size

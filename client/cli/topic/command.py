@@ -1,4 +1,4 @@
-"""`blumfeld topic`: create, list, describe, alter, add-partitions, delete, delete-records, reassign."""
+"""`blumfeld topic`: create, list, describe, alter, add-partitions, delete, delete-records, give-up, reassign."""
 
 import sys
 from typing import Final
@@ -226,6 +226,28 @@ def delete_records(name: str, partitions: tuple[int, ...], before: str, target: 
     except PositionError as error:
         raise click.BadParameter(str(error), param_hint="--before") from None
     failures.run(run.delete_records(target, name, partitions, position))
+
+
+@topic.command("give-up")
+@click.argument("name")
+@_PARTITIONS
+@click.option("--force", is_flag=True, help="Even if a replica that may have a sound copy does not respond.")
+@click.option("--dry-run", is_flag=True, help="Only list the offsets.")
+@target_options
+def give_up(name: str, partitions: tuple[int, ...], force: bool, dry_run: bool, target: Target) -> None:
+    """Give up damaged records of which no replica has a sound copy.
+
+    `cluster status` names their offsets. Consumers wait at these offsets until they are given up, and then skip them.
+    All other records keep their offsets. This cannot be undone.
+
+    \b
+      blumfeld topic give-up orders --dry-run
+      blumfeld topic give-up orders -p 0
+    """
+    from client.cli import failures
+    from client.cli.topic import damage
+
+    failures.run(damage.give_up(target, name, partitions, force=force, dry_run=dry_run))
 
 
 @topic.command()

@@ -187,7 +187,7 @@ async def add_partitions(target: Target, name: str, total: int) -> None:
 async def delete_records(target: Target, name: str, partitions: Sequence[int], position: Position) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        topic = await _require_topic(admin, name, partitions)
+        topic = await require_topic(admin, name, partitions)
         topic_partitions = [TopicPartition(name, number) for number in partitions or topic.partitions]
         ends = {
             each: _offset_of(lookup)
@@ -230,7 +230,7 @@ def _offset_of(lookup: OffsetAndTimestamp | KafkaError) -> int:
     return lookup.offset
 
 
-async def _require_topic(admin: Admin, name: str, partitions: Sequence[int]) -> TopicMetadata:
+async def require_topic(admin: Admin, name: str, partitions: Sequence[int]) -> TopicMetadata:
     """Return a topic's metadata. Raises KafkaError if the topic or one of `partitions` does not exist."""
     topic = (await admin.describe_topics([name]))[name]
     if isinstance(topic, KafkaError):
@@ -249,7 +249,7 @@ async def reassign(target: Target, name: str, partitions: Sequence[int], replica
     """Move partitions to `replicas`, or cancel their reassignment if `replicas` is None."""
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        topic = await _require_topic(admin, name, partitions)
+        topic = await require_topic(admin, name, partitions)
         selected = {TopicPartition(name, number): replicas for number in partitions or topic.partitions}
         in_progress = await admin.list_partition_reassignments(selected)
         results = await admin.alter_partition_reassignments(selected)
@@ -268,7 +268,7 @@ async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean
     """Elect the preferred leaders or, with `unclean`, any replica of a leaderless partition."""
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        topic = await _require_topic(admin, name, partitions)
+        topic = await require_topic(admin, name, partitions)
         selected = [TopicPartition(name, number) for number in partitions or topic.partitions]
         results = await admin.elect_leaders(ElectionType.UNCLEAN if unclean else ElectionType.PREFERRED, selected)
     errors = []

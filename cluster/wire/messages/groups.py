@@ -10,7 +10,7 @@ from typing import Final
 
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32, int64
 
-#: The tag of Blumfeld's own extension fields. Other implementations skip unknown tags (KIP-482).
+#: The first tag of Blumfeld's own extension fields. Other implementations skip unknown tags (KIP-482).
 PRIVATE_TAG: Final = 10_848
 
 #: v1 key_type (KIP-98), v3 flexible, v4 many keys (KIP-699), v5 TRANSACTION_ABORTABLE (KIP-890),

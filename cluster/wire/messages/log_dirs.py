@@ -70,6 +70,17 @@ class DescribeLogDirsResult(Struct):
     is_cordoned: bool = field("5+")
     #: Log directories of partitions that are not in the metadata.
     strays: Array[str] = field("2+", tag=PRIVATE_TAG)
+    #: Sent, like `strays`, to clients that set `include_strays`.
+    damage: Array[DescribeLogDirsDamage] = field("2+", tag=PRIVATE_TAG + 1)
+
+
+class DescribeLogDirsDamage(Struct):
+    topic: str = field("2+")
+    partition_index: int32 = field("2+")
+    first_offset: int64 = field("2+")
+    last_offset: int64 = field("2+")
+    #: Whether no replica has a sound copy.
+    is_lost: bool = field("2+")
 
 
 class DescribeLogDirsTopic(Struct):

@@ -7,6 +7,7 @@ KIP-525 (configs in the response), KIP-599 (quotas).
 from __future__ import annotations
 
 from cluster.ids import Uuid
+from cluster.wire.messages.groups import PRIVATE_TAG
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32, int64
 
 #: v4 -1 for the default of the broker (KIP-464), v5 flexible, configs in the response (KIP-525), v6 quotas (KIP-599),
@@ -134,9 +135,16 @@ class DeleteRecordsTopic(Struct):
     partitions: Array[DeleteRecordsPartition] = field("0+")
 
 
+#: The `offset` of a request that gives up damaged records. Brokers that do not know this extension reject it.
+DAMAGED_RECORDS = -2
+
+
 class DeleteRecordsPartition(Struct):
     partition_index: int32 = field("0+")
     offset: int64 = field("0+")
+    #: With DAMAGED_RECORDS, the offsets to give up. Both are inclusive.
+    first_damaged_offset: int64 = field("2+", tag=PRIVATE_TAG)
+    last_damaged_offset: int64 = field("2+", default=-1, tag=PRIVATE_TAG + 1)
 
 
 class DeleteRecordsResponse(Response, api=DELETE_RECORDS):

@@ -151,6 +151,8 @@ class Replicas:
     def partitions(self) -> Iterator[Partition]:
         yield from self.found.values()
 
+    is_disk_full = False
+
     def on_storage_error(self, error: OSError) -> None:
         self.storage_errors.append(error)
 

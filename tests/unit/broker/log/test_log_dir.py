@@ -209,7 +209,7 @@ def test_a_log_of_many_segments_is_read_through_few_files(tmp_path: Path) -> Non
     for number in range(100):
         broker.log.append_as_leader(plain(b"%d" % number, timestamp=NOW + number), 0, NOW)
     broker.flush()
-    broker.directory._files._capacity = 4
+    broker.directory.files._capacity = 4
     assert broker.log.segment_count > 10
     assert read_values(broker.log, 100) == [b"%d" % number for number in range(100)]
     for number in range(100):

@@ -120,6 +120,7 @@ class Stream:
             wake=self._wake_follower,
             retry_later=self.retries.append,
             on_bad_batches=lambda partition, error: self.bad_batches.append((partition, error.code)),
+            on_damage=lambda error: None,
         )
 
     def follow(self) -> "Stream":

@@ -107,6 +107,8 @@ class House:
             group_commit=GroupCommit(flusher, clock, self.errors.append),
             fail_stop=self.ends.append,
             on_disk_full=self.errors.append,
+            on_damage=lambda error: None,
+            await_space=lambda reason: None,
         )
         self.keeper = LogMaintenance(
             logs=self.logs, replicas=self.replicas, flusher=flusher, clock=clock, properties=properties

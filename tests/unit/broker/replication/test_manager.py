@@ -68,6 +68,8 @@ def manager(folder: Path, disk: HostDisk | None = None) -> tuple[ReplicaManager,
         group_commit=GroupCommit(flusher, clock, lambda error: None),
         fail_stop=ends.append,
         on_disk_full=lambda error: None,
+        on_damage=lambda error: None,
+        await_space=lambda reason: None,
     )
     return replicas, logs, ends
 
@@ -109,15 +111,12 @@ def test_the_largest_batches_are_accepted_only_while_no_older_broker_is_register
     run(scene)
 
 
-def test_an_unreadable_log_is_fully_checked_at_the_next_start(tmp_path, monkeypatch):
+def test_an_unreadable_log_fails_the_read_and_does_not_end_the_process(tmp_path, monkeypatch):
     async def scene():
-        replicas, logs, ends = manager(tmp_path)
+        replicas, _, ends = manager(tmp_path)
         replicas.on_image(MetadataImage().apply(created(OLD, 0), 1, 1))
         partition = replicas.partition("t", 0)
         replicas.append(partition, records("precious"), 1, WALL_MS)
-        logs.flush(partition.log, partition.log.flush_plan())
-        checkpoint = tmp_path / "t-0" / "leader-epoch-checkpoint"
-        assert checkpoint.exists()
 
         def fail(*_):
             raise OSError(errno.EIO, "input/output error")
@@ -125,8 +124,7 @@ def test_an_unreadable_log_is_fully_checked_at_the_next_start(tmp_path, monkeypa
         monkeypatch.setattr(os, "pread", fail)
         with pytest.raises(KafkaError, match="the disk cannot read it"):
             replicas.read(partition, 0, 1000, 1, min_one_batch=True)
-        assert ["restart this node" in end for end in ends] == [True]
-        assert not checkpoint.exists()
+        assert ends == []
 
     run(scene)
 

@@ -42,7 +42,7 @@ def _public(message: MessageT) -> MessageT:
 
 def _forget_private(struct: Struct) -> None:
     for column in columns(type(struct)):
-        if column.tag == PRIVATE_TAG:
+        if (column.tag or 0) >= PRIVATE_TAG:
             setattr(struct, column.name, column.default)
             continue
         value = getattr(struct, column.name)
@@ -85,7 +85,7 @@ def _their_field(theirs: object, name: str) -> Any:
 
 def _assert_same(ours: Struct, theirs: object, version: int) -> None:
     for column in columns(type(ours)):
-        if version in column.versions and column.tag != PRIVATE_TAG:
+        if version in column.versions and (column.tag or 0) < PRIVATE_TAG:
             _assert_same_value(getattr(ours, column.name), _their_field(theirs, column.name), column, version)
 
 

@@ -474,7 +474,7 @@ def test_a_damaged_log_is_not_served_any_more(tmp_path: Path) -> None:
     (log_file,) = tmp_path.glob("t-0/*.log")
     log_file.write_bytes(log_file.read_bytes()[:20])
     assert parts(broker.ask(wanted(0), 12))[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
-    assert broker.replicas.partition("t", 0).offline_reason is not None
+    assert len(broker.replicas.storage_errors) == 1
     assert parts(broker.ask(wanted(0), 12))[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
 
 

@@ -184,7 +184,7 @@ def test_a_log_that_cannot_be_read_is_a_storage_error(tmp_path: Path) -> None:
     (log_file,) = tmp_path.glob("t-0/*.log")
     log_file.write_bytes(log_file.read_bytes()[:20])
     assert found(broker, asked(WALL_MS)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
-    assert broker.replicas.partition("t", 0).offline_reason is not None
+    assert len(broker.replicas.storage_errors) == 1
 
 
 # OffsetForLeaderEpoch.

@@ -1,0 +1,39 @@
+"""A file that holds disk space back, so that metadata can be written and records deleted when the disk is full."""
+
+from typing import Final
+
+from cluster.seams import Disk
+from cluster.storage import FREE_BYTES_MIN, RESERVE_FILE
+
+#: The reserve takes at most this part of a small disk.
+_DISK_FRACTION: Final = 8
+
+
+class DiskReserve:
+    """The reserve of one log directory. With `size_bytes` 0 there is none."""
+
+    def __init__(self, disk: Disk, size_bytes: int) -> None:
+        self._disk = disk
+        self._size_bytes = min(size_bytes, disk.size_bytes() // _DISK_FRACTION)
+
+    def hold(self) -> bool:
+        """Allocate the reserve unless that has been done. Return False if the disk is too full for it."""
+        disk, size = self._disk, self._size_bytes
+        if disk.exists(RESERVE_FILE) and disk.file_size(RESERVE_FILE) == size:
+            return True
+        self.release()
+        return not size or (disk.free_bytes() >= size + FREE_BYTES_MIN and disk.allocate(RESERVE_FILE, size))
+
+    def release(self) -> bool:
+        """Free the reserved space, and return whether there was any."""
+        try:
+            self._disk.unlink(RESERVE_FILE)
+        except FileNotFoundError:
+            return False
+        return True
+
+    def has_space_to_resume(self) -> bool:
+        """Return whether a full disk has regained enough space for the reserve, and as much again for records."""
+        needed = self._size_bytes + max(self._size_bytes, FREE_BYTES_MIN)
+        # Ask first, because a failing allocation briefly takes the space that the controller needs.
+        return self._disk.free_bytes() >= needed and self._disk.has_capacity(needed)

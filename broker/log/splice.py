@@ -1,0 +1,58 @@
+"""Replaces a range of bytes in a segment's log file.
+
+Bytes of the same length are overwritten in place: a crash can only leave the range damaged, as it was. Otherwise the
+file is copied, synced and renamed over the old one.
+"""
+
+from collections.abc import Iterator
+
+from broker.log import names
+from broker.log.cleaner.cleaner import CHUNK_BYTES, Step, SyncDue
+from broker.log.files import FileCache
+from broker.log.scan import read_or_zeros
+from broker.log.segment import Segment
+from cluster.storage import TEMPORARY_SUFFIX
+
+
+class Splice:
+    """Replaces the bytes from `start` to `end` of a sealed segment. Run `steps`, then call `install` or `abandon`."""
+
+    def __init__(self, files: FileCache, segment: Segment, start: int, end: int, replacement: bytes) -> None:
+        self.segment = segment
+        self._files = files
+        self._start = start
+        self._end = end
+        self._replacement = replacement
+        self._path = segment.path(names.LOG_SUFFIX)
+        self._temporary = self._path + TEMPORARY_SUFFIX
+        self._new = files.disk.open(self._temporary, create=True)
+        self.size = segment.size - (end - start) + len(replacement)
+
+    def steps(self) -> Iterator[Step]:
+        """Write the new file. The caller must stop if the segment changes between two steps."""
+        self._new.truncate(0)
+        yield from self._copy(0, self._start, 0)
+        self._new.pwrite((self._replacement,), self._start)
+        yield from self._copy(self._end, self.segment.size, self._start + len(self._replacement))
+        yield SyncDue(files=(self._new,))
+
+    def _copy(self, start: int, end: int, target: int) -> Iterator[Step]:
+        for position in range(start, end, CHUNK_BYTES):
+            chunk = read_or_zeros(self.segment.file, min(CHUNK_BYTES, end - position), position)
+            self._new.pwrite((chunk,), target + position - start)
+            yield None
+
+    def install(self) -> None:
+        """Durably replace the segment's file, which must not be held open. The indexes are rebuilt when needed."""
+        self._new.close()
+        self.segment.remove_indexes()
+        self._files.discard(self._path)
+        self._files.disk.rename(self._temporary, self._path)
+        self.segment.on_file_replaced(self.size)
+        self._files.disk.fsync_dir(self._path.rpartition("/")[0])
+
+    def abandon(self) -> None:
+        """Remove the new file unless it was installed."""
+        self._new.close()
+        if self._files.disk.exists(self._temporary):
+            self._files.disk.unlink(self._temporary)

@@ -1,0 +1,355 @@
+"""Repairs damaged logs with copies from the other replicas, while the broker serves everything else.
+
+Readers and the scrubber report damage here. Its extent is recorded on the segment, where it stops reads of those
+offsets only. Each round asks the other replicas for the range and writes the best copy over it. A range that no replica
+has stays recorded until one does, or until the operator gives it up.
+"""
+
+import logging
+from collections.abc import Callable
+from typing import NamedTuple
+
+from broker.log import names
+from broker.log.damage import Copy, StoredLog, check_batches, disputes_epochs, has_gaps, is_stored_alike, usable_part
+from broker.log.log_dir import LogDir
+from broker.log.scan import Damage, LogCorrupt
+from broker.log.segment import Segment
+from broker.replication.flusher import Flusher
+from broker.replication.manager import ReplicaManager
+from broker.replication.replica_copies import ReplicaCopies
+from broker.replication.segment_access import PAUSE_MS, SegmentAccess
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicIdPartition, TopicPartition
+from cluster.metadata.features import REPLICA_COPIES_MIN_LEVEL
+from cluster.metadata.image import PartitionImage
+from cluster.records.batch import iterate_batches
+from cluster.records.record import build_empty_batch
+from cluster.seams import Clock, Net, Unreadable
+from cluster.wakeup import Wakeup
+
+log = logging.getLogger(__name__)
+
+#: The backoff after a round in which some range could not be repaired.
+RETRY_MS = 1000
+
+
+class DamagedRange(NamedTuple):
+    """Offsets that this replica cannot serve. `next_offset` is exclusive."""
+
+    partition: TopicPartition
+    first_offset: int
+    next_offset: int
+    #: Whether all other replicas have responded that they have no sound copy either.
+    is_lost: bool
+
+
+class LogRepair:
+    """`restart` hands over this broker's leaderships and starts it again, for the reason given."""
+
+    def __init__(
+        self,
+        *,
+        broker_id: int,
+        logs: LogDir,
+        replicas: ReplicaManager,
+        net: Net,
+        flusher: Flusher,
+        clock: Clock,
+        restart: Callable[[str], None],
+    ) -> None:
+        self._broker_id = broker_id
+        self._logs = logs
+        self._replicas = replicas
+        self._flusher = flusher
+        self._clock = clock
+        self._restart = restart
+        self._copies = ReplicaCopies(
+            net=net,
+            logs=logs,
+            image=lambda: replicas.image,
+            on_damage=self._on_damaged_offset,
+            on_storage_error=replicas.on_storage_error,
+        )
+        self._wakeup = Wakeup()
+        #: For each segment with a failed read, the position of the failure, or None if that is unknown.
+        self._suspects: dict[tuple[TopicPartition, Segment], int | None] = {}
+        #: The logs with recorded damage, each with the ranges that the last round found no copy of, by first offset.
+        self._damaged: dict[TopicPartition, dict[int, DamagedRange]] = {}
+        #: For each damaged log, the ranges that the operator has given up: the next offset by the first.
+        self._given_up: dict[TopicPartition, dict[int, int]] = {}
+        #: Totals since the process started.
+        self.repaired_ranges = 0
+        self.repaired_bytes = 0
+
+    # Reports.
+
+    def on_unreadable(self, error: Unreadable) -> None:
+        """Handle a read that failed because a file is damaged."""
+        directory, _, file_name = error.path.partition("/")
+        name, parsed = names.parse_partition_directory(directory), names.parse_segment_file(file_name)
+        stored = None if name is None else self._logs.stored(name)
+        if name is None or stored is None or parsed is None:
+            self._recover_at_restart(error.path, str(error))
+            return
+        segment = stored.segments.floor(parsed[0])
+        if parsed[1] in (names.INDEX_SUFFIX, names.TIME_INDEX_SUFFIX):
+            segment.remove_indexes()
+        elif parsed[1] != names.LOG_SUFFIX:
+            self._recover_at_restart(error.path, str(error))
+        else:
+            self._suspect(name, segment, error.position if isinstance(error, LogCorrupt) else None)
+
+    def _on_damaged_offset(self, name: TopicPartition, offset: int) -> None:
+        stored = self._logs.stored(name)
+        if stored is None or any(each.first_offset <= offset < each.next_offset for _, each in stored.damage()):
+            return
+        self._suspect(name, stored.segments.floor(offset), None)
+
+    def _suspect(self, name: TopicPartition, segment: Segment, position: int | None) -> None:
+        if position is None or not any(
+            each.start <= position < max(each.end, each.start + 1) for each in segment.damage
+        ):
+            self._suspects[name, segment] = position
+            self._wakeup.set()
+
+    def on_damage(self, access: SegmentAccess, damage: Damage) -> None:
+        """Record damage whose extent is known."""
+        if damage in access.segment.damage:
+            return
+        access.segment.add_damage(damage)
+        self._damaged.setdefault(access.name, {})
+        self._wakeup.set()
+        log.error(
+            "%s: %s damaged (bytes %d to %d of %s) and not served until repaired",
+            access.name,
+            f"{_offsets(damage.first_offset, damage.next_offset)} are" if damage.has_offsets else "extra bytes are",
+            damage.start,
+            damage.end,
+            self._logs.disk.full_path(access.segment.path(names.LOG_SUFFIX)),
+        )
+
+    # For the operator.
+
+    def damaged_ranges(self) -> list[DamagedRange]:
+        """Return the offsets that are known to be damaged and are not repaired yet."""
+        ranges = []
+        for name in sorted({*self._damaged, *self._logs.corrupt}):
+            stored, unavailable = self._logs.stored(name), self._damaged.get(name, {})
+            found = [
+                unavailable.get(each.first_offset, DamagedRange(name, each.first_offset, each.next_offset, False))
+                for _, each in ([] if stored is None else stored.damage())
+                if each.has_offsets
+            ]
+            if not found and name in self._logs.corrupt:
+                found = [DamagedRange(name, 0, max(self._logs.recovery_point_of(name), 1), False)]
+            ranges += found
+        return ranges
+
+    def give_up(self, name: TopicPartition, first_offset: int, next_offset: int) -> None:
+        """Remove a damaged range from the log, unless the next round finds a copy. Raises KafkaError."""
+        if not any(each[1:3] == (first_offset, next_offset) for each in self._damaged.get(name, {}).values()):
+            offsets = _offsets(first_offset, next_offset)
+            raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{offsets} of {name} are not waiting for a copy")
+        self._given_up.setdefault(name, {})[first_offset] = next_offset
+        self._wakeup.set()
+
+    # Rounds.
+
+    async def run(self) -> None:
+        while True:
+            try:
+                await self._round()
+            except OSError as error:
+                self._replicas.on_storage_error(error)
+                await self._clock.sleep_ms(RETRY_MS)
+            if self._damaged or self._logs.corrupt:
+                timer = self._clock.call_later_ms(RETRY_MS, self._wakeup.set)
+                await self._wakeup.wait()
+                timer.cancel()
+            else:
+                await self._wakeup.wait()
+            await self._clock.sleep_ms(PAUSE_MS)
+
+    async def _round(self) -> None:
+        while self._suspects:
+            (name, segment), position = self._suspects.popitem()
+            await self._locate(SegmentAccess(self._logs, name, segment), position)
+        for name in tuple(self._logs.corrupt):
+            await self._locate_load_failure(name)
+        for name in tuple(self._damaged):
+            stored = self._logs.stored(name)
+            known = [] if stored is None else stored.damage()
+            if not known:
+                self._damaged.pop(name, None)
+                self._given_up.pop(name, None)
+            for access, damage in [(SegmentAccess(self._logs, name, segment), each) for segment, each in known]:
+                await self._repair(access, damage)
+
+    async def _locate(self, access: SegmentAccess, position: int | None) -> None:
+        """Record the damage at `position`, or all damage in the segment if that is None."""
+        segment = access.segment
+        if access.current() is None:
+            return
+        start, offset = (0, segment.base_offset) if position is None else segment.indexed_start_before(position)
+        while (stored := access.current()) is not None:
+            checked = check_batches(stored, segment, start, offset)
+            if checked.damage is not None and (stored.is_loaded or checked.damage.first_offset < stored.end_offset):
+                self.on_damage(access, checked.damage)
+            start, offset = checked.position, checked.offset
+            if checked.is_at_end or (position is not None and start > position):
+                return
+            await self._clock.sleep_ms(PAUSE_MS)
+
+    async def _locate_load_failure(self, name: TopicPartition) -> None:
+        """Record the damage that kept a log from being loaded. If there is none to repair, fetch the whole log."""
+        stored, error = self._logs.stored(name), self._logs.corrupt.get(name)
+        if stored is not None and error is not None and not stored.damage():
+            for segment in stored.segments:
+                if segment.path(names.LOG_SUFFIX) == error.path:
+                    await self._locate(SegmentAccess(self._logs, name, segment), None)
+        if stored is None or not stored.damage():
+            self._replicas.refetch(name)
+
+    async def _repair(self, access: SegmentAccess, damage: Damage) -> None:
+        name, stored = access.name, access.current()
+        topic = self._replicas.image.topic(name.topic)
+        if stored is None or topic is None or name.partition >= len(topic.partitions):
+            return
+        if not self._logs.belongs_to(name, topic.topic_id):
+            return
+        if damage.start == damage.end and stored.is_loaded:
+            # The missing segment's aborted transactions cannot be copied, so the whole log must be fetched again.
+            path = access.segment.path(names.LOG_SUFFIX)
+            self._recover_at_restart(path, f"{name}: {_offsets(damage.first_offset, damage.next_offset)} are missing")
+            return
+        key, state = TopicIdPartition(topic.topic_id, name.partition), topic.partitions[name.partition]
+        offset = max(damage.first_offset, stored.start_offset)
+        while offset < damage.next_offset:
+            responses = await self._request_copies(key, state, offset, damage)
+            stored = access.current()
+            if stored is None or damage not in access.segment.damage:
+                return
+            copies = [copy for copy in responses.values() if copy is not None]
+            usable = [part for copy in copies if (part := usable_part(stored, damage, copy)) is not None]
+            if usable and damage.start < damage.end:
+                await self._replace(access, stored, damage, max(usable, key=lambda copy: _rank(copy, damage)))
+                return
+            if disputes_epochs(stored, access.segment, damage, copies):
+                self._recover_at_restart(str(name), f"{name}: {names.LEADER_EPOCH_CHECKPOINT} is damaged")
+                return
+            given_up_until = self._given_up.get(name, {}).get(offset)
+            if given_up_until is None:
+                self._on_no_copy(name, stored, damage, offset, state, responses)
+                return
+            log.warning("%s: %s are given up, as the operator requested", name, _offsets(offset, given_up_until))
+            offset = given_up_until
+        await self._replace(access, stored, damage, Copy(b"", damage.next_offset))
+
+    async def _request_copies(
+        self, key: TopicIdPartition, state: PartitionImage, offset: int, damage: Damage
+    ) -> dict[int, Copy | None]:
+        """Ask the other replicas, those in sync first, until one has a copy of exactly the damaged size."""
+        responses: dict[int, Copy | None] = {}
+        for broker_id in dict.fromkeys((*state.isr, *state.replicas)):
+            if broker_id != self._broker_id:
+                copy = responses[broker_id] = await self._copies.request(broker_id, key, offset, damage.next_offset)
+                if copy is not None and _fits_exactly(copy, damage) and broker_id in state.isr:
+                    break
+        return responses
+
+    async def _replace(self, access: SegmentAccess, stored: StoredLog, damage: Damage, copy: Copy) -> None:
+        """Write `copy` in place of the damaged bytes. If it covers only their first offsets, the rest stays damaged."""
+        name, segment, batches = access.name, access.segment, copy.batches
+        is_complete, leaves_gaps = copy.next_offset >= damage.next_offset, has_gaps(copy, damage.first_offset)
+        if leaves_gaps:
+            self._logs.allow_gaps(name)
+        is_prefix = not is_complete and len(batches) < damage.size and is_stored_alike(segment, damage, batches)
+        # Positions of other damage in this segment change with a splice, so the segment is then checked as a whole.
+        recheck_at = None
+        if _fits_exactly(copy, damage) or is_prefix:
+            recheck_at = damage.start
+            segment.overwrite(damage, batches)
+            await self._flusher.sync((), (segment.path(names.LOG_SUFFIX),), ())
+        else:
+            if is_complete and leaves_gaps and damage.next_offset == stored.end_offset:
+                batches = _ending_at(stored, batches, damage.next_offset)
+            end = damage.end if is_complete else damage.start
+            if not await access.splice(damage.start, end, batches, self._flusher, self._clock):
+                return
+        self._damaged.get(name, {}).pop(damage.first_offset, None)
+        if copy.batches:
+            self.repaired_ranges += 1
+            self.repaired_bytes += len(copy.batches)
+            log.warning(
+                "%s: %s are repaired from another replica", name, _offsets(damage.first_offset, copy.next_offset)
+            )
+        if stored.is_loaded:
+            self._suspect(name, segment, recheck_at)
+        elif self._logs.stored(name) is stored:
+            self._replicas.reload(name)
+            self._wakeup.set()
+
+    def _on_no_copy(
+        self,
+        name: TopicPartition,
+        stored: StoredLog,
+        damage: Damage,
+        offset: int,
+        state: PartitionImage,
+        responses: dict[int, Copy | None],
+    ) -> None:
+        """Handle a round in which no replica had a usable copy of `offset`."""
+        undamaged = {broker for broker, copy in responses.items() if copy is not None and copy.damaged_until < 0}
+        if not stored.is_loaded:
+            leader_cannot_help = state.leader in undamaged or self._runs_earlier_release(state.leader)
+            if leader_cannot_help and self._replicas.refetch(name):
+                return
+        elif self._blocks_replication(name, offset) and undamaged.intersection(state.isr):
+            self._restart(f"{name}: offset {offset} was damaged before it was replicated, so another replica must lead")
+            return
+        ends = [copy.damaged_until for copy in responses.values() if copy is not None and copy.damaged_until > offset]
+        silent = sorted(broker for broker, copy in responses.items() if copy is None)
+        is_lost = not silent and not any(copy is not None and copy.batches for copy in responses.values())
+        found = DamagedRange(name, offset, min([damage.next_offset, *ends]), is_lost)
+        unavailable = self._damaged.setdefault(name, {})
+        if unavailable.get(damage.first_offset) != found:
+            unavailable[damage.first_offset] = found
+            advice = f"waiting for brokers {silent}" if silent else "see `blumfeld topic give-up --help`"
+            log.error("%s: no sound copy of %s was found: %s", name, _offsets(offset, found.next_offset), advice)
+
+    def _runs_earlier_release(self, broker_id: int) -> bool:
+        brokers = self._replicas.image.brokers
+        return broker_id in brokers and brokers[broker_id].feature_level_max < REPLICA_COPIES_MIN_LEVEL
+
+    def _blocks_replication(self, name: TopicPartition, offset: int) -> bool:
+        """Return whether this broker leads the partition, and `offset` is not committed yet."""
+        return any(each.log.partition == name and offset >= each.high_watermark for each in self._replicas.leaders())
+
+    def _recover_at_restart(self, path: str, reason: str) -> None:
+        """Rebuild everything that is derived from the batches of the log that contains `path`."""
+        self._logs.force_full_recovery(path)
+        name = names.parse_partition_directory(path.partition("/")[0])
+        if name is not None and name in self._logs.corrupt:
+            self._replicas.reload(name)
+        else:
+            self._restart(reason)
+
+
+def _offsets(first_offset: int, next_offset: int) -> str:
+    return f"offsets {first_offset} to {next_offset - 1}"
+
+
+def _fits_exactly(copy: Copy, damage: Damage) -> bool:
+    return copy.next_offset >= damage.next_offset and len(copy.batches) == damage.size
+
+
+def _rank(copy: Copy, damage: Damage) -> tuple[bool, int, int]:
+    """Prefer the copy that is compacted as this replica was, then the one with more offsets, then the smaller one."""
+    return _fits_exactly(copy, damage), copy.next_offset, -len(copy.batches)
+
+
+def _ending_at(stored: StoredLog, batches: bytes, end_offset: int) -> bytes:
+    """Return `batches` with an empty batch added if they end before `end_offset`. A log must not end in a gap."""
+    if any(header.next_offset == end_offset for _, header in iterate_batches(batches)):
+        return batches
+    return batches + build_empty_batch(end_offset - 1, end_offset, max(stored.epochs.epoch_of(end_offset - 1), 0))

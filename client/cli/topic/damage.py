@@ -1,0 +1,66 @@
+"""Implements `topic give-up`. Imported only when it runs."""
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from client.admin.admin import Admin
+from client.admin.cluster import DamagedOffsets
+from client.cli.failures import CommandFailed
+from client.cli.options import Target
+from client.cli.terminal import echo
+from client.cli.topic.run import require_topic
+from client.network.retry import Deadline
+from cluster.errors import KafkaError
+from cluster.host.clock import SystemClock
+
+_CHECK_INTERVAL_MS: Final = 200
+
+
+async def give_up(target: Target, name: str, partitions: Sequence[int], *, force: bool, dry_run: bool) -> None:
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        await require_topic(admin, name, partitions)
+        found = await _damage(admin, name, partitions)
+        if not found:
+            echo(f"no damage is known in {name}")
+        if dry_run:
+            for node_id, damage in found:
+                echo(
+                    f"{damage} on broker {node_id}: {'no sound copy is left' if damage.is_lost else 'a copy may exist'}"
+                )
+            return
+        for node_id, damage in found:
+            if not (damage.is_lost or force):
+                raise CommandFailed(
+                    f"broker {node_id} is still looking for a copy of {damage}: start all replicas, or use --force"
+                )
+        for node_id, damage in found:
+            try:
+                await admin.give_up_damaged(node_id, damage)
+            except KafkaError:
+                # This replica may already have copied the gap from one that was told first.
+                if (node_id, damage) in await _damage(admin, name, partitions):
+                    raise
+        deadline = Deadline(SystemClock(), target.timeout_ms)
+        while set(found).intersection(await _damage(admin, name, partitions)):
+            if not deadline.remaining_ms():
+                raise CommandFailed("the brokers are still rewriting their segments: see blumfeld cluster status")
+            await asyncio.sleep(_CHECK_INTERVAL_MS / 1000)
+    for damage in dict.fromkeys(damage for _, damage in found):
+        echo(f"gave up {damage}")
+
+
+async def _damage(admin: Admin, name: str, partitions: Sequence[int]) -> list[tuple[int, DamagedOffsets]]:
+    """Return the damage in these partitions, each with its broker. Raises KafkaError if a broker does not respond."""
+    found = []
+    for node_id, dirs in (await admin.describe_log_dirs()).items():
+        if isinstance(dirs, KafkaError):
+            raise dirs
+        found += [
+            (node_id, damage)
+            for each in dirs
+            for damage in each.damage
+            if damage.partition.topic == name and (not partitions or damage.partition.partition in partitions)
+        ]
+    return found

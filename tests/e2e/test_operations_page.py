@@ -1,0 +1,31 @@
+"""The commands of docs/operations.md run as they stand there, but for their ports."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from node.local.free_ports import free_ports
+from tests.e2e.test_testing_page import run
+
+PAGE = (Path(__file__).parents[2] / "docs" / "operations.md").read_text()
+
+
+def run_section(folder, heading):
+    """Run the commands of one section, and return their output."""
+    section = PAGE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    port = free_ports(3)
+    commands = "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)).replace(
+        "--detach", f"--detach --port {port}"
+    )
+    bootstrap = ",".join(f"127.0.0.1:{port + number}" for number in range(3))
+    stop = "trap 'blumfeld down --dir lab || true' EXIT\n"
+    return run(folder, "sh", "-ec", stop + commands, KAFKA_BOOTSTRAP_SERVERS=bootstrap)
+
+
+@pytest.mark.parametrize(
+    ("heading", "expected"),
+    [("A full disk", "clicks/0 begins at offset 0"), ("Damage", "no damage is known"), ("Lost disks", "first\n")],
+)
+def test_the_commands_of_a_section_work(tmp_path, heading, expected):
+    assert expected in run_section(tmp_path, heading)

@@ -1,0 +1,397 @@
+"""Three replicas whose logs are damaged, with their scrubbers and repairs, in virtual time."""
+
+import asyncio
+import random
+
+import pytest
+
+from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
+from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.config import LogConfig
+from broker.log.log_dir import open_log_dir
+from broker.log.scan import LogCorrupt
+from broker.replication.flusher import Flusher
+from broker.replication.follower_streams import FollowerStreams
+from broker.replication.group_commit import GroupCommit
+from broker.replication.manager import ReplicaManager
+from broker.replication.repair import DamagedRange, LogRepair
+from broker.replication.scrubber import Scrubber
+from broker.replication.space_reclaimer import reclaim_space
+from broker.replication.topic_configs import TopicConfigs
+from cluster.config.properties import BrokerProperties
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition, Uuid
+from cluster.records.batch import iterate_batches, stamp
+from cluster.records.record import ControlType
+from cluster.seams import Unavailable
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
+from tests.sim.disk import Medium, SimDisk
+from tests.unit.broker.api.rig import cluster_image, partition_image
+from tests.unit.broker.log.logs import NOW, idempotent, marker, plain, read_bytes, records_of
+from tests.unit.controller.fakes import FakeNet, Hub, Spawner
+
+NAME = TopicPartition("t", 0)
+PROPERTIES = BrokerProperties.of(
+    {
+        "log.segment.bytes": "1024",
+        "log.index.interval.bytes": "200",
+        "log.retention.ms": "-1",
+        "blumfeld.log.scrub.backoff.ms": "5000",
+    }
+)
+#: Batches of two records each.
+BATCHES = 30
+
+
+class Calls:
+    """The network of one broker, for calls only."""
+
+    def __init__(self, brokers):
+        self._brokers = brokers
+        self.handler = None
+
+    def serve_call(self, _method, handler):
+        self.handler = handler
+
+    async def call(self, peer, _method, request, _timeout_ms):
+        await asyncio.sleep(0.001)
+        for broker in self._brokers:
+            if broker.tasks and broker.image.brokers[broker.broker_id].node_endpoint == peer:
+                return await broker.net.handler("broker-0", request)
+        raise Unavailable("down")
+
+
+class Broker:
+    def __init__(self, broker_id, brokers, policy):
+        self.broker_id = broker_id
+        self.medium = Medium(broker_id)
+        self.net = Calls(brokers)
+        self.image = cluster_image({"t": [partition_image(leader=-1)]}, topic_configs={"t": {"cleanup.policy": policy}})
+        self.restarts = []
+        self.tasks = []
+
+    def start(self):
+        disk, clock = SimDisk(self.medium), LoopClock()
+        self.flusher, configs = Flusher(disk), TopicConfigs(PROPERTIES, self.broker_id)
+        self.logs = open_log_dir(disk, cluster_id="c", node_id=self.broker_id, new_directory_id=Uuid(b"d" * 16))
+        self.logs.load(lambda _: configs.log_config(self.image, "t"))
+        followers = FollowerStreams(
+            net=FakeNet(Hub(), "broker"),
+            clock=clock,
+            spawner=Spawner(),
+            flusher=self.flusher,
+            broker_id=self.broker_id,
+            broker_epoch=lambda: 1,
+            endpoint_of=lambda _: None,
+            on_storage_error=pytest.fail,
+        )
+        self.replicas = ReplicaManager(
+            broker_id=self.broker_id,
+            logs=self.logs,
+            configs=configs,
+            clock=clock,
+            followers=followers,
+            group_commit=GroupCommit(self.flusher, clock, pytest.fail),
+            fail_stop=pytest.fail,
+            on_disk_full=pytest.fail,
+            on_damage=lambda error: self.repair.on_unreadable(error),
+            await_space=pytest.fail,
+        )
+        self.repair = LogRepair(
+            broker_id=self.broker_id,
+            logs=self.logs,
+            replicas=self.replicas,
+            net=self.net,
+            flusher=self.flusher,
+            clock=clock,
+            restart=self.restarts.append,
+        )
+        scrubber = Scrubber(
+            logs=self.logs,
+            clock=clock,
+            properties=PROPERTIES,
+            on_damage=self.repair.on_damage,
+            on_storage_error=self.replicas.on_storage_error,
+        )
+        self.replicas.on_image(self.image)
+        self.tasks = [asyncio.ensure_future(self.repair.run()), asyncio.ensure_future(scrubber.run())]
+
+    def kill(self):
+        self.check_tasks()
+        for task in self.tasks:
+            task.cancel()
+        self.tasks = []
+        self.logs.abandon()
+
+    def check_tasks(self):
+        for task in self.tasks:
+            assert not task.done(), task.exception()
+
+    @property
+    def log(self):
+        return self.logs.logs[NAME]
+
+    def append(self, batches):
+        self.log.append_as_follower(batches)
+        self.replicas.partition(*NAME).high_watermark = self.log.log_end_offset
+        self.logs.flush(self.log, self.log.flush_plan())
+        self.logs.write_recovery_points()
+        self.logs.write_high_watermarks(self.replicas.high_watermarks())
+
+    def files(self, suffix):
+        return [inode for path, inode in sorted(self.medium.files().items()) if path.endswith(suffix)]
+
+    def flip(self, offset, within=70, bit=0):
+        """Flip a bit of the batch that starts at `offset`."""
+        for inode in self.files(".log"):
+            for position, header in iterate_batches(bytes(inode.content)):
+                if header.base_offset == offset:
+                    inode.rot[position + within] = 1 << bit
+
+    def read(self, offset):
+        partition = self.replicas.partition(*NAME)
+        return self.replicas.read(partition, offset, 1 << 20, self.log.log_end_offset, min_one_batch=True).data
+
+    def offsets(self):
+        return [record.offset for record in records_of(read_bytes(self.log))]
+
+    def compact(self):
+        dirty = dirty_part_of(self.log, now_ms=NOW, high_watermark=self.log.log_end_offset)
+        for _ in CompactionPass(self.log, dirty, OffsetMap.of_size(1 << 16), NOW).steps():
+            pass
+
+
+def stamped(batch, offset, epoch=0):
+    stamp(batch, offset, epoch)
+    return bytes(batch)
+
+
+def three_replicas(policy="delete"):
+    """Return brokers with equal logs, and their batches. Every third batch has a key that no later batch has."""
+    brokers = []
+    brokers += [Broker(broker_id, brokers, policy) for broker_id in (1, 2, 3)]
+    batches = [
+        stamped(plain(b"a" * 20, b"b" * 20, key=b"%02d" % (n if n % 3 == 0 else 99), timestamp=NOW + n), 2 * n, n // 7)
+        for n in range(BATCHES)
+    ]
+    for broker in brokers:
+        broker.start()
+        broker.append(b"".join(batches))
+        if policy == "compact":
+            broker.log.allow_gaps()
+    return brokers, b"".join(batches)
+
+
+async def settle(brokers):
+    await asyncio.sleep(12)
+    for broker in brokers:
+        broker.check_tasks()
+
+
+def assert_whole(brokers, expected):
+    for broker in brokers:
+        assert broker.repair.damaged_ranges() == []
+        assert not any(inode.rot for inode in broker.files(".log"))
+        assert read_bytes(broker.log) == expected
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+@pytest.mark.parametrize("offset", [0, 8, 14, 2 * BATCHES - 2])
+def test_a_flipped_bit_in_any_byte_of_a_batch_is_never_served_and_a_read_gets_it_repaired(policy, offset):
+    async def scene():
+        brokers, expected = three_replicas(policy)
+        rng, size = random.Random(offset), len(expected) // BATCHES
+        for within in range(size):
+            brokers[0].flip(offset, within, rng.randrange(8))
+            for start in (0, max(offset - 2, 0), offset):
+                try:
+                    assert brokers[0].read(start) in expected
+                except KafkaError:
+                    continue
+            await asyncio.sleep(0.1)
+            assert_whole(brokers[:1], expected)
+
+    run(scene)
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+@pytest.mark.parametrize("is_killed", [False, True])
+@pytest.mark.parametrize("seed", range(6))
+def test_logs_end_whole_although_every_batch_is_damaged_in_two_of_three_copies(policy, is_killed, seed):
+    async def scene():
+        brokers, expected = three_replicas(policy)
+        rng = random.Random(seed)
+        for number in range(BATCHES):
+            for broker in rng.sample(brokers, 2):
+                broker.flip(2 * number, rng.randrange(21 if seed % 2 else 110), rng.randrange(8))
+        for broker in brokers if is_killed else ():
+            broker.kill()
+            broker.start()
+        await asyncio.sleep(60)
+        await settle(brokers)
+        assert_whole(brokers, expected)
+
+    run(scene)
+
+
+def test_only_the_damaged_batch_is_copied_and_all_others_are_served_meanwhile():
+    async def scene():
+        brokers, expected = three_replicas()
+        first, *others = brokers
+        for broker in others:
+            broker.kill()
+        first.flip(8, within=10)
+        await settle(brokers)
+        assert first.repair.damaged_ranges() == [DamagedRange(NAME, 8, 10, is_lost=False)]
+        assert [record.offset for record in records_of(first.read(0))] == list(range(8))
+        assert records_of(first.read(10))[0].offset == 10
+        others[0].start()
+        await settle(brokers)
+        assert_whole([first], expected)
+        assert first.repair.repaired_bytes == len(expected) // BATCHES
+
+    run(scene)
+
+
+@pytest.mark.parametrize("compacted", [[0], [1, 2]])
+def test_a_compacted_log_is_repaired_from_replicas_that_are_compacted_differently(compacted):
+    async def scene():
+        brokers, _ = three_replicas("compact")
+        for number in compacted:
+            brokers[number].compact()
+        kept = set(brokers[compacted[0]].offsets())
+        for offset in (6, 8, 10, 12):
+            brokers[0].flip(offset)
+        await settle(brokers)
+        assert brokers[0].repair.damaged_ranges() == []
+        offsets = brokers[0].offsets()
+        assert kept <= set(offsets)
+        assert offsets == sorted(set(offsets))
+        brokers[0].kill()
+        brokers[0].start()
+        assert brokers[0].offsets() == offsets
+
+    run(scene)
+
+
+def test_a_replica_whose_log_has_diverged_is_not_copied_from():
+    async def scene():
+        brokers, _ = three_replicas()
+        for broker, epoch in zip(brokers, (6, 5, 5), strict=True):
+            broker.append(stamped(plain(b"%d" % epoch * 20), 2 * BATCHES, epoch))
+        brokers[0].flip(2 * BATCHES)
+        await settle(brokers)
+        with pytest.raises(KafkaError):
+            brokers[0].read(2 * BATCHES)
+
+    run(scene)
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+@pytest.mark.parametrize("lost", [8, 2 * BATCHES - 4, 2 * BATCHES - 2])
+def test_exactly_the_offsets_without_a_sound_copy_are_named_and_can_be_given_up(lost, is_killed):
+    async def scene():
+        brokers, _ = three_replicas()
+        for broker in brokers:
+            broker.flip(lost)
+        # The neighbours of the lost batch have sound copies.
+        brokers[0].flip(lost - 2)
+        brokers[0].flip(lost + 2)
+        for broker in brokers if is_killed else ():
+            broker.kill()
+            broker.start()
+        await settle(brokers)
+        for broker in brokers:
+            assert broker.repair.damaged_ranges() == [DamagedRange(NAME, lost, lost + 2, is_lost=True)]
+        with pytest.raises(KafkaError):
+            brokers[0].repair.give_up(NAME, lost, lost + 4)
+        brokers[0].repair.give_up(NAME, lost, lost + 2)
+        await settle(brokers)
+        for broker in brokers:
+            assert broker.repair.damaged_ranges() == []
+            broker.kill()
+            broker.start()
+            assert broker.offsets() == [offset for offset in range(2 * BATCHES) if offset not in (lost, lost + 1)]
+            assert broker.log.log_end_offset == 2 * BATCHES
+
+    run(scene)
+
+
+def test_unreadable_sectors_are_repaired():
+    async def scene():
+        brokers, expected = three_replicas()
+        brokers[0].files(".log")[1].unreadable.append((0, 512))
+        await settle(brokers)
+        assert_whole(brokers, expected)
+
+    run(scene)
+
+
+@pytest.mark.parametrize(
+    "suffix", [".index", ".timeindex", ".txnindex", "epoch-checkpoint", "partition.metadata", "point-offset-checkpoint"]
+)
+def test_the_scrubber_rewrites_a_damaged_file_beside_the_log(suffix):
+    async def scene():
+        brokers, _ = three_replicas()
+        aborted = (idempotent(7, 0, b"x", transactional=True), marker(7, ControlType.ABORT))
+        brokers[0].append(b"".join(stamped(batch, 2 * BATCHES + n, 5) for n, batch in enumerate(aborted)))
+        content = bytes(brokers[0].files(suffix)[0].content)
+        for position in range(0, len(content), 3):
+            brokers[0].files(suffix)[0].rot[position] = 1
+            await settle(brokers)
+            assert brokers[0].files(suffix)[0].read("", 0, 1000) == content
+
+    run(scene)
+
+
+def test_an_epoch_checkpoint_that_was_damaged_while_the_broker_was_down_is_rebuilt_and_no_record_counts_as_lost():
+    async def scene():
+        brokers, expected = three_replicas()
+        brokers[0].kill()
+        (checkpoint,) = brokers[0].files("epoch-checkpoint")
+        checkpoint.rot[checkpoint.content.index(b"1 14") + 3] = 2
+        brokers[0].start()
+        await settle(brokers)
+        assert "leader-epoch-checkpoint is damaged" in brokers[0].restarts[0]
+        brokers[0].kill()
+        brokers[0].start()
+        await settle(brokers)
+        assert_whole(brokers, expected)
+
+    run(scene)
+
+
+def test_a_truncation_that_meets_damage_changes_nothing_until_that_is_repaired():
+    async def scene():
+        brokers, expected = three_replicas()
+        log = brokers[0].log
+        brokers[0].flip(2)
+        with pytest.raises(LogCorrupt):
+            log.truncate_to(4)
+        assert log.log_end_offset == 2 * BATCHES
+        await settle(brokers)
+        brokers[0].flip(4)
+        assert log.truncate_to(4) == 4
+        assert read_bytes(log) == expected[: 2 * len(expected) // BATCHES]
+
+    run(scene)
+
+
+def test_deleted_records_free_their_space_although_their_segment_ends_in_unreplicated_ones():
+    async def scene():
+        (broker, *_), _ = three_replicas()
+        end = 2 * BATCHES
+        broker.log.update_config(LogConfig(retention_ms=-1))
+        broker.append(stamped(plain(bytes(200_000)), end, 5))
+        broker.log.append_as_follower(stamped(plain(b"unreplicated"), end + 1, 6))
+        broker.log.increment_log_start_offset(end + 1)
+        await reclaim_space(broker.logs, broker.replicas.partition(*NAME), broker.flusher, LoopClock())
+        assert broker.log.size_bytes < 200
+        await settle([broker])
+        assert broker.repair.damaged_ranges() == []
+        broker.kill()
+        broker.start()
+        assert broker.offsets() == [end + 1]
+
+    run(scene)
