@@ -1,7 +1,7 @@
-"""Disks that rot, fill up and forget while a node is down, or while it runs.
+"""Disks that are corrupted, fill up or lose files while a node is stopped or running.
 
-A node repairs its data, or stays out and logs why. Whatever was acknowledged stays, the other nodes go on, and
-in the end all replicas hold the same bytes.
+A node repairs its data, or refuses to join and logs why. No acknowledged record is lost, the other nodes keep running,
+and in the end all replicas are identical.
 """
 
 import os
@@ -28,11 +28,11 @@ from tests.e2e.processes import is_running
 from tests.e2e.raw import Raw
 
 NODES = (1, 2, 3)
-#: The node whose disk is hit.
+#: The node whose disk is damaged.
 VICTIM = 3
 RECORDS = 400
 SETTINGS = {
-    # Recovery points and high watermarks are on disk soon, so that there is something below them to damage.
+    # Checkpoint recovery points and high watermarks often, so that there is checkpointed data to damage.
     "log.flush.offset.checkpoint.interval.ms": "200",
     "replica.high.watermark.checkpoint.interval.ms": "200",
     "log.segment.bytes": "16384",
@@ -49,7 +49,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def fill(cluster: Cluster, *topics: str) -> None:
-    """Records that are all acknowledged, in many small batches."""
+    """Write records in many small batches, and wait until all are acknowledged."""
     failed: list[str] = []
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "batch.size": 1000})
     for number in range(RECORDS):
@@ -82,7 +82,7 @@ def content(cluster: Cluster, node_id: int, topic: str) -> bytes:
 
 
 def wait_equal(cluster: Cluster, topic: str) -> None:
-    """Nothing is written any more, so every log ends at the high watermark."""
+    """Wait until the replicas are byte-identical. Writes have stopped, so every log ends at the high watermark."""
 
     def equal() -> bool | None:
         first, *others = (content(cluster, node_id, topic) for node_id in NODES)
@@ -92,7 +92,7 @@ def wait_equal(cluster: Cluster, topic: str) -> None:
 
 
 def wait_checkpointed(cluster: Cluster, node_id: int, *topics: str) -> None:
-    """The recovery points on the node's disk are at the end of the logs."""
+    """Wait until the node's checkpointed recovery points are at the end of the logs."""
     path = data(cluster, node_id) / "recovery-point-offset-checkpoint"
     wanted = {b"%s 0 %d" % (topic.encode(), RECORDS) for topic in topics}
     wait_for(lambda: (path.exists() and wanted <= set(path.read_bytes().splitlines())) or None, "recovery points")
@@ -116,7 +116,7 @@ def check_stored(cluster: Cluster, topic: str, count: int = RECORDS) -> None:
 
 
 def stop(cluster: Cluster, node_id: int) -> None:
-    """The orderly way."""
+    """Stop a node with a controlled shutdown."""
     pid = cluster.node(node_id).pid
     assert pid is not None
     os.kill(pid, signal.SIGTERM)
@@ -129,7 +129,7 @@ def truncate(path: Path, size: int) -> None:
 
 
 def on_each(pattern: str, action: Callable[[Path], object]) -> "Damage":
-    """Do it to every file of the folder whose name matches."""
+    """Return a damage that applies `action` to every file that matches `pattern`."""
 
     def damage(_: list[Path], folder: Path) -> None:
         for path in sorted(folder.glob(pattern)):
@@ -145,7 +145,7 @@ def append(path: Path, garbage: bytes) -> None:
 
 Damage = Callable[[list[Path], Path], object]
 
-#: What is done to the folder of one partition: (its segments, the folder).
+#: Kinds of damage to one partition. Each function takes its segment files and its directory.
 FOLDER_DAMAGE: dict[str, Damage] = {
     "flip-sealed": lambda segments, _: flip(segments[0], 700),
     "flip-active": lambda segments, _: flip(segments[-1], 100),
@@ -173,8 +173,8 @@ FOLDER_DAMAGE: dict[str, Damage] = {
 
 
 @pytest.mark.parametrize("orderly", [False, True], ids=["killed", "stopped"])
-def test_a_partition_that_is_damaged_while_its_node_is_down_is_whole_again(cluster: Cluster, orderly: bool) -> None:
-    """Every kind of damage at once, each to a partition of its own."""
+def test_a_partition_that_is_damaged_while_its_node_is_down_recovers(cluster: Cluster, orderly: bool) -> None:
+    """Applies every kind of damage at once, each to its own partition."""
     topics = {f"{'stopped' if orderly else 'killed'}-{name}": damage for name, damage in FOLDER_DAMAGE.items()}
     create_led_by_victim(cluster, *topics)
     fill(cluster, *topics)
@@ -197,7 +197,7 @@ def test_a_partition_that_is_damaged_while_its_node_is_down_is_whole_again(clust
     for node_id in NODES:
         assert "Traceback" not in log_text(cluster, node_id)
     for node_id in (1, 2):
-        assert "are damaged (" not in log_text(cluster, node_id), "the others had nothing to do with it"
+        assert "are damaged (" not in log_text(cluster, node_id), "the other nodes are not affected"
 
 
 def create_led_by_victim(cluster: Cluster, *topics: str) -> None:
@@ -209,7 +209,7 @@ def create_led_by_victim(cluster: Cluster, *topics: str) -> None:
 
 
 def wait_led_by_victim(cluster: Cluster, *topics: str) -> None:
-    """It is the preferred leader of all, so it is enough that every replica is in the ISR again."""
+    """Wait until the victim, which is the preferred leader, leads all topics with a full ISR."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
 
     def led() -> bool | None:
@@ -230,7 +230,7 @@ def read_from_victim(cluster: Cluster, *topics: str) -> None:
 
 
 def read_from(cluster: Cluster, node_id: int, topic: str) -> list[int] | None:
-    """The numbers of the records that a node has, in order; None if it does not serve all of them."""
+    """Return the numbers of a node's records in order, or None if it does not serve all of them."""
     found: list[int] = []
     try:
         with Raw(cluster.node(node_id).port) as raw:
@@ -252,7 +252,7 @@ def read_from(cluster: Cluster, node_id: int, topic: str) -> list[int] | None:
         return None
 
 
-def test_checkpoints_that_are_lost_or_noise_lose_nothing(cluster: Cluster) -> None:
+def test_lost_or_corrupt_checkpoints_lose_no_records(cluster: Cluster) -> None:
     create_led_by_victim(cluster, "checkpoints")
     fill(cluster, "checkpoints")
     names = ("recovery-point-offset-checkpoint", "replication-offset-checkpoint")
@@ -268,7 +268,7 @@ def test_checkpoints_that_are_lost_or_noise_lose_nothing(cluster: Cluster) -> No
 
 
 def refusal(cluster: Cluster) -> str:
-    """What the victim says when it does not start."""
+    """Return the error with which the victim refuses to start."""
     with pytest.raises(ClusterError) as caught:
         cluster.start(VICTIM)
     assert "Traceback" not in str(caught.value)
@@ -276,7 +276,7 @@ def refusal(cluster: Cluster) -> str:
     return str(caught.value)
 
 
-def test_a_directory_that_does_not_say_whose_it_is_stays_out(cluster: Cluster) -> None:
+def test_a_node_whose_data_directory_has_no_valid_identity_refuses_to_start(cluster: Cluster) -> None:
     create_led_by_victim(cluster, "whose")
     fill(cluster, "whose")
     stop(cluster, VICTIM)
@@ -294,7 +294,7 @@ def test_a_directory_that_does_not_say_whose_it_is_stays_out(cluster: Cluster) -
     read_from_victim(cluster, "whose")
 
 
-def test_a_node_without_anything_fetches_everything(cluster: Cluster) -> None:
+def test_a_node_with_an_empty_disk_fetches_everything(cluster: Cluster) -> None:
     create_led_by_victim(cluster, "nothing")
     fill(cluster, "nothing")
     stop(cluster, VICTIM)
@@ -322,7 +322,7 @@ def test_a_controller_with_a_damaged_journal_copies_the_metadata_from_the_others
     cluster.start(VICTIM)
     cluster.wait_full_isr("journal")
     assert (journal(cluster).parents[1] / "raft.damaged-1" / "journal").read_bytes() == damaged
-    # Until then there would be no majority without node 1.
+    # Before that, there would be no majority without node 1.
     wait_for(lambda: "can vote again" in log_text(cluster, VICTIM)[said_before:] or None, "a voter that caught up")
     cluster.kill(1)
     create_on(cluster, "without-node-1", 2, 3)
@@ -343,7 +343,7 @@ def create_on(cluster: Cluster, topic: str, *replicas: int) -> None:
     wait_for(create, f"creation of {topic}")
 
 
-def test_a_torn_end_of_the_journal_is_cut_off(cluster: Cluster) -> None:
+def test_a_torn_end_of_the_journal_is_truncated(cluster: Cluster) -> None:
     cluster.kill(VICTIM)
     with journal(cluster).open("ab") as file:
         file.write(b"\xabR\x9dj" + b"\x01" * 40)
@@ -391,7 +391,7 @@ def test_damage_in_all_copies_is_repaired_and_what_is_lost_is_named_until_it_is_
     assert [cluster.node(node_id).pid for node_id in NODES] == pids
 
 
-def test_a_directory_that_goes_away_ends_its_node_and_nothing_is_lost(cluster: Cluster) -> None:
+def test_a_vanished_data_directory_stops_its_node_and_nothing_is_lost(cluster: Cluster) -> None:
     create_led_by_victim(cluster, "gone")
     pid = cluster.node(VICTIM).pid
     assert pid is not None
@@ -409,7 +409,7 @@ def test_a_directory_that_goes_away_ends_its_node_and_nothing_is_lost(cluster: C
     wait_equal(cluster, "gone")
 
 
-def test_a_full_disk_takes_one_broker_out_until_there_is_room_and_nothing_is_lost(cluster: Cluster) -> None:
+def test_a_full_disk_takes_one_broker_out_until_there_is_space_and_nothing_is_lost(cluster: Cluster) -> None:
     create_led_by_victim(cluster, "full")
     stop(cluster, VICTIM)
     own = data(cluster, VICTIM)

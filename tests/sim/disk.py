@@ -1,9 +1,9 @@
-"""The Disk seam in memory: what was not synced may be lost, torn or turned into noise when the power fails.
+"""An in-memory Disk seam on which unsynced data may be lost, torn or corrupted by a power cut.
 
-Keeps a file system's promises and no more. A write is in the file at once and on the medium after a sync; a name is
-there at once and on the medium after `fsync_dir` of its folder. The end of a process loses nothing; a power cut keeps,
-of each file, any sectors of what was not synced, and of each folder a prefix of its changes of names. Blocking syncs
-cost no virtual time, asynchronous ones do, unless nothing has changed.
+It gives only the guarantees of a real file system. A write is visible at once and durable after a sync; a name is
+visible at once and durable after `fsync_dir` on its directory. A process exit loses nothing. A power cut keeps an
+arbitrary subset of each file's unsynced sectors, and a prefix of each directory's changes. Blocking syncs take no
+virtual time; asynchronous ones do, unless nothing has changed.
 """
 
 import asyncio
@@ -22,16 +22,16 @@ LARGE_DISK: Final = 1 << 40
 
 
 class Inode:
-    """One file: what programs see, and what the medium holds."""
+    """One file: its visible content and its durable content."""
 
     def __init__(self) -> None:
         self.content = bytearray()
         self.durable = bytearray()
-        #: What changed since, in order: (number, offset, data), or (number, size, None) for a truncation.
+        #: The unsynced changes in order: (number, offset, data), or (number, size, None) for a truncation.
         self.pending: list[tuple[int, int, bytes | None]] = []
-        #: Where a sync failed for good: (start, end) of what programs see as long as the system has it in memory.
+        #: The (start, end) ranges whose sync failed. They stay visible only while they are in the page cache.
         self.given_up: list[tuple[int, int]] = []
-        #: Of these the medium answers errors, until something else is written there.
+        #: The ranges that return read errors until they are overwritten.
         self.unreadable: list[tuple[int, int]] = []
         #: Bit rot: for each position, the bits that programs read wrongly until the byte is written again.
         self.rot: dict[int, int] = {}
@@ -52,7 +52,7 @@ class Inode:
             self.unreadable = _without(self.unreadable, offset, data)
 
     def sync(self, up_to: int) -> None:
-        """Bring the changes up to number `up_to` to the medium."""
+        """Make the changes up to number `up_to` durable."""
         done = 0
         for number, offset, data in self.pending:
             if number > up_to:
@@ -62,9 +62,9 @@ class Inode:
         del self.pending[:done]
 
     def fail_to_sync(self, up_to: int, *, for_good: bool) -> None:
-        """Give up on the data of the changes up to number `up_to`: programs go on to see it, the medium never will.
+        """Fail the sync of the changes up to number `up_to`: their data stays visible but never becomes durable.
 
-        `for_good`: its sectors cannot be read any more, but for those that held something else as well.
+        With `for_good`, their sectors become unreadable, except those that also held other data.
         """
         if for_good:
             self.given_up += _whole_sectors(
@@ -72,14 +72,14 @@ class Inode:
             )
         for number, offset, data in self.pending:
             if number <= up_to:
-                # The size is not data: a file system writes it in its own time.
+                # The file size is metadata, which the file system writes independently.
                 _apply(self.durable, max(offset + len(data), len(self.durable)) if data is not None else offset, None)
         self.pending = [change for change in self.pending if change[0] > up_to]
         for _, offset, data in self.pending:
             self.given_up = _without(self.given_up, offset, data)
 
     def sync_and_drop_cache(self) -> None:
-        """Show what the medium holds."""
+        """Sync, and then make the visible content equal to the durable content."""
         assert not self.pending
         self._show_medium()
 
@@ -99,24 +99,24 @@ class Inode:
         return bytes(data)
 
     def lose_power(self, rng: random.Random) -> None:
-        fate = rng.choice(list(_Fate))
-        cut = rng.randint(0, len(self.pending)) if fate is _Fate.PREFIX else len(self.pending)
+        fate = rng.choice(list(_PowerCutEffect))
+        cut = rng.randint(0, len(self.pending)) if fate is _PowerCutEffect.PREFIX else len(self.pending)
         for place, (_, offset, data) in enumerate(self.pending):
-            if fate is _Fate.LOST or place > cut:
+            if fate is _PowerCutEffect.LOST or place > cut:
                 continue
             if data is None:
                 if rng.random() < 0.5:
                     _apply(self.durable, offset, None)
-            elif fate is _Fate.PREFIX:
+            elif fate is _PowerCutEffect.PREFIX:
                 _apply(self.durable, offset, data if place < cut else data[: rng.randint(0, len(data))])
             else:
-                self._scatter(rng, offset, data, noise=fate is _Fate.NOISE)
+                self._scatter(rng, offset, data, noise=fate is _PowerCutEffect.NOISE)
         self._show_medium()
         self.pending = []
         self.lock, self.is_locked = None, False
 
     def _scatter(self, rng: random.Random, offset: int, data: bytes, *, noise: bool) -> None:
-        """Keep any sectors of one write; those that did not arrive may read as zeros or anything."""
+        """Keep a random subset of a write's sectors. The others may read as zeros or garbage."""
         at = 0
         while at < len(data):
             size = min(SECTOR - (offset + at) % SECTOR, len(data) - at)
@@ -128,8 +128,8 @@ class Inode:
             at += size
 
 
-class _Fate(Enum):
-    """Of what was not synced when the power failed."""
+class _PowerCutEffect(Enum):
+    """What a power cut does to unsynced data."""
 
     LOST = auto()
     PREFIX = auto()
@@ -138,14 +138,14 @@ class _Fate(Enum):
 
 
 class Folder:
-    """One folder; `changes` are the changes of names that are not on the medium yet."""
+    """One directory. `changes` holds its unsynced name changes."""
 
     def __init__(self) -> None:
         self.entries: dict[str, Inode | Folder] = {}
         self.durable: dict[str, Inode | Folder] = {}
-        #: Each maps names to what they mean from then on; None: nothing.
+        #: Each change maps names to their new targets; None removes the name.
         self.changes: list[dict[str, Inode | Folder | None]] = []
-        #: How many changes are on the medium.
+        #: The number of durable changes.
         self.synced = 0
 
     def change(self, change: "dict[str, Inode | Folder | None]") -> None:
@@ -154,11 +154,11 @@ class Folder:
 
     @property
     def made(self) -> int:
-        """How many changes there were."""
+        """The total number of changes."""
         return self.synced + len(self.changes)
 
     def sync(self, up_to: int) -> None:
-        """Bring the changes up to number `up_to` to the medium."""
+        """Make the changes up to number `up_to` durable."""
         count = max(up_to - self.synced, 0)
         for change in self.changes[:count]:
             _rename(self.durable, change)
@@ -188,7 +188,7 @@ def _touches(change: tuple[int, int, bytes | None], offset: int, length: int) ->
 
 
 def _apply(content: bytearray, offset: int, data: bytes | None) -> None:
-    """Write `data` at `offset`, or without data make `offset` the size."""
+    """Write `data` at `offset`, or set the size to `offset` if `data` is None."""
     if len(content) < offset:
         content.extend(bytes(offset - len(content)))
     if data is None:
@@ -198,7 +198,7 @@ def _apply(content: bytearray, offset: int, data: bytes | None) -> None:
 
 
 def _whole_sectors(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
-    """The sectors that `ranges` cover together."""
+    """Return the sectors that `ranges` cover completely."""
     joined: list[tuple[int, int]] = []
     for start, end in sorted(ranges):
         if joined and start <= joined[-1][1]:
@@ -210,7 +210,7 @@ def _whole_sectors(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
 
 
 def _without(ranges: list[tuple[int, int]], offset: int, data: bytes | None) -> list[tuple[int, int]]:
-    """What is left of `ranges` after `data` was written at `offset`, or without data the file cut there."""
+    """Remove from `ranges` the bytes overwritten by `data` at `offset`, or truncated there if `data` is None."""
     kept = [(start, min(end, offset)) for start, end in ranges if start < offset]
     if data is not None:
         kept += [(max(start, offset + len(data)), end) for start, end in ranges if end > offset + len(data)]
@@ -219,10 +219,10 @@ def _without(ranges: list[tuple[int, int]], offset: int, data: bytes | None) -> 
 
 @dataclass(slots=True, kw_only=True)
 class Health:
-    """What is wrong with a machine's medium. Times in seconds."""
+    """The current faults of a machine's disk. Times are in seconds."""
 
     sync_s: tuple[float, float] = (0.0003, 0.004)
-    #: Of a sync being fifty times as slow.
+    #: The probability that a sync is fifty times as slow.
     hiccup: float = 0.003
     slowness: float = 1.0
     #: Others have taken all space, and take all that is freed.
@@ -231,12 +231,12 @@ class Health:
     capacity: int | None = None
     #: The next sync fails. As on Linux, that is said once: what it should have written looks written.
     sync_fails: bool = False
-    #: The sectors that it should have written cannot be read from then on.
+    #: Whether the sectors of the failed sync become unreadable.
     loses_sectors: bool = False
 
 
 class Medium:
-    """One disk of a machine: it outlives processes and, in part, power cuts."""
+    """One disk of a machine. Its content survives processes, and its durable content survives power cuts."""
 
     def __init__(self, seed: int) -> None:
         self.root = Folder()
@@ -248,7 +248,9 @@ class Medium:
         self.root.lose_power(self._random)
 
     def sync_delay_s(self) -> float:
-        """A hiccup of a slow disk is no slower than either: else one sync would outlive its fault by a minute."""
+        """Return the duration of a sync. Slowness and hiccups do not multiply, or a sync could outlast its fault by a
+        minute.
+        """
         health = self.health
         hiccup = 50 if self._random.random() < health.hiccup else 1
         return self._random.uniform(*health.sync_s) * max(health.slowness, hiccup)
@@ -274,11 +276,11 @@ class Medium:
         return LARGE_DISK if self.health.capacity is None else max(self.health.capacity - self.used_bytes(), 0)
 
     def partial(self, length: int) -> int:
-        """How much of a write a full disk takes."""
+        """Return how many bytes of a write a full disk accepts."""
         return self._random.randint(0, max(0, length - 1))
 
     def find(self, path: str) -> Inode | Folder | None:
-        """What is at `path` as programs see it."""
+        """Return the file or directory that is visible at `path`."""
         node: Inode | Folder | None = self.root
         for part in path.split("/") if path else []:
             if not isinstance(node, Folder):
@@ -287,18 +289,18 @@ class Medium:
         return node
 
     def content(self, path: str, offset: int) -> bytes:
-        """The bytes from `offset` on of the file at `path`, as programs see it; none where there is no such file."""
+        """Return the visible bytes of a file from `offset` on, or none if it does not exist."""
         node = self.find(path)
         return bytes(node.content[offset:]) if isinstance(node, Inode) else b""
 
     def durable(self, path: str, offset: int, length: int) -> bytes:
-        """The bytes of the file at `path` that a power cut cannot touch; none where some of them are in question."""
+        """Return a byte range of a file if all of it would survive a power cut, or else no bytes."""
         node: Inode | Folder | None = self.root
         for part in path.split("/"):
             if not isinstance(node, Folder):
                 return b""
             node = node.durable.get(part)
-        # Another file may have the name by now, and the medium not know it.
+        # The name may refer to another file by now, without that change being durable.
         if not isinstance(node, Inode) or node is not self.find(path):
             return b""
         if any(_touches(change, offset, length) for change in node.pending):
@@ -306,14 +308,14 @@ class Medium:
         return bytes(node.durable[offset : offset + length])
 
     def gave_up(self, path: str, offset: int, length: int) -> bool:
-        """Whether a sync of these bytes failed: programs see them, and no later sync will bring them here."""
+        """Return whether a sync of these bytes failed, so that they are visible but will never be durable."""
         node = self.find(path)
         if not isinstance(node, Inode) or any(_touches(change, offset, length) for change in node.pending):
             return False
         return node.durable[offset : offset + length] != node.content[offset : offset + length]
 
     def durably_ends_at(self, path: str, size: int) -> bool:
-        """Whether the file at `path` would have `size` after a power cut, and nothing behind that."""
+        """Return whether the file would have exactly `size` bytes after a power cut."""
         node = self.find(path)
         return isinstance(node, Inode) and not node.pending and len(node.durable) == size
 
@@ -403,12 +405,12 @@ class SimFile:
 
 
 class SimDisk:
-    """A `Disk`: `medium` as one process sees it. Once the process is dead, touching it raises ProcessExit."""
+    """One process's view of `medium`. Any access after the process has died raises ProcessExit."""
 
     def __init__(self, medium: Medium, process: Process | None = None) -> None:
         self.medium = medium
         self.process = process
-        #: Changes after which `on_countdown` is called, which may end the process; None: never.
+        #: The number of changes until `on_countdown` is called, which may end the process. None disables it.
         self.countdown: int | None = None
 
     def check_alive(self) -> None:
@@ -508,7 +510,7 @@ class SimDisk:
             each()
 
     async def write_back(self) -> None:
-        """Whatever the system writes by itself may be there after a power cut, or not."""
+        """Do nothing: data written back by the kernel may or may not survive a power cut anyway."""
 
     async def fsync_dir_async(self, path: str) -> None:
         folder = self._folder(path)

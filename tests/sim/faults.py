@@ -1,8 +1,7 @@
-"""Carries out the faults of a scenario, and takes all of them back.
+"""Injects the faults of a scenario and undoes them.
 
-Owns what a fault means for the world. Faults that would lose acknowledged data by design are left out when their time
-comes: without group commit, a power cut takes what was not synced, and so does a sync that fails. These strike only
-while every replica is in sync, and never all machines at once.
+A fault is skipped if it would lose acknowledged data by design. Without group commit, a power cut or a failed sync
+loses unsynced data, so these are injected only while all replicas are in sync, and never on all machines at once.
 """
 
 import asyncio
@@ -15,11 +14,11 @@ from tests.sim.schedule import Fault, FaultKind, Target
 from tests.sim.world import Machine, World
 
 ROLES = ("controller", "broker")
-#: After a fault of a disk is over, it may still be the reason for the end of a process: first it hands over.
+#: How long after a disk fault a process may still exit because of it, since it hands over its partitions first.
 DISK_TROUBLE_TAIL_S = 12.0
 SLOWNESS = 100.0
-#: Nobody dies of these.
-_GENTLE = (
+#: Faults that kill no process.
+_NON_FATAL = (
     FaultKind.PAUSE_BROKER,
     FaultKind.PAUSE_NODE,
     FaultKind.CUT,
@@ -32,20 +31,20 @@ _GENTLE = (
 
 
 class Injector:
-    """Runs the schedule of a world's scenario; `heal` ends what is left of it."""
+    """Runs the fault schedule of a scenario. `heal` ends the faults that are still active."""
 
     def __init__(self, world: World) -> None:
         self._world = world
         self._observer: Observer = world.observer
         self._running: list[asyncio.Task[None]] = []
-        #: Machines that lost power, or whose broker's sync failed, by the epoch of its registration then, until all is
-        #: whole again.
+        #: Machine -> its broker epoch when it lost power or a sync failed. Entries stay until the cluster has
+        #: recovered.
         self._fragile: dict[int, int] = {}
         self._cuts: list[tuple[str, str]] = []
         self._rot = Rot(world)
 
     async def run(self) -> None:
-        """Start each fault at its time; returns when the last one has begun."""
+        """Start each fault at its time, and return when the last one has started."""
         world = self._world
         began_s = world.loop.time()
         for fault in world.scenario.faults:
@@ -57,7 +56,7 @@ class Injector:
         self._running.append(self._world.act(self._carry_out(fault), str(fault)))
 
     async def heal(self) -> None:
-        """Take back everything, and start whatever is not running."""
+        """Undo all faults and start all stopped processes."""
         world = self._world
         for task in self._running:
             task.cancel()
@@ -188,16 +187,16 @@ class Injector:
         self._bring_up(machines, ROLES)
 
     def _weaken(self, machine: Machine) -> None:
-        """Its broker may come back with less than it had."""
+        """Record that the machine's broker may restart with less data than it had."""
         broker = self._observer.image.brokers.get(machine.node)
         self._fragile[machine.node] = -1 if broker is None else broker.broker_epoch
 
     def _may_happen(self, fault: Fault) -> bool:
-        """Whether `fault` loses nothing that was promised.
+        """Return whether `fault` can be injected without losing acknowledged data by design.
 
-        A process that is killed may have lost as much as a machine, for all that the others know. So without group
-        commit nobody else may die between a power cut, or a failed sync, and the time when the replicas that it took
-        are there again; nobody may even fall silent when one replica is enough to acknowledge.
+        Other nodes must assume that a killed process lost as much data as in a power cut. So without group commit, no
+        other node may die between a power cut or failed sync and the recovery of its replicas. If one replica is enough
+        to acknowledge, no other node may even become unreachable.
         """
         lazy = [topic for topic in self._world.scenario.topics if not topic.group_commit]
         if not lazy or fault.kind in (FaultKind.SLOW_DISK, FaultKind.CLOCK_JUMP, FaultKind.BIT_ROT):
@@ -210,14 +209,14 @@ class Injector:
         if whole and back:
             self._fragile.clear()
         if self._fragile:
-            return fault.kind in _GENTLE and all(topic.min_insync_replicas > 1 for topic in lazy)
+            return fault.kind in _NON_FATAL and all(topic.min_insync_replicas > 1 for topic in lazy)
         if fault.kind is FaultKind.POWER or (fault.kind is FaultKind.SYNC_ERROR and _role_of(fault) == "broker"):
             others = sum(not task.done() for task in self._running) > 1
             return whole and not others and not any(map(self._is_dying, self._world.machines.values()))
         return fault.kind is not FaultKind.POWER_ALL
 
     def _is_dying(self, machine: Machine) -> bool:
-        """Also when it came back already, and the controllers have not noticed that it was gone."""
+        """Return whether the broker is down, or has restarted without the controllers noticing yet."""
         running, watched = machine.running.get("broker"), self._observer.brokers.get(machine.node)
         if running is None or watched is None or not self._observer.is_registered(watched):
             return True
@@ -276,7 +275,7 @@ class Injector:
             medium.health.capacity = None
 
     async def _fail_sync(self, machine: Machine, fault: Fault) -> None:
-        """The next sync of one role fails, if there is one in time."""
+        """Fail the next sync of one role, if one happens during the fault."""
         self._expect_disk_trouble(machine, fault)
         role = _role_of(fault)
         health = machine.media[role].health
@@ -301,10 +300,10 @@ class Injector:
 
 
 def _role_of(fault: Fault) -> str:
-    """Whose sync fails."""
+    """Return the role whose sync fails."""
     return ROLES[round(fault.at_s * 1000) % len(ROLES)]
 
 
 def _loses_sectors(fault: Fault) -> bool:
-    """Whether what a sync failed to write cannot be read any more either; else something old is there."""
+    """Return whether the failed sync's sectors become unreadable, rather than keeping their old content."""
     return round(fault.at_s * 1000) // len(ROLES) % 2 == 1

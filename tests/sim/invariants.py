@@ -1,12 +1,15 @@
-"""The invariants of replication, checked after every step of every server.
+"""The replication invariants, checked after every step of every server.
 
-Owns what an omniscient observer remembers: the committed log of each partition, a copy of every replica, who led which
-epoch, what every voter applied. Reads the servers' state and changes none of it. The numbers in front of a violation's
-text name the invariant: S1 committed data is on the ISR, S2 it never changes, S3 a new leader has it, S4 one leader an
-epoch, S5 epochs never fall, S6 the epoch cache fits the log, S7 shape of the ISR, S8 the leader reckons with the true
-ISR, S9 the high watermark waits for the ISR, S10 who may join, S11 who is subscribed is not gone, S12 nothing committed
-is cut off, S13 an acknowledged offset is committed, S14 and durable, S15/S16 producers, S20 voters agree, S22
-registrations, S23 recovery.
+An omniscient observer tracks the committed log of each partition, a copy of every replica, the leader of each epoch,
+and the commands that each voter applied. It reads the servers' state but never changes it. Each violation message
+begins with the name of its invariant:
+
+- S1 committed data is on the ISR; S2 it never changes; S3 a new leader has it; S12 it is never truncated
+- S4 one leader per epoch; S5 epochs never decrease; S6 the epoch cache matches the log
+- S7 the ISR is well-formed; S8 the leader uses the true ISR; S9 the high watermark waits for the ISR
+- S10 only eligible replicas join the ISR; S11 a subscribed follower is not considered gone
+- S13 an acknowledged offset is committed; S14 and durable
+- S15 and S16 producer state; S20 voters agree; S22 broker registrations; S23 recovery
 """
 
 import zlib
@@ -33,15 +36,15 @@ from tests.sim.replicas import Committed, Mirror, StoredBatch
 from tests.unit.controller.invariants import check_image, check_step
 
 _ENVELOPE: Final = codec(CommandEnvelope)
-#: Images of the past that voters who lag are compared with.
+#: The number of past images kept for comparison with lagging voters.
 _IMAGES_KEPT: Final = 2000
-#: ISRs of a partition that a leader who was asleep hears of at once.
+#: The number of past ISRs kept per partition, since a resumed leader may learn of many at once.
 _ISRS_KEPT: Final = 50
 
 
 @dataclass(slots=True)
 class Watched:
-    """What was last seen of one replica of a living broker."""
+    """The last observed state of one replica on a live broker."""
 
     partition: Partition
     mirror: Mirror
@@ -66,15 +69,15 @@ class Left:
     """The copy of a replica whose broker is down."""
 
     mirror: Mirror
-    #: Up to here it must come back.
+    #: The replica must recover at least up to this offset.
     keep: int
-    #: Whether the machine lost power since.
+    #: Whether the machine has lost power since the broker went down.
     power: bool
-    #: Whether there are bytes on the medium behind the last whole batch.
+    #: Whether the disk has a partial batch after the last complete one.
     torn: bool = False
 
     def excuse(self, is_lost: Callable[[Mirror, int], bool]) -> bool:
-        """Nothing must come back from the first lost batch on; returns whether there is one."""
+        """Stop requiring recovery from the first lost batch on. Return whether there is such a batch."""
         mirror = self.mirror
         for place in range(mirror.index_of(self.keep - 1) + 1 if self.keep else 0):
             if is_lost(mirror, place):
@@ -84,13 +87,13 @@ class Left:
 
 
 class ObservedMachine:
-    """Tells the observer what a voter applied."""
+    """Reports the commands that a voter applies to the observer."""
 
     def __init__(self, inner: StateMachine, node: int, observer: "Observer") -> None:
         self._inner = inner
         self._node = node
         self._observer = observer
-        #: What the voter has applied, once its server is there.
+        #: Returns the voter's current image, once its server exists.
         self.image: Callable[[], MetadataImage] = MetadataImage
 
     def apply(self, index: int, term: int, command: bytes) -> bytes:
@@ -114,7 +117,7 @@ class ObservedMachine:
 
 
 class Observer:
-    """See the module. `coverage` counts what the run came by."""
+    """Checks the invariants. `coverage` counts the situations that the run reached."""
 
     def __init__(self) -> None:
         self.committed: dict[TopicIdPartition, Committed] = {}
@@ -134,14 +137,14 @@ class Observer:
         self._applied: dict[int, object] = {}
         self._images: dict[int, MetadataImage] = {}
         self._news: dict[int, list[tuple[int, object, MetadataImage]]] = {}
-        #: (client, sequence) -> the entry that carried it out; entries up to the index were looked at.
+        #: (client, sequence) -> the index of the entry that applied that command.
         self._carried_out: dict[tuple[Uuid, int], int] = {}
         self._commands_seen = 0
-        #: Broker ids and epochs that were unfenced once.
+        #: The (broker id, epoch) pairs that were ever unfenced.
         self._served: set[tuple[int, int]] = set()
 
     def committed_end(self, partition: TopicPartition) -> int:
-        """Offset behind the last committed record of the topic that has that name now; 0 where nothing is known."""
+        """Return the end of the committed log of the topic that now has this name, or 0 if unknown."""
         known = self._by_name.get(partition)
         return 0 if known is None else known.end
 
@@ -154,12 +157,12 @@ class Observer:
                 raise Violation(f"H1: a consumer of {partition} got bytes that were not written")
 
     def leader_of(self, key: TopicIdPartition) -> int | None:
-        """The broker that leads `key` in its current epoch and knows it; None while there is none."""
+        """Return the broker that acts as leader of `key` in the current epoch, if any."""
         state = self.image.partition(key.topic_id, key.partition)
         return None if state is None or self._current_leader(key, state) is None else state.leader
 
     def leadership(self, partition: TopicPartition) -> tuple[int, int] | None:
-        """`leader_of` the partition of that name, and the leader epoch."""
+        """Return `leader_of` for the partition with this name, and the leader epoch."""
         topic = self.image.topic(partition.topic)
         if topic is None or partition.partition >= len(topic.partitions):
             return None
@@ -172,11 +175,11 @@ class Observer:
     # Controllers
 
     def on_applied(self, node: int, index: int, what: object, image: MetadataImage) -> None:
-        """A voter applied a command; `what` identifies it and its result. Judged when its step is over."""
+        """Record that a voter applied a command, identified with its result by `what`. It is checked after the step."""
         self._news.setdefault(node, []).append((index, what, image))
 
     def on_command(self, index: int, command: bytes, *, changed: bool) -> None:
-        """S21: whatever a client repeats because it does not know the outcome is carried out once."""
+        """S21: a command that a client retries after an unknown outcome is applied only once."""
         if index <= self._commands_seen:
             return
         self._commands_seen = index
@@ -269,7 +272,7 @@ class Observer:
             self.count("elr changes")
 
     def _check_member(self, key: TopicIdPartition, broker_id: int) -> None:
-        """S1: whoever is in the ISR, and alive as the one who was admitted, has all that is committed."""
+        """S1: an ISR member whose admitted incarnation is still alive has all committed records."""
         watched = self._replica(broker_id, key)
         committed = self.committed.get(key)
         if watched is None or committed is None:
@@ -283,12 +286,12 @@ class Observer:
             )
 
     def _replica(self, broker_id: int, key: TopicIdPartition) -> Watched | None:
-        """The replica of a living broker that the metadata knows under its current epoch."""
+        """Return the replica on a live broker that is registered with its current epoch."""
         broker = self.brokers.get(broker_id)
         return broker.replicas.get(key) if broker is not None and self.is_registered(broker) else None
 
     def is_registered(self, broker: WatchedBroker) -> bool:
-        """Whether it lives, and is whom the metadata knows."""
+        """Return whether the broker is alive and is the registered incarnation."""
         link, registered = broker.server._link, self.image.brokers.get(broker.node)
         if link is None or registered is None or not broker.process.alive:
             return False
@@ -301,7 +304,7 @@ class Observer:
 
     def _check_maximal(self, role: LeaderRole, state: PartitionImage) -> None:
         if not set(state.isr) <= set(role.isr.maximal):
-            raise Violation(f"S8: the ISR is {state.isr}, its leader reckons with {role.isr}")
+            raise Violation(f"S8: the ISR is {state.isr}, but its leader uses {role.isr}")
 
     # Brokers
 
@@ -309,16 +312,16 @@ class Observer:
         self.brokers[node] = WatchedBroker(node, process, server, medium)
 
     def on_broker_death(self, node: int, *, power: bool) -> None:
-        """Remember what the log held.
+        """Record the content of a dying broker's logs.
 
-        After a power cut only what was on the medium must come back, and after a failed sync what it left out need not.
+        After a power cut only durable data must be recovered, and after a failed sync its data need not be.
         """
         broker = self.brokers.pop(node, None)
         if broker is None:
             return
         for key, watched in broker.replicas.items():
             mirror = watched.mirror
-            # A process that dies in the middle of a step may have cut its log in that step.
+            # A process that dies in the middle of a step may have truncated its log in that step.
             keep = self._kept(mirror, mirror.end)
             if power:
                 places = range(len(mirror.batches))
@@ -331,20 +334,20 @@ class Observer:
             self._excuse_failed_syncs(node)
 
     def _excuse_failed_syncs(self, node: int) -> None:
-        """Also in logs that an earlier process left: a sync may fail at a start, before any replica is watched."""
+        """Include logs left by earlier processes, because a sync may fail at startup before any replica is observed."""
         for (left_node, _), left in self._left.items():
             if left_node == node and left.excuse(Mirror.is_given_up):
                 self.count("tails lost to a failed sync")
 
     def on_power_loss_of_the_dead(self, node: int) -> None:
-        """The machine of a broker that was down already lost power."""
+        """Record a power cut on a machine whose broker was already down."""
         for (left_node, _), left in self._left.items():
             if left_node == node:
                 left.power = True
                 left.excuse(lambda mirror, place: not mirror.is_durable(place))
 
     def on_medium_back(self, node: int) -> None:
-        """What a power cut has left on the medium is there to be looked at."""
+        """Inspect the data that a power cut has left on the disk."""
         for (left_node, _), left in self._left.items():
             if left_node == node and left.power:
                 mirror = left.mirror
@@ -359,7 +362,7 @@ class Observer:
         for key, partition in replicas._partitions.items():
             watched, log, role = broker.replicas.get(key), partition.log, partition.role
             if dies_in_step and (watched is None or watched.generation != log.generation):
-                # It was opened or cut in this step, perhaps not to the end.
+                # The log was opened or truncated in this step, possibly incompletely.
                 continue
             if watched is None or watched.partition is not partition:
                 watched = broker.replicas[key] = self._on_opened(broker, key, partition)
@@ -382,7 +385,7 @@ class Observer:
 
     @staticmethod
     def _check_gone(broker: WatchedBroker, partition: Partition, follower: int, broker_epoch: int) -> None:
-        """S11: a follower whose current incarnation has a subscription is not taken for gone."""
+        """S11: a follower whose current incarnation has a subscription is not considered gone."""
         for watcher in partition.watchers:
             if isinstance(watcher, Subscription):
                 session = watcher.session
@@ -404,8 +407,8 @@ class Observer:
             self.count("damaged logs fetched again")
         elif left is not None:
             before, keep = left.mirror, left.keep
-            # Truncations may not have reached the medium, while a checkpoint of what was committed later did: what is
-            # above the common prefix goes when the leader is asked, and nobody is served before.
+            # A truncation may have been lost while a later checkpoint survived. The data above the common prefix is
+            # truncated once the leader is contacted, and is not served before that.
             mirror.suspect = left.power
             self.count("recoveries")
             if left.torn:
@@ -443,9 +446,9 @@ class Observer:
         watched.end, watched.generation = log.log_end_offset, log.generation
 
     def _has_led(self, broker_id: int, key: TopicIdPartition, before: object, role: object) -> bool:
-        """Whether a broker led in the latest step, which may have brought it several images.
+        """Return whether a broker led at any time in the last step, which may have applied several images.
 
-        It may have led, committed by the ISR of the one, and follow since the next; or have led in between only.
+        It may have committed as leader under one image and become a follower in the next, or have led only in between.
         """
         if isinstance(role, LeaderRole) or isinstance(before, LeaderRole):
             return True
@@ -464,14 +467,14 @@ class Observer:
             if mirror.batches[place].path != mirror.batches[-1].path:
                 self.count("truncations across segments")
         if keep < common:
-            raise Violation(f"S12: {mirror.where} was cut to {keep}, although it was right up to {common}")
+            raise Violation(f"S12: {mirror.where} was cut to {keep}, although it was valid up to {common}")
         mirror.cut(keep)
         mirror.follow(log)
         self._check_producers(mirror, log)
 
     @staticmethod
     def _check_producers(mirror: Mirror, log: PartitionLog) -> None:
-        """S23: what a log knows of its producers is what its batches say."""
+        """S23: a log's producer state matches its batches."""
         stored: dict[int, tuple[int, int | None]] = {}
         for header in (batch.header for batch in mirror.batches if batch.header.producer_id != NO_PRODUCER_ID):
             epoch, sequence = stored.get(header.producer_id, (-1, None))
@@ -488,7 +491,7 @@ class Observer:
             raise Violation(f"S23: {mirror.where} knows producers {known}, its batches are of {stored}")
 
     def _kept(self, mirror: Mirror, end: int) -> int:
-        """How far the copy is still the log, when both a cut and an append happened in one step."""
+        """Return how far the copy still matches the log after a truncation and an append in one step."""
         medium = mirror.medium
         place = len(mirror.batches)
         while place and not self._is_there(medium, mirror, place - 1, end):
@@ -503,7 +506,7 @@ class Observer:
     def _check_epochs(mirror: Mirror, entries: list[tuple[int, int]]) -> None:
         if entries == mirror.epochs:
             return
-        # A leader that has begun and written nothing yet has an entry too.
+        # A new leader has an epoch entry even before it writes.
         if entries[:-1] == mirror.epochs and entries and entries[-1][1] == mirror.end:
             return
         raise Violation(f"S6: {mirror.where} knows epochs {entries}, its batches are of {mirror.epochs}")
@@ -523,7 +526,7 @@ class Observer:
             raise Violation(f"S4: epoch {role.leader_epoch} of {committed.name} is led by {first} and {broker.process}")
         state = self.image.partition(key.topic_id, key.partition)
         if state is not None and state.leader_epoch > role.leader_epoch:
-            # It slept through its reign, and will soon hear so.
+            # The broker was paused for its whole term as leader, and will soon learn that.
             return
         end = committed.common_end(watched.mirror, watched.mirror.verified)
         if end < committed.end:
@@ -550,7 +553,7 @@ class Observer:
     def _isrs_of_step(
         self, key: TopicIdPartition, watched: Watched, role: LeaderRole
     ) -> list[tuple[tuple[int, ...], tuple[int, ...]]]:
-        """ISR and maximal ISR now, and all that one step, if it brought several images, may have reckoned with."""
+        """Return the current ISR and maximal ISR, and all others that the leader may have used in this step."""
         found = [(role.isr.isr, role.isr.maximal)]
         before = watched.isr
         if before is role.isr or not isinstance(before, CommittedIsr | PendingExpand | PendingShrink):
@@ -567,13 +570,13 @@ class Observer:
         isr: tuple[int, ...],
         maximal: tuple[int, ...],
     ) -> str:
-        """Why the leader must not have committed by this ISR; empty when it may."""
+        """Return the reason why the leader must not have committed with this ISR, or "" if it may."""
         if len(isr) < leader.partition.min_isr:
             return f"S9: the high watermark of {leader.mirror.where} moved with an ISR of {isr}"
         return next((lack for member in maximal if (lack := self._lack(member, key, leader, committed))), "")
 
     def _lack(self, broker_id: int, key: TopicIdPartition, leader: Watched, committed: Committed) -> str:
-        """S9: a member of the maximal ISR holds what the leader commits; on its medium, under group commit."""
+        """S9: each member of the maximal ISR has the committed records, and under group commit has them on disk."""
         member = self._replica(broker_id, key)
         if member is None:
             return ""
@@ -592,7 +595,7 @@ class Observer:
         return ""
 
     def _commit(self, watched: Watched, committed: Committed, *, is_leader: bool) -> None:
-        """S2: below a high watermark a log is the committed log; a leader makes that longer."""
+        """S2: below its high watermark, a log equals the committed log. Only a leader extends the committed log."""
         mirror, end = watched.mirror, watched.partition.high_watermark
         if mirror.suspect and not is_leader:
             mirror.verified = min(end, committed.common_end(mirror, mirror.verified))

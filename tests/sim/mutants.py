@@ -1,8 +1,8 @@
-"""Rules of the servers, each replaced by a wrong one; and who notices: `python -m tests.sim.mutants` prints the list.
+"""Mutation tests: each mutant breaks one rule of the servers. `python -m tests.sim.mutants` prints what detects each.
 
-Some of these mistakes were bugs here; the others are those that replicated logs are known for. A mutant is noticed by
-the simulation within a few seeds, or by the one directed test that is named: a guard that another guard stands in front
-of has no other way to show. One that is noticed by nobody is a missing test.
+Some mutants are past bugs, and the others are well-known bugs of replicated logs. A mutant must be detected by the
+simulation within a few seeds, or by its named test if another safeguard hides it from the simulation. An undetected
+mutant means that a test is missing.
 """
 
 import logging
@@ -77,13 +77,13 @@ from tests.sim.scenario import (
 Patch = pytest.MonkeyPatch
 
 DURATION_S: Final = 25.0
-#: Tried one after the other until the mutant is noticed.
+#: The maximum number of seeds tried per mutant.
 SEEDS: Final = 40
 
 
 @dataclass(frozen=True, slots=True)
 class Mutant:
-    """`found` are the beginnings of the violations that it may show as; or `test` is the test that it fails."""
+    """`found` holds the prefixes of the expected violations; alternatively, `test` names the test that must fail."""
 
     mutate: Callable[[Patch], None]
     found: tuple[str, ...] = ()
@@ -288,7 +288,7 @@ def diverging_logs_are_not_noticed(patch: Patch) -> None:
 
 
 def followers_cut_at_their_high_watermark(patch: Patch) -> None:
-    """What KIP-101 put an end to."""
+    """The bug that KIP-101 fixed."""
     right = FollowerSession.follow
 
     def follow(self: FollowerSession, partition: Partition) -> None:
@@ -738,7 +738,7 @@ MUTANTS: Final = (
 
 
 def judge(mutant: Mutant) -> tuple[bool, str]:
-    """Whether somebody notices `mutant`, and who. To be called in a process that may be spoilt."""
+    """Return whether `mutant` is detected, and by what. Call this in a disposable process."""
     with pytest.MonkeyPatch.context() as patch:
         mutant.mutate(patch)
         if mutant.test:
@@ -752,7 +752,7 @@ def judge(mutant: Mutant) -> tuple[bool, str]:
 
 
 def main() -> int:
-    """Each mutant in a process of its own: a patched rule may leave traces."""
+    """Run each mutant in its own process, because a patch may have lasting effects."""
     logging.disable(logging.CRITICAL)
     if len(sys.argv) == 2:
         mutant = next(each for each in MUTANTS if each.mutate.__name__ == sys.argv[1])

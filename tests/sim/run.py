@@ -34,7 +34,7 @@ RECOVERY_S = 30.0
 
 @dataclass(slots=True)
 class Result:
-    """What came of one run. `violation` is None when nothing was wrong; else it begins with an invariant's name."""
+    """The result of one run. `violation` is None, or a message that begins with an invariant's name."""
 
     seed: int
     violation: str | None
@@ -67,7 +67,7 @@ def run(scenario: Scenario) -> Result:
 
 
 def run_story(world: World, story: Coroutine[Any, Any, None]) -> None:
-    """Run the steps that a test has written instead of those of a scenario. Raises Violation."""
+    """Run a test's own coroutine instead of a scenario's steps. Raises Violation."""
     with _undisturbed():
         try:
             world.loop.run_until_complete(story)
@@ -80,7 +80,7 @@ def _undisturbed() -> Iterator[None]:
     with warnings.catch_warnings():
         # Their task was cancelled before its first step, or their process died.
         warnings.filterwarnings("ignore", "coroutine .* was never awaited", RuntimeWarning)
-        # Collecting garbage during a run takes time, and its finalizers would make runs differ.
+        # Garbage collection during a run is slow, and finalizers would make runs nondeterministic.
         collects = gc.isenabled()
         gc.disable()
         try:
@@ -185,7 +185,7 @@ async def _recover(world: World, workload: Workload) -> None:
 
 
 def _is_idle(world: World) -> bool:
-    """Whether nothing is left of the clients and the faults."""
+    """Return whether the servers have released all resources used for clients and faults."""
     return all(running_tasks(process) <= IDLE_TASKS_MAX for process in world.processes())
 
 
@@ -195,7 +195,7 @@ def _leaks(world: World) -> list[str]:
 
 
 def _equal(world: World) -> bool:
-    """Whether every replica holds all that is committed."""
+    """Return whether every replica has all committed records."""
     observer = world.observer
     for topic, number, state in observer.image.partitions():
         for broker_id in state.replicas:

@@ -1,7 +1,7 @@
-"""What a seed stands for: a cluster, its configuration, the weather, and when which fault happens.
+"""Generates the scenario of a seed: the cluster, its configuration, the network conditions and the fault schedule.
 
-Owns the drawing of all of that, before anything runs: a run is its scenario, and a scenario can be cut down to the
-faults that matter. Each seed draws its own mix of kinds of faults, so that seeds differ in more than their order.
+Everything is generated before the run, so the scenario determines the run and can be shrunk to the relevant faults.
+Each seed has its own mix of fault kinds, so that seeds differ in more than the order of their faults.
 """
 
 import random
@@ -13,15 +13,15 @@ from tests.sim.wire import Weather
 
 NODES: Final = (1, 2, 3)
 CLIENT_MACHINES: Final = ("client-1", "client-2")
-#: Few partitions, so that each coordinator has something to do, and no fault may take what was committed. What the
-#: observer has seen stays where it was: compaction has tests of its own.
+#: Few partitions, so that every coordinator is used, and durability settings that no fault may defeat. Compaction is
+#: off because the observer compares log bytes; it has its own tests.
 OFFSETS_PROPERTIES: Final = {
     "offsets.topic.num.partitions": "2",
     "min.insync.replicas": "2",
     "log.flush.interval.messages": "1",
     "log.cleaner.enable": "false",
 }
-#: Few partitions and short sessions; no member that is told to wait is forgotten, nor any group.
+#: Few partitions and short sessions. Waiting members and groups do not expire.
 GROUP_PROPERTIES: Final = {
     **OFFSETS_PROPERTIES,
     "group.min.session.timeout.ms": "1000",
@@ -51,21 +51,21 @@ _DRAWN_APART: Final = (FaultKind.BIT_ROT, FaultKind.FILL_ALL)
 #: Between two writes of one producer -> how often that is drawn. Little is written in most seeds: an hour takes less of
 #: the processor then, and it is faults that find bugs.
 _PAUSES_S: Final = {(0.005, 0.03): 1, (0.02, 0.1): 1, (0.1, 0.4): 3, (0.1, 0.6): 3, (0.3, 1.2): 3}
-#: How long a sync takes.
+#: Choices for the range of sync durations.
 _SYNCS_S: Final = ((0.0002, 0.001), (0.0005, 0.005), (0.005, 0.04))
-#: Between two writes, at least, on the slowest disks. Each small segment needs several syncs: producers that write as
-#: fast as the leader's disk takes it would leave a follower that was away behind for ever.
+#: The minimum pause between writes on the slowest disks. Each small segment needs several syncs, so a follower could
+#: never catch up with producers that saturate the leader's disk.
 _SLOW_DISK_PAUSE_S: Final = (0.1, 0.4)
-#: Of the members of one group.
+#: Choices for the protocols of a group's members.
 _PROTOCOLS: Final = (("classic",), ("consumer",), ("classic", "consumer"))
-#: What a member asks for, after which a strike may come.
+#: The protocol steps of a member that can trigger a fault.
 _STEPS: Final = {
     "classic": ("join", "sync", "heartbeat", "commit", "leave"),
     "consumer": ("reconciliation", "reconciliation", "commit"),
 }
-#: The same for a producer with a transactional id.
+#: The protocol steps of a transactional producer that can trigger a fault.
 TRANSACTION_STEPS: Final = ("init", "join", "produce", "end", "end")
-#: What has no end.
+#: Faults without a duration.
 _AT_ONCE: Final = (FaultKind.CRASH_BROKER, FaultKind.CRASH_CONTROLLER, FaultKind.CLOCK_JUMP)
 _CUTS: Final = (FaultKind.CUT, FaultKind.CUT_ONE_WAY)
 _EVERYBODY: Final = (FaultKind.KILL_ALL, FaultKind.POWER_ALL)
@@ -83,7 +83,7 @@ class TopicPlan:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Strike:
-    """A fault of the coordinator's node when the members of a group ask for a step for the `number`-th time."""
+    """A fault on the coordinator's node, triggered when a group's members reach `step` for the `number`-th time."""
 
     step: str
     number: int
@@ -93,23 +93,23 @@ class Strike:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupPlan:
-    """A group whose members subscribe `topics`. The protocols and, of the classic one, assignors are Kafka's names."""
+    """A group whose members subscribe to `topics`. Protocols and classic assignors have Kafka's names."""
 
     group_id: str
-    #: Of each member in turn.
+    #: Assigned to the members round-robin.
     protocols: tuple[str, ...]
     assignors: tuple[str, ...]
     topics: tuple[str, ...]
     members: int
     static_members: int
-    #: Until something happens to a member.
+    #: The range of the time until a member's next fault.
     stay_s: tuple[float, float]
     strikes: tuple[Strike, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CopyingPlan:
-    """Programs that copy the first partition in transactions, by version 1 or 2 of the protocol."""
+    """Transactional copiers of the first partition, using transaction protocol v1 or v2."""
 
     version: int
     strikes: tuple[Strike, ...]
@@ -141,13 +141,13 @@ class Scenario:
     producers: int
     idempotent_producers: int
     consumers: int
-    #: Clients that commit offsets.
+    #: The number of clients that commit offsets.
     committers: int
-    #: Between two writes of one producer.
+    #: The range of a producer's pause between writes.
     pause_s: tuple[float, float]
-    #: Between two chores of the administrator; None for a cluster that is left alone.
+    #: The range of the pause between admin operations, or None for no administrator.
     chores_s: tuple[float, float] | None
-    #: Topics that come and go meanwhile.
+    #: Topics that are deleted and recreated during the run.
     shifting: tuple[TopicPlan, ...]
     faults: tuple[Fault, ...]
     #: Groups with members.
@@ -219,13 +219,13 @@ def draw_without_share_group(seed: int, duration_s: float = 40.0) -> Scenario:
 
 
 def _groups(seed: int, topics: tuple[str, ...]) -> tuple[GroupPlan, ...]:
-    """Of every third seed, or so. They are drawn apart, so that the rest of a seed is the same with and without."""
+    """Generate groups for about every third seed, from a separate random stream so that the rest is unaffected."""
     rng = random.Random(seed * 32_452_843 + 3)
     return tuple(draw_group(rng, number, topics) for number in range(rng.choice((0, 0, 0, 1, 2))))
 
 
 def _copying(seed: int) -> CopyingPlan | None:
-    """In every third seed, drawn apart like groups."""
+    """Generate copiers for every third seed, from a separate random stream."""
     rng = random.Random(seed * 49_979_687 + 5)
     return draw_copying(rng) if rng.random() < 1 / 3 else None
 
@@ -282,7 +282,7 @@ def draw_copying(rng: random.Random) -> CopyingPlan:
 
 
 def draw_with_copiers(seed: int, duration_s: float = 40.0) -> Scenario:
-    """The scenario of a seed in which somebody copies, without much else to do."""
+    """Generate a scenario with copiers and little other load."""
     drawn = draw_without_share_group(seed, duration_s)
     return replace(
         drawn,
@@ -308,7 +308,7 @@ def draw_with_groups(seed: int, duration_s: float = 40.0) -> Scenario:
 def draw_group(
     rng: random.Random, number: int, topics: tuple[str, ...], protocols: tuple[str, ...] | None = None
 ) -> GroupPlan:
-    """`protocols` are drawn, too, unless they are given."""
+    """Generate a group, with random `protocols` unless they are given."""
     protocols = protocols or rng.choice(_PROTOCOLS)
     members = rng.choice((2, 3, 3, 4))
     return GroupPlan(
@@ -346,7 +346,7 @@ def _topic(rng: random.Random, number: int) -> TopicPlan:
 
 
 def _shifting(rng: random.Random, number: int) -> TopicPlan:
-    """Nothing that it acknowledged may be lost to any fault."""
+    """Generate a topic that is deleted and recreated, configured so that no fault loses acknowledged records."""
     replication_factor = rng.choice((2, 3))
     return TopicPlan(
         name=f"shifting-{number}",
@@ -368,7 +368,7 @@ def _properties(rng: random.Random) -> dict[str, str]:
         "log.index.interval.bytes": rng.choice(("64", "4096")),
         "log.retention.check.interval.ms": rng.choice(("1000", "300000")),
         "log.retention.ms": "-1",
-        # A producer that is forgotten because a clock jumped may repeat itself, as with Kafka.
+        # As in Kafka, a producer whose id expires after a clock jump may write duplicates.
         "producer.id.expiration.ms": str(2**31 - 1),
         "leader.imbalance.check.interval.seconds": rng.choice(("3", "300")),
         "replica.fetch.max.bytes": rng.choice(("4096", "1048576")),

@@ -1,4 +1,4 @@
-"""The grammar of fault schedules, the same for simulated machines and for real processes. One line a fault:
+"""Parses and formats fault schedules, for both simulated and real nodes. Each line is one fault:
 
     at 12.3 kill node 2
     at 14 kill broker leader for 3 s
@@ -6,9 +6,8 @@
     at 16 crash broker 1 after 5 changes
     at 17 clock jump 2 by -1000 ms
 
-Owns reading and writing of it. Times are seconds since the clients began; `#` begins a comment. The target is the
-number of a node, or what a node is when the time has come: `leader` (of the first partition that has one) and
-`controller`.
+Times are seconds since the clients started, and `#` begins a comment. The target is a node id, or a role that is
+resolved when the fault starts: `leader` (of the first partition that has one) or `controller`.
 """
 
 from collections.abc import Iterable
@@ -16,7 +15,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-#: In a file that is read.
+#: The maximum number of faults in a schedule file.
 FAULTS_MAX: Final = 10_000
 
 
@@ -25,7 +24,7 @@ class FaultKind(StrEnum):
     KILL_CONTROLLER = "kill controller"
     KILL_NODE = "kill node"
     KILL_ALL = "kill all"
-    #: In the middle of something: at one of the next changes of the disk.
+    #: A crash in the middle of an operation, at one of the next disk changes.
     CRASH_BROKER = "crash broker"
     CRASH_CONTROLLER = "crash controller"
     STOP_BROKER = "stop broker"
@@ -47,7 +46,7 @@ class FaultKind(StrEnum):
 
 
 class Target(StrEnum):
-    """Whom a fault strikes: a node by its number, or by what it is when the time has come."""
+    """How a fault selects its node: by id, or by its role when the fault starts."""
 
     NODE = "node"
     LEADER = "leader"
@@ -62,7 +61,9 @@ _CRASHES: Final = (FaultKind.CRASH_BROKER, FaultKind.CRASH_CONTROLLER)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fault:
-    """`number` is a number of changes for crashes, milliseconds for jumps of the clock; nothing for the others."""
+    """`number` is the count of disk changes for a crash, or the milliseconds of a clock jump; otherwise it is
+    unused.
+    """
 
     at_s: float
     kind: FaultKind
@@ -93,7 +94,7 @@ def format_schedule(faults: Iterable[Fault]) -> str:
 
 
 def parse_schedule(text: str) -> tuple[Fault, ...]:
-    """The faults of `text` in the order of their times. Raises ValueError that names the line."""
+    """Parse a schedule and sort its faults by time. Raises ValueError, which names the invalid line."""
     faults: list[Fault] = []
     for number, line in enumerate(text.splitlines(), 1):
         words = line.partition("#")[0].split()
@@ -144,7 +145,7 @@ def _parse(words: list[str]) -> Fault:
 
 
 def _kind(words: list[str]) -> FaultKind:
-    """The longest name of a kind that `words` begin with; it is taken away from them."""
+    """Remove the longest fault kind from the start of `words`, and return it."""
     for count in range(min(3, len(words)), 0, -1):
         name = " ".join(words[:count])
         if name in list(FaultKind):

@@ -1,7 +1,4 @@
-"""What happens to the data of a simulated cluster: consumers on the wire, and who else is a client of one run.
-
-Owns what a consumer may be shown, and the beginning and end of all clients.
-"""
+"""The simulated consumers, and the startup and shutdown of all clients of a run."""
 
 import asyncio
 import random
@@ -36,14 +33,14 @@ _LATEST: Final = -1
 
 
 class Consumer:
-    """Reads every partition from its beginning, one after the other, for as long as it is left to."""
+    """Reads every partition from the beginning, in turn, until cancelled."""
 
     def __init__(self, client: Client, history: History, partitions: list[TopicPartition]) -> None:
         self._client = client
         self._history = history
         self._partitions = partitions
         self._observer: Observer = client.world.observer
-        #: Offset to read next. Partitions that are added later begin at 0, too.
+        #: The next offset to read. Partitions that are added later also start at 0.
         self.positions: dict[TopicPartition, int] = defaultdict(int)
         self.latest: dict[TopicPartition, int] = {}
         #: The offsets of the records that were read.
@@ -65,7 +62,7 @@ class Consumer:
                 await self._client.pause()
 
     async def read_all(self, timeout_s: float) -> bool:
-        """Whether everything up to the end of each partition could be read in time."""
+        """Read every partition to its end, and return whether that finished in time."""
         deadline_s = self._client.now_s() + timeout_s
         for partition in self._partitions:
             self.latest.pop(partition, None)
@@ -83,7 +80,7 @@ class Consumer:
         return True
 
     async def ask_latest(self, partition: TopicPartition) -> None:
-        """S11: the end of the log as one client is told it never goes back."""
+        """S11: the end offset that one client sees never decreases."""
         connection, leader = await self._client.leader(partition)
         asked = ListOffsetsPartition(
             partition_index=partition.partition, current_leader_epoch=leader.epoch, timestamp=_LATEST
@@ -107,7 +104,7 @@ class Consumer:
             self._take(partition, _records(found))
 
     async def fetch_elsewhere(self, partition: TopicPartition) -> None:
-        """S25: whoever else answers a fetch serves nothing that is not committed."""
+        """S25: a broker other than the leader never serves uncommitted records."""
         connection = await self._client.any_connection()
         found = await self._ask(connection, partition, self._client.epoch(partition))
         if found.error_code == ErrorCode.NONE:
@@ -147,7 +144,7 @@ class Consumer:
         for at, header in iterate_batches(data):
             self._check_committed(partition, header.next_offset)
             for record in decode_records(data, header, at):
-                # The first batch is whole, and so may begin before what was asked for.
+                # The first batch is returned whole, so it may start before the requested offset.
                 if record.offset >= self.positions[partition]:
                     assert record.key is not None
                     records.append((record.offset, int(record.key)))
@@ -233,12 +230,12 @@ class Workload:
             self._world.loop.kill(process)
 
     def end_chores(self) -> None:
-        """Leave the metadata alone; a request that is under way is not taken back."""
+        """Stop the admin operations. A request in flight may still be applied."""
         if self._administering is not None:
             self._administering.cancel()
 
     async def stop_writing(self) -> None:
-        """Returns when every write has ended."""
+        """Stop the producers and wait until every write has completed."""
         for producer in self.producers:
             producer.stopping = True
         await asyncio.gather(*self._writing)
@@ -249,18 +246,18 @@ class Workload:
             await self.share_group.finish(lambda partition: self._final_reader.offsets[partition], timeout_s)
 
     def written_since(self, since_s: float) -> bool:
-        """Whether somebody had a write acknowledged, in each partition."""
+        """Return whether every partition has acknowledged a write since `since_s`."""
         return all(
             any(producer.acknowledged_s.get(partition, -1.0) > since_s for producer in self.producers)
             for partition in self.partitions
         )
 
     def committed_since(self, since_s: float) -> bool:
-        """Whether everybody who commits offsets had a success."""
+        """Return whether every committer has committed since `since_s`."""
         return all(committer.last_success_s > since_s for committer in self.committers)
 
     async def create_topics(self, timeout_s: float) -> bool:
-        """Whether all topics of the scenario exist."""
+        """Create the scenario's topics, and return whether that succeeded in time."""
         client, process = self.client()
         done = False
 
@@ -290,7 +287,7 @@ class Workload:
         return done
 
     async def read_all(self, timeout_s: float) -> bool:
-        """Whether every partition could be read from its beginning, by a client that has seen nothing before."""
+        """Read every partition from the beginning with a new client, and return whether that finished in time."""
         client, process = self.client()
         client.name = FINAL
         consumer = self._final_reader = Consumer(client, self.history, self.partitions)

@@ -1,7 +1,7 @@
-"""Machines with a controller and a broker each, as production has them, on the simulated seams.
+"""Simulated machines, each running a production controller and broker on the simulated seams.
 
-Owns starting, stopping, killing and restarting them, and what counts as an end that nobody had reason for: a server
-that refuses to start, a task that fails, a fail-stop without a fault of the disk. Injects nothing by itself.
+Starts, stops, kills and restarts them, but injects no faults. These exits are violations: a server that refuses to
+start, a task that fails, and a fail-stop without a disk fault.
 """
 
 import asyncio
@@ -36,10 +36,10 @@ from tests.sim.wire import Network
 CLIENT_PORT: Final = 9092
 CONTROLLER_PORT: Final = 9093
 CLUSTER_ID: Final = format_uuid(Uuid(b"simulated cluste"))
-#: Until whoever watches over a process starts it again.
+#: The delay before a supervisor restarts a process.
 RESTART_S: Final = 0.5
 
-# Small clusters have no updates that are large in earnest, and brokers shall read some beside their loop here, too.
+# Small clusters have no large metadata updates, so lower the threshold to exercise decoding off the loop.
 watch.LARGE_UPDATE_BYTES = 512
 
 log = logging.getLogger(__name__)
@@ -47,7 +47,7 @@ log = logging.getLogger(__name__)
 
 @dataclass(slots=True)
 class Running:
-    """A process and what it runs on."""
+    """A process and its seams."""
 
     process: Process
     disk: SimDisk
@@ -57,7 +57,7 @@ class Running:
 
 @dataclass(slots=True)
 class Machine:
-    """`down_until_s` is when it, or a role of it, is meant to be started again."""
+    """One simulated machine. `down_until_s` is the time at which it, or one of its roles, should restart."""
 
     node: int
     name: str
@@ -66,14 +66,14 @@ class Machine:
     zero_ms: int
     wall_skew_ms: int = 0
     running: dict[str, Running] = field(default_factory=dict)
-    #: Roles that are meant to be down.
+    #: The roles that a fault keeps stopped.
     held_down: set[str] = field(default_factory=set)
-    #: Until then the failures of a disk may be the reason for anything.
+    #: Until this time, a disk fault is a valid reason for a process to exit.
     disk_trouble_until_s: float = -1.0
 
 
 class World:
-    """Everything of one run but the faults and the clients."""
+    """The whole state of one run, except the faults and the clients."""
 
     def __init__(self, scenario: Scenario) -> None:
         self.scenario = scenario
@@ -98,11 +98,11 @@ class World:
         )
 
     def processes(self) -> list[Process]:
-        """The servers that run."""
+        """Return the running server processes."""
         return [running.process for machine in self.machines.values() for running in machine.running.values()]
 
     async def watch_bounds(self) -> None:
-        """Look once a second, for as long as it is left to."""
+        """Check the resource limits once a second, until cancelled."""
         while True:
             await asyncio.sleep(1.0)
             check_bounds(self.network, self.processes())
@@ -205,10 +205,10 @@ class World:
         process.on_step = lambda: self.observer.on_controller_step(node, server)
         return server
 
-    # Ends
+    # Process exits.
 
     def kill(self, machine: Machine, role: str) -> bool:
-        """kill -9; whether it was running."""
+        """Kill a process as SIGKILL does, and return whether it was running."""
         running = machine.running.get(role)
         if running is None:
             return False
@@ -217,7 +217,7 @@ class World:
         return True
 
     def power_off(self, machine: Machine) -> None:
-        """Pull the plug."""
+        """Cut the machine's power."""
         self.loop.note("power", machine.name)
         self.network.switch_off(machine.name)
         for role in ("controller", "broker"):
@@ -233,7 +233,7 @@ class World:
         self.network.switch_on(machine.name)
 
     async def stop_role(self, machine: Machine, role: str) -> None:
-        """SIGTERM, and wait until the process has ended by itself."""
+        """Stop a process as SIGTERM does, and wait until it exits."""
         running = machine.running.get(role)
         if running is None:
             return
@@ -261,11 +261,11 @@ class World:
         self._restart_later(machine, role)
 
     def _crash(self, machine: Machine, role: str, process: Process) -> None:
-        """kill -9 in the middle of a step."""
+        """Kill a process in the middle of a step."""
         self.observer.count("crashes in the middle of a step")
         self.loop.note("crash", process.name)
         if process.on_step is not None:
-            # What the step has done so far may be known to others already.
+            # Other processes may already have seen the effects of this step.
             process.dies_in_step = True
             try:
                 process.on_step()
@@ -278,7 +278,7 @@ class World:
         raise ProcessExit
 
     def _end(self, machine: Machine, role: str, process: Process, reason: str, error: BaseException | None) -> None:
-        """A process ends by itself. Only a disk in trouble is a reason."""
+        """Handle a process that exits by itself, which is a violation unless its disk has a fault."""
         if isinstance(error, Violation):
             self.loop.failure = self.loop.failure or error
             return
@@ -294,7 +294,7 @@ class World:
         return self.loop.time() <= machine.disk_trouble_until_s
 
     def _restart_later(self, machine: Machine, role: str) -> None:
-        """Unless it is meant to be down then."""
+        """Restart a role after a delay, unless a fault keeps it stopped."""
 
         def restart() -> None:
             if role not in machine.held_down:
@@ -303,7 +303,7 @@ class World:
         self.network.at(self.loop.time() + RESTART_S, restart)
 
     def fail(self, text: str, cause: BaseException | None = None) -> None:
-        """End the run with a violation; the first one counts."""
+        """End the run with a violation. Only the first one is kept."""
         if self.loop.failure is None:
             violation = Violation(text)
             violation.__cause__ = cause
@@ -316,10 +316,10 @@ class World:
         elif not isinstance(error, ProcessExit | NetError):
             self.fail(f"unhandled: {context.get('message')}: {error!r}", error)
 
-    # Clients, and whoever acts upon the world.
+    # Clients and fault injectors.
 
     def act(self, work: Coroutine[Any, Any, Any], name: str, process: Process | None = None) -> "asyncio.Task[Any]":
-        """Run `work` in `process`, by default in that of the caller, if it has one; its failure ends the run."""
+        """Run `work` in `process`, by default the caller's. An exception in it ends the run."""
         context = None if process is None else process.context()
         task: asyncio.Task[Any] = self.loop.create_task(work, name=name, context=context)
 
@@ -331,7 +331,7 @@ class World:
         return task
 
     async def wait_for(self, condition: Callable[[], bool], timeout_s: float, every_s: float = 0.1) -> bool:
-        """Whether `condition` came true within `timeout_s`."""
+        """Return whether `condition` became true within `timeout_s`."""
         deadline_s = self.loop.time() + timeout_s
         while not condition():
             if self.loop.time() >= deadline_s:
@@ -358,7 +358,7 @@ def _config(node: int, properties: dict[str, str]) -> NodeConfig:
                 "node.id": str(node),
                 "blumfeld.cluster.id": CLUSTER_ID,
                 "listeners": f"PLAINTEXT://node-{node}:{CLIENT_PORT},CONTROLLER://node-{node}:{CONTROLLER_PORT}",
-                # The simulated network carries messages between nodes, not the bytes that a shared port looks at.
+                # The simulated network carries inter-node messages, not the raw bytes that a shared port inspects.
                 "blumfeld.node.port": "0",
                 "controller.quorum.voters": ",".join(f"{each}@node-{each}:{CONTROLLER_PORT}" for each in NODES),
                 **properties,
@@ -368,5 +368,5 @@ def _config(node: int, properties: dict[str, str]) -> NodeConfig:
 
 
 def bootstrap() -> list[Endpoint]:
-    """Where clients find the cluster."""
+    """Return the bootstrap servers."""
     return [Endpoint(f"node-{node}", CLIENT_PORT) for node in NODES]
