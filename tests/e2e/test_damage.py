@@ -236,11 +236,11 @@ def read_from(cluster: Cluster, node_id: int, topic: str) -> list[int] | None:
         with Raw(cluster.node(node_id).port) as raw:
             while True:
                 # Only leaders serve this version (KIP-392).
-                answer = raw.fetch(topic, len(found), version=10)
-                if answer.error_code in (ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.NOT_LEADER_OR_FOLLOWER):
+                response = raw.fetch(topic, len(found), version=10)
+                if response.error_code in (ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.NOT_LEADER_OR_FOLLOWER):
                     return None
-                assert answer.error_code == ErrorCode.NONE
-                data = bytes(records_view(answer.records) or b"")
+                assert response.error_code == ErrorCode.NONE
+                data = bytes(records_view(response.records) or b"")
                 if not data:
                     return found
                 for position, header in iterate_batches(data):

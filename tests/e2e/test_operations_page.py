@@ -11,7 +11,7 @@ from tests.e2e.test_testing_page import run
 PAGE = (Path(__file__).parents[2] / "docs" / "operations.md").read_text()
 
 
-def run_section(folder, heading):
+def run_section(directory, heading):
     """Run the commands of one section, and return their output."""
     section = PAGE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
     port = free_ports(3)
@@ -20,7 +20,7 @@ def run_section(folder, heading):
     )
     bootstrap = ",".join(f"127.0.0.1:{port + number}" for number in range(3))
     stop = "trap 'blumfeld down --dir lab || true' EXIT\n"
-    return run(folder, "sh", "-ec", stop + commands, KAFKA_BOOTSTRAP_SERVERS=bootstrap)
+    return run(directory, "sh", "-ec", stop + commands, KAFKA_BOOTSTRAP_SERVERS=bootstrap)
 
 
 @pytest.mark.parametrize(

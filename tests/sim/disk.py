@@ -257,12 +257,12 @@ class Medium:
 
     def files(self) -> dict[str, Inode]:
         """Every file, by path."""
-        found, folders = {}, [("", self.root)]
-        while folders:
-            prefix, folder = folders.pop()
-            for name, node in sorted(folder.entries.items()):
+        found, directories = {}, [("", self.root)]
+        while directories:
+            prefix, directory = directories.pop()
+            for name, node in sorted(directory.entries.items()):
                 if isinstance(node, Folder):
-                    folders.append((f"{prefix}{name}/", node))
+                    directories.append((f"{prefix}{name}/", node))
                 else:
                     found[prefix + name] = node
         return found
@@ -429,12 +429,12 @@ class SimDisk:
     # Disk
 
     def open(self, path: str, *, create: bool = False) -> SimFile:
-        folder, name = self._parent(path)
-        node = folder.entries.get(name)
+        directory, name = self._parent(path)
+        node = directory.entries.get(name)
         if node is None and create:
             self.on_change()
             node = Inode()
-            folder.change({name: node})
+            directory.change({name: node})
         if node is None:
             raise FileNotFoundError(errno.ENOENT, "no such file", path)
         if isinstance(node, Folder):
@@ -460,48 +460,48 @@ class SimDisk:
         return file.size() + file._inode.allocated
 
     def mkdir(self, path: str) -> None:
-        folder = self.medium.root
+        directory = self.medium.root
         for part in _parts(path):
-            node = folder.entries.get(part)
+            node = directory.entries.get(part)
             if node is None:
                 self.on_change()
                 node = Folder()
-                folder.change({part: node})
+                directory.change({part: node})
             if not isinstance(node, Folder):
                 raise FileExistsError(errno.EEXIST, "is a file", path)
-            folder = node
+            directory = node
 
     def rename(self, source: str, target: str) -> None:
-        folder, name = self._parent(source)
+        directory, name = self._parent(source)
         target_folder, target_name = self._parent(target)
-        node = folder.entries.get(name)
+        node = directory.entries.get(name)
         if node is None:
             raise FileNotFoundError(errno.ENOENT, "no such file", source)
         self.on_change()
-        if folder is target_folder:
-            folder.change({name: None, target_name: node})
+        if directory is target_folder:
+            directory.change({name: None, target_name: node})
         else:
             target_folder.change({target_name: node})
-            folder.change({name: None})
+            directory.change({name: None})
 
     def unlink(self, path: str) -> None:
-        folder, name = self._parent(path)
-        if not isinstance(folder.entries.get(name), Inode):
+        directory, name = self._parent(path)
+        if not isinstance(directory.entries.get(name), Inode):
             raise FileNotFoundError(errno.ENOENT, "no such file", path)
         self.on_change()
-        folder.change({name: None})
+        directory.change({name: None})
 
     def rmdir(self, path: str) -> None:
-        folder, name = self._parent(path)
+        directory, name = self._parent(path)
         if self._folder(path).entries:
             raise OSError(errno.ENOTEMPTY, "folder not empty", path)
         self.on_change()
-        folder.change({name: None})
+        directory.change({name: None})
 
     def fsync_dir(self, path: str) -> None:
-        folder = self._folder(path)
+        directory = self._folder(path)
         self.on_change()
-        folder.sync(folder.made)
+        directory.sync(directory.made)
 
     async def run_concurrently(self, work: Sequence[Callable[[], None]]) -> None:
         for each in work:
@@ -513,12 +513,12 @@ class SimDisk:
         """Do nothing: data written back by the kernel may or may not survive a power cut anyway."""
 
     async def fsync_dir_async(self, path: str) -> None:
-        folder = self._folder(path)
+        directory = self._folder(path)
         self.on_change()
-        up_to = folder.made
+        up_to = directory.made
         await asyncio.sleep(self.medium.sync_delay_s())
         self.check_alive()
-        folder.sync(up_to)
+        directory.sync(up_to)
 
     def full_path(self, path: str) -> str:
         return f"/disk/{path}"

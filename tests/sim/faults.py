@@ -46,9 +46,9 @@ class Injector:
     async def run(self) -> None:
         """Start each fault at its time, and return when the last one has started."""
         world = self._world
-        began_s = world.loop.time()
+        started_s = world.loop.time()
         for fault in world.scenario.faults:
-            await asyncio.sleep(max(0.0, began_s + fault.at_s - world.loop.time()))
+            await asyncio.sleep(max(0.0, started_s + fault.at_s - world.loop.time()))
             self.strike(fault)
 
     def strike(self, fault: Fault) -> None:

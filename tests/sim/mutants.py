@@ -240,12 +240,12 @@ def _anybody(
 def any_refusal_ends_a_pending_change(patch: Patch) -> None:
     right = Partition.on_isr_response
 
-    def on_answer(self: Partition, proposal: PartitionAlteration, answer: AlteredPartition) -> None:
+    def on_answer(self: Partition, proposal: PartitionAlteration, response: AlteredPartition) -> None:
         role = self.role
-        if isinstance(role, LeaderRole) and not isinstance(role.isr, CommittedIsr) and answer.error_code:
+        if isinstance(role, LeaderRole) and not isinstance(role.isr, CommittedIsr) and response.error_code:
             role.isr, role.proposal = role.isr.committed, None
         else:
-            right(self, proposal, answer)
+            right(self, proposal, response)
 
     patch.setattr(Partition, "on_isr_response", on_answer)
 

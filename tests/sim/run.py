@@ -92,7 +92,7 @@ def _undisturbed() -> Iterator[None]:
 
 
 def _run(scenario: Scenario) -> Result:
-    began_s = time.process_time()
+    started_s = time.process_time()
     world = World(scenario)
     workload = Workload(world)
     violation: str | None = None
@@ -111,7 +111,7 @@ def _run(scenario: Scenario) -> Result:
         trace=world.loop.trace,
         steps=world.loop.steps,
         simulated_s=world.loop.time(),
-        cpu_s=time.process_time() - began_s,
+        cpu_s=time.process_time() - started_s,
         messages=world.network.messages,
         acknowledged=workload.history.acknowledged,
         reads=workload.history.reads,

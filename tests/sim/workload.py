@@ -50,10 +50,10 @@ class Consumer:
         while True:
             partition = self._client.random.choice(self._partitions)
             try:
-                dice = self._client.random.random()
-                if dice < 0.1:
+                rng = self._client.random.random()
+                if rng < 0.1:
                     await self.ask_latest(partition)
-                elif dice < 0.15:
+                elif rng < 0.15:
                     await self.fetch_elsewhere(partition)
                 else:
                     await self.fetch(partition)
@@ -82,18 +82,18 @@ class Consumer:
     async def ask_latest(self, partition: TopicPartition) -> None:
         """S11: the end offset that one client sees never decreases."""
         connection, leader = await self._client.leader(partition)
-        asked = ListOffsetsPartition(
+        requested = ListOffsetsPartition(
             partition_index=partition.partition, current_leader_epoch=leader.epoch, timestamp=_LATEST
         )
         request = ListOffsetsRequest(
-            replica_id=-1, topics=(ListOffsetsTopic(name=partition.topic, partitions=(asked,)),)
+            replica_id=-1, topics=(ListOffsetsTopic(name=partition.topic, partitions=(requested,)),)
         )
-        answer = (await connection.call(request)).topics[0].partitions[0]
-        if answer.error_code != ErrorCode.NONE:
-            await self._on_error(partition, answer.error_code)
+        response = (await connection.call(request)).topics[0].partitions[0]
+        if response.error_code != ErrorCode.NONE:
+            await self._on_error(partition, response.error_code)
             return
-        self._history.on_latest(self._client.name, partition, answer.offset)
-        self.latest[partition] = answer.offset
+        self._history.on_latest(self._client.name, partition, response.offset)
+        self.latest[partition] = response.offset
 
     async def fetch(self, partition: TopicPartition) -> None:
         connection, leader = await self._client.leader(partition)
@@ -113,17 +113,17 @@ class Consumer:
             self._observer.count(f"fetch elsewhere {ErrorCode(found.error_code).name}")
 
     async def _ask(self, connection: Connection, partition: TopicPartition, epoch: int) -> PartitionData:
-        asked = FetchPartition(
+        requested = FetchPartition(
             partition=partition.partition,
             current_leader_epoch=epoch,
             fetch_offset=self.positions[partition],
             partition_max_bytes=self._client.random.choice((1, 1000, 1 << 20)),
         )
         request = FetchRequest(
-            max_wait_ms=FETCH_WAIT_MS, min_bytes=1, topics=(FetchTopic(topic=partition.topic, partitions=(asked,)),)
+            max_wait_ms=FETCH_WAIT_MS, min_bytes=1, topics=(FetchTopic(topic=partition.topic, partitions=(requested,)),)
         )
-        answer: FetchResponse = await connection.call(request, version_max=NAMES_ONLY)
-        found: PartitionData = answer.responses[0].partitions[0]
+        response: FetchResponse = await connection.call(request, version_max=NAMES_ONLY)
+        found: PartitionData = response.responses[0].partitions[0]
         return found
 
     async def _on_error(self, partition: TopicPartition, error_code: int) -> None:
@@ -274,12 +274,12 @@ class Workload:
                     timeout_ms=2000,
                 )
                 try:
-                    answer = await client.ask_anybody(request)
+                    response = await client.ask_anybody(request)
                 except ClientError:
                     await client.pause()
                     continue
                 made = (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)
-                missing -= {topic.name for topic in answer.topics if topic.error_code in made}
+                missing -= {topic.name for topic in response.topics if topic.error_code in made}
                 await client.pause()
             done = not missing
 

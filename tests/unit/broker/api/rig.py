@@ -74,15 +74,15 @@ class Nobody:
     def query(self, key: str, question: object, waiter: Waiter) -> None:
         waiter.fail(ErrorCode.NOT_COORDINATOR)
 
-    def query_partition(self, partition: int, question: object, waiter: Waiter) -> None:
+    def query_partition(self, partition: int, query: object, waiter: Waiter) -> None:
         raise AssertionError("there is none")
 
 
 class Replicas:
     """The replicas of one broker: the partitions in `image` that have a local log."""
 
-    def __init__(self, folder: Path, controller: "ScriptedController") -> None:
-        self._disk = HostDisk(str(folder))
+    def __init__(self, directory: Path, controller: "ScriptedController") -> None:
+        self._disk = HostDisk(str(directory))
         self._files = FileCache(self._disk)
         self._controller = controller
         self.found: dict[tuple[str, int], Partition] = {}
@@ -184,9 +184,9 @@ class FakeTxnVerifier:
 
     def answer(self, code: ErrorCode = ErrorCode.NONE) -> VerificationParams:
         """Complete the oldest verification request with `code`."""
-        question = self.questions.pop(0)
-        question.done(code)
-        return question
+        query = self.questions.pop(0)
+        query.done(code)
+        return query
 
 
 class ScriptedController:
@@ -210,10 +210,10 @@ class ScriptedController:
         self.timeouts.append(timeout_ms)
         await asyncio.sleep(0)
         self.on_command(command)
-        answer = self.script.pop(0)
-        if isinstance(answer, KafkaError):
-            raise answer
-        return cast(ResultT, answer)
+        response = self.script.pop(0)
+        if isinstance(response, KafkaError):
+            raise response
+        return cast(ResultT, response)
 
     async def quorum_status(self, timeout_ms: int) -> StatusResponse:
         await asyncio.sleep(0)
@@ -294,14 +294,14 @@ def cluster_image(
 class Broker:
     """A broker built from these test doubles. `ask` dispatches a request as a connection does, without encoding it."""
 
-    def __init__(self, folder: Path, image: MetadataImage | None = None, settings: Mapping[str, str] | None = None):
+    def __init__(self, directory: Path, image: MetadataImage | None = None, settings: Mapping[str, str] | None = None):
         self.clock = ManualClock()
         self.spawner = LoopSpawner()
         self.unsent_bytes = 0
         self.txn_verifier = FakeTxnVerifier()
         self.client_quotas = ClientQuotas()
         self.controller = ScriptedController(cluster_image() if image is None else image)
-        self.replicas = Replicas(folder, self.controller)
+        self.replicas = Replicas(directory, self.controller)
         properties = BrokerProperties.of(settings or {})
         self.table: ApiTable = build_apis(
             broker_id=BROKER_ID,
@@ -331,15 +331,15 @@ class Broker:
 
     def ask(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> Any:
         """Return the response of a handler that responds immediately."""
-        answer = self.call(request, version, listener=listener)
-        assert isinstance(answer, Response)
-        return answer
+        response = self.call(request, version, listener=listener)
+        assert isinstance(response, Response)
+        return response
 
     def ask_later(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> "Awaited":
         """Return the pending result of a handler that defers its response."""
-        answer = self.call(request, version, listener=listener)
-        assert isinstance(answer, DeferredResponse)
-        return Awaited(answer)
+        response = self.call(request, version, listener=listener)
+        assert isinstance(response, DeferredResponse)
+        return Awaited(response)
 
     async def await_answer(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> Any:
         """Await and return the response of an asynchronous handler."""

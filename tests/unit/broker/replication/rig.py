@@ -31,7 +31,7 @@ def records(*values: str) -> bytearray:
 
 
 def replica(
-    folder: Path,
+    directory: Path,
     broker_id: int,
     *,
     min_insync_replicas: int = 1,
@@ -40,8 +40,8 @@ def replica(
     log_config: LogConfig | None = None,
     disk: HostDisk | None = None,
 ) -> Partition:
-    """Return a new, empty replica on `disk`, or on its own disk below `folder`."""
-    path = folder / f"broker-{broker_id}"
+    """Return a new, empty replica on `disk`, or on its own disk below `directory`."""
+    path = directory / f"broker-{broker_id}"
     path.mkdir(parents=True, exist_ok=True)
     log = create_log(
         FileCache(disk or HostDisk(str(path))),

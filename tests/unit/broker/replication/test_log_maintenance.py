@@ -83,8 +83,8 @@ class SyncingDisk(HostDisk):
 class House:
     """Broker 1 with its log maintenance. It leads the only replica of a compacted partition."""
 
-    def __init__(self, folder: Path, properties: BrokerProperties = PROPERTIES) -> None:
-        self.disk = SyncingDisk(str(folder))
+    def __init__(self, directory: Path, properties: BrokerProperties = PROPERTIES) -> None:
+        self.disk = SyncingDisk(str(directory))
         clock, flusher = LoopClock(), Flusher(self.disk)
         self.logs = open_log_dir(self.disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
         self.errors: list[OSError] = []

@@ -44,9 +44,9 @@ PARTITION = TopicPartition("t", 0)
 OLD, NEW = Uuid(b"o" * 16), Uuid(b"n" * 16)
 
 
-def manager(folder: Path, disk: HostDisk | None = None) -> tuple[ReplicaManager, LogDir, list[str]]:
+def manager(directory: Path, disk: HostDisk | None = None) -> tuple[ReplicaManager, LogDir, list[str]]:
     """Return broker 1's replica manager, its log directory, and the list that collects fatal errors."""
-    disk, clock = disk or HostDisk(str(folder)), LoopClock()
+    disk, clock = disk or HostDisk(str(directory)), LoopClock()
     flusher = Flusher(disk)
     logs = open_log_dir(disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
     ends: list[str] = []
@@ -129,25 +129,25 @@ def test_an_unreadable_log_fails_the_read_and_does_not_end_the_process(tmp_path,
     run(scene)
 
 
-def written(folder, topic_id=OLD, value="precious"):
+def written(directory, topic_id=OLD, value="precious"):
     """Create and close a log directory in which broker 1 has one record of topic `t`."""
-    replicas, logs, _ = manager(folder)
+    replicas, logs, _ = manager(directory)
     replicas.on_image(MetadataImage().apply(created(topic_id, 0), 1, 1))
     replicas.append(replicas.partition("t", 0), records(value), 1, WALL_MS)
     logs.close({}, 101)
 
 
-def restarted(folder, image):
+def restarted(directory, image):
     """Return the replica manager and log directory after a restart that loaded the logs and applied `image`."""
-    replicas, logs, ends = manager(folder)
+    replicas, logs, ends = manager(directory)
     logs.load(lambda partition: LogConfig())
     replicas.on_image(image)
     assert ends == []
     return replicas, logs
 
 
-def folders(folder):
-    return sorted(path.name for path in folder.iterdir() if path.is_dir())
+def folders(directory):
+    return sorted(path.name for path in directory.iterdir() if path.is_dir())
 
 
 def test_a_log_is_not_deleted_just_because_the_metadata_lacks_its_topic(tmp_path):

@@ -37,9 +37,9 @@ from tests.unit.broker.api.rig import (
 from tests.unit.broker.network.wire_rig import on_loop
 
 
-def broker_with(folder: Path, *, partitions: int = 1, config: LogConfig | None = None) -> Broker:
+def broker_with(directory: Path, *, partitions: int = 1, config: LogConfig | None = None) -> Broker:
     """Return a broker that leads every partition of t, with followers 2 and 3."""
-    broker = Broker(folder, cluster_image({"t": [partition_image() for _ in range(partitions)]}))
+    broker = Broker(directory, cluster_image({"t": [partition_image() for _ in range(partitions)]}))
     for number in range(partitions):
         broker.replicas.add("t", number, config)
     return broker
@@ -147,9 +147,9 @@ def test_records_are_never_null(tmp_path: Path) -> None:
 def test_every_partition_asked_for_is_answered_in_order(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, partitions=3)
     put(broker, "a", partition=1)
-    answers = parts(broker.ask(wanted(0, 0, 9, 0), 12))
-    assert [data.partition_index for data in answers] == [0, 1, 2, 3]
-    assert [data.error_code for data in answers] == [0, 0, ErrorCode.OFFSET_OUT_OF_RANGE, 3]
+    responses = parts(broker.ask(wanted(0, 0, 9, 0), 12))
+    assert [data.partition_index for data in responses] == [0, 1, 2, 3]
+    assert [data.error_code for data in responses] == [0, 0, ErrorCode.OFFSET_OUT_OF_RANGE, 3]
 
 
 # Sizes.
@@ -406,11 +406,11 @@ def test_the_new_leader_is_named_from_version_16_on(tmp_path: Path) -> None:
 # Isolation.
 
 
-def with_transactions(folder: Path) -> Broker:
+def with_transactions(directory: Path) -> Broker:
     """Return a broker with this log: plain records at 0 and 4, an aborted transaction at 1 with its marker at 2, and an
     open transaction at 3.
     """
-    broker = broker_with(folder)
+    broker = broker_with(directory)
     log = broker.replicas.partition("t", 0).log
     put(broker, "plain")
     transactional = {"producer_id": 7, "producer_epoch": 0, "transactional": True}
@@ -487,9 +487,9 @@ RACKS = cluster_image(
 SELECTOR = {"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"}
 
 
-def leader_in_racks(folder: Path, settings: dict[str, str] | None = None) -> Broker:
+def leader_in_racks(directory: Path, settings: dict[str, str] | None = None) -> Broker:
     """Return the leader. Broker n is in rack-n, and follower 3 has no records yet."""
-    broker = Broker(folder, RACKS, SELECTOR if settings is None else settings)
+    broker = Broker(directory, RACKS, SELECTOR if settings is None else settings)
     partition = broker.replicas.add("t", 0)
     partition.append(batch("a"), 1, WALL_MS)
     partition.on_follower_end_offset(2, 20, 1, 0)
@@ -543,9 +543,9 @@ def test_no_redirect_to_a_disconnected_or_fenced_follower_or_without_a_selector(
         assert (data.preferred_read_replica, offsets(data)) == (-1, [0])
 
 
-def follower(folder: Path) -> Broker:
+def follower(directory: Path) -> Broker:
     """Return a follower with offsets 0 to 2 and high watermark 2. Broker 2 leads in epoch 5."""
-    broker = Broker(folder, cluster_image({"t": [partition_image(leader=2)]}))
+    broker = Broker(directory, cluster_image({"t": [partition_image(leader=2)]}))
     partition = broker.replicas.add("t", 0)
     for offset in range(3):
         data = batch("a")
@@ -582,10 +582,10 @@ def test_a_follower_checks_epochs_and_refuses_old_clients(tmp_path: Path) -> Non
 @on_loop
 async def test_a_fetch_at_a_follower_completes_when_its_high_watermark_advances(tmp_path: Path) -> None:
     broker = follower(tmp_path)
-    answer = broker.ask_later(wanted(2, max_wait_ms=1000), 11)
+    response = broker.ask_later(wanted(2, max_wait_ms=1000), 11)
     broker.replicas.partition("t", 0).append_from_leader(memoryview(b""), 3, 0)
     await turn()
-    assert offsets(parts(answer.response)[0]) == [2]
+    assert offsets(parts(response.response)[0]) == [2]
 
 
 def test_a_follower_lists_aborted_transactions_and_stops_at_an_open_one(tmp_path: Path) -> None:

@@ -27,11 +27,11 @@ from cluster.wire.messages.list_offsets import (
 from tests.unit.broker.api.rig import WALL_MS, Broker, batch, cluster_image, commit, partition_image
 
 
-def broker_with(folder: Path) -> Broker:
+def broker_with(directory: Path) -> Broker:
     """Return a broker whose t-0 has committed batches of two records at offsets 0, 2 and 4, with timestamps 10 ms
     apart.
     """
-    broker = Broker(folder, cluster_image({"t": [partition_image()], "elsewhere": [partition_image(leader=2)]}))
+    broker = Broker(directory, cluster_image({"t": [partition_image()], "elsewhere": [partition_image(leader=2)]}))
     partition = broker.replicas.add("t", 0)
     for at in (0, 20, 40):
         records = [NewRecord(None, b"a", WALL_MS + at), NewRecord(None, b"b", WALL_MS + at + 10)]
@@ -57,8 +57,8 @@ def found(broker: Broker, request: ListOffsetsRequest, version: int = 9) -> List
 def test_latest_is_the_high_watermark(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     broker.replicas.partition("t", 0).append(batch("not committed"), 1, WALL_MS)
-    answer = found(broker, asked(LATEST))
-    assert (answer.error_code, answer.offset, answer.timestamp, answer.leader_epoch) == (0, 6, -1, 5)
+    response = found(broker, asked(LATEST))
+    assert (response.error_code, response.offset, response.timestamp, response.leader_epoch) == (0, 6, -1, 5)
 
 
 def test_the_debugging_replica_id_gets_the_log_end_also_from_a_follower(tmp_path):
@@ -81,33 +81,33 @@ def test_read_committed_sees_offsets_up_to_the_last_stable_offset(tmp_path: Path
     broker.replicas.append(partition, opening, 1, WALL_MS, transaction_verified=True)
     partition.append(build_batch([NewRecord(None, b"late", WALL_MS + 100)]), 1, WALL_MS)
     commit(partition)
-    answers = [
+    responses = [
         found(broker, asked(timestamp, isolation_level=level)).offset
         for level in (0, 1)
         for timestamp in (LATEST, WALL_MS + 60, WALL_MS + 50)
     ]
-    assert answers == [8, 7, 5, 6, -1, 5]
+    assert responses == [8, 7, 5, 6, -1, 5]
 
 
 def test_earliest_is_the_log_start_not_0(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     broker.replicas.partition("t", 0).delete_records(3)
     for timestamp in (EARLIEST, EARLIEST_LOCAL):
-        answer = found(broker, asked(timestamp))
-        assert (answer.offset, answer.timestamp, answer.leader_epoch) == (3, -1, 5)
+        response = found(broker, asked(timestamp))
+        assert (response.offset, response.timestamp, response.leader_epoch) == (3, -1, 5)
 
 
 @pytest.mark.parametrize(
     ("at", "offset", "timestamp"), [(0, 0, 0), (-1000, 0, 0), (1, 1, 10), (11, 2, 20), (30, 3, 30), (50, 5, 50)]
 )
 def test_a_timestamp_lookup_returns_the_exact_record(tmp_path: Path, at: int, offset: int, timestamp: int) -> None:
-    answer = found(broker_with(tmp_path), asked(WALL_MS + at))
-    assert (answer.offset, answer.timestamp, answer.leader_epoch) == (offset, WALL_MS + timestamp, 5)
+    response = found(broker_with(tmp_path), asked(WALL_MS + at))
+    assert (response.offset, response.timestamp, response.leader_epoch) == (offset, WALL_MS + timestamp, 5)
 
 
 def test_a_time_after_every_record_has_no_offset_and_no_error(tmp_path: Path) -> None:
-    answer = found(broker_with(tmp_path), asked(WALL_MS + 51))
-    assert (answer.error_code, answer.offset, answer.timestamp, answer.leader_epoch) == (0, -1, -1, -1)
+    response = found(broker_with(tmp_path), asked(WALL_MS + 51))
+    assert (response.error_code, response.offset, response.timestamp, response.leader_epoch) == (0, -1, -1, -1)
 
 
 def test_records_that_are_not_committed_are_not_found_by_time(tmp_path: Path) -> None:
@@ -122,15 +122,15 @@ def test_records_that_are_not_committed_are_not_found_by_time(tmp_path: Path) ->
 
 def test_the_largest_timestamp_is_found(tmp_path: Path) -> None:
     """KIP-734."""
-    answer = found(broker_with(tmp_path), asked(MAX_TIMESTAMP), 7)
-    assert (answer.offset, answer.timestamp) == (5, WALL_MS + 50)
+    response = found(broker_with(tmp_path), asked(MAX_TIMESTAMP), 7)
+    assert (response.offset, response.timestamp) == (5, WALL_MS + 50)
 
 
 @pytest.mark.parametrize(("timestamp", "version"), [(LATEST_TIERED, 9), (EARLIEST_PENDING_UPLOAD, 11)])
 def test_tiered_storage_lookups_find_no_offset(tmp_path: Path, timestamp: int, version: int) -> None:
     """KIP-1005, KIP-1023."""
-    answer = found(broker_with(tmp_path), asked(timestamp), version)
-    assert (answer.error_code, answer.offset) == (0, -1)
+    response = found(broker_with(tmp_path), asked(timestamp), version)
+    assert (response.error_code, response.offset) == (0, -1)
 
 
 @pytest.mark.parametrize(
@@ -193,9 +193,9 @@ def test_a_log_that_cannot_be_read_is_a_storage_error(tmp_path: Path) -> None:
 def end_of(broker: Broker, leader_epoch: int, *, current: int = -1, topic: str = "t") -> EpochEndOffset:
     item = OffsetForLeaderPartition(partition=0, leader_epoch=leader_epoch, current_leader_epoch=current)
     request = OffsetForLeaderEpochRequest(topics=[OffsetForLeaderTopic(topic=topic, partitions=[item])])
-    (answer,) = broker.ask(request, 4).topics[0].partitions
-    assert isinstance(answer, EpochEndOffset)
-    return answer
+    (response,) = broker.ask(request, 4).topics[0].partitions
+    assert isinstance(response, EpochEndOffset)
+    return response
 
 
 def test_an_epoch_ends_where_the_next_one_begins_and_the_latest_at_the_log_end(tmp_path: Path) -> None:
