@@ -20,7 +20,7 @@ from cluster.metadata.records import ResourceType
 #: - 1: Kafka's validation and error codes; Kafka's dynamic broker keys and unknown broker keys are accepted.
 #: - 2: the feature `transaction.version`.
 #: - 3: users, ACLs and quotas.
-#: - 4: the features `share.version` and `streams.version`, the keys of their groups, and those of monitoring.
+#: - 4: the features `share.version` and `streams.version`, the keys of their groups, of monitoring and of repair.
 RULES: Final = 4
 SECURITY_RULES: Final = 3
 _SHARE_RULES: Final = 4
@@ -55,6 +55,8 @@ _ADDED_IN_RULES_4: Final = (
     "group.streams.",
     "blumfeld.metrics.",
     "blumfeld.log.format",
+    "blumfeld.log.scrub.",
+    "blumfeld.disk.reserve.",
 )
 #: The bounds of group keys before rules version 4. Now each broker checks its own configured bounds.
 _BOUNDS_BEFORE_RULES_4: Final = {

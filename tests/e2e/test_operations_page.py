@@ -14,7 +14,7 @@ PAGE = (Path(__file__).parents[2] / "docs" / "operations.md").read_text()
 def run_section(directory, heading):
     """Run the commands of one section, and return their output."""
     section = PAGE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
-    port = free_ports(3)
+    port = free_ports(4)
     commands = "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)).replace(
         "--detach", f"--detach --port {port}"
     )
@@ -25,7 +25,12 @@ def run_section(directory, heading):
 
 @pytest.mark.parametrize(
     ("heading", "expected"),
-    [("A full disk", "clicks/0 begins at offset 0"), ("Damage", "no damage is known"), ("Lost disks", "first\n")],
+    [
+        ("Adding and removing brokers", "unregistered broker 4"),
+        ("A full disk", "clicks/0 begins at offset 0"),
+        ("Damage", "no damage is known"),
+        ("Lost disks", "first\n"),
+    ],
 )
 def test_the_commands_of_a_section_work(tmp_path, heading, expected):
     assert expected in run_section(tmp_path, heading)
