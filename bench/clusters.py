@@ -60,7 +60,7 @@ class Cluster(Protocol):
         """The time spent formatting storage before the first node was started."""
         ...
 
-    def groups(self) -> dict[int, int]:
+    def process_groups(self) -> dict[int, int]:
         """The process group of each node."""
         ...
 
@@ -80,7 +80,7 @@ class Blumfeld:
         self.bootstrap = local.bootstrap
         self.folder = Path(local.folder)
 
-    def groups(self) -> dict[int, int]:
+    def process_groups(self) -> dict[int, int]:
         nodes = json.loads((self.folder / "cluster.json").read_text())["nodes"]
         return {node["id"]: node["pid"] for node in nodes}
 
@@ -120,7 +120,7 @@ class Servers(ABC):
         for node in NODES:
             _wait_for_port(self._port + node - 1, deadline)
 
-    def groups(self) -> dict[int, int]:
+    def process_groups(self) -> dict[int, int]:
         return {node: process.pid for node, process in self._nodes.items()}
 
     def start_again(self, node: int) -> None:
@@ -266,7 +266,7 @@ def security(cluster: Cluster) -> dict[str, str]:
 
 
 def pids(cluster: Cluster) -> tuple[int, ...]:
-    return usage.processes_of(cluster.groups().values())
+    return usage.processes_of(cluster.process_groups().values())
 
 
 def pause(cluster: Cluster) -> None:
@@ -280,11 +280,11 @@ def resume(cluster: Cluster) -> None:
 
 def kill(cluster: Cluster, node: int) -> None:
     """Send SIGKILL to all processes of a node."""
-    os.killpg(cluster.groups()[node], signal.SIGKILL)
+    os.killpg(cluster.process_groups()[node], signal.SIGKILL)
 
 
 def _signal(cluster: Cluster, number: signal.Signals) -> None:
-    for group in cluster.groups().values():
+    for group in cluster.process_groups().values():
         try:
             os.killpg(group, number)
         except ProcessLookupError:
@@ -295,11 +295,11 @@ def wait_in_sync(cluster: Cluster, topic: str | None = None, timeout_s: float = 
     """Wait until all nodes are up and all replicas (or those of `topic`) have stayed in sync for a while."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0, **security(cluster)})
     deadline = time.monotonic() + timeout_s
-    calm = 0
-    while calm < 3:
+    consecutive_passes = 0
+    while consecutive_passes < 3:
         if time.monotonic() > deadline:
             raise RuntimeError(f"{cluster.name}: not all replicas were in sync within {timeout_s:.0f} s")
-        calm = calm + 1 if _all_in_sync(admin, topic) else 0
+        consecutive_passes = consecutive_passes + 1 if _all_in_sync(admin, topic) else 0
         time.sleep(0.1)
 
 

@@ -3,7 +3,7 @@
     python bench/faults.py [--rounds N]
 
 Two runs of `verify`, with acks=all and with acks=1, write to three partitions each, so that every node is a leader.
-The fault hits another node in each round. README.md has the method.
+Each round injects the fault into a different node. README.md describes the method.
 """
 
 import argparse
@@ -22,7 +22,7 @@ import tools
 from clusters import NODES, Cluster
 from local import BLUMFELD
 
-#: A single node is away for this long: more than Apache Kafka's default session timeout of 9 s.
+#: How long a single node stays down. It exceeds Apache Kafka's default session timeout of 9 s.
 OUTAGE_S = 12.0
 ACKS = ("all", "1")
 
@@ -45,13 +45,13 @@ def kill(cluster: Cluster, node: int) -> None:
 
 
 def pause(cluster: Cluster, node: int) -> None:
-    os.killpg(cluster.groups()[node], signal.SIGSTOP)
+    os.killpg(cluster.process_groups()[node], signal.SIGSTOP)
     time.sleep(OUTAGE_S)
-    os.killpg(cluster.groups()[node], signal.SIGCONT)
+    os.killpg(cluster.process_groups()[node], signal.SIGCONT)
 
 
 def stop(cluster: Cluster, node: int) -> None:
-    os.kill(cluster.groups()[node], signal.SIGTERM)
+    os.kill(cluster.process_groups()[node], signal.SIGTERM)
     time.sleep(OUTAGE_S)
     cluster.start_again(node)
 
@@ -92,7 +92,7 @@ def measure(cluster: Cluster, fault: Callable[[Cluster, int], None], node: int) 
         outputs = {acks: run.communicate(timeout=180) for acks, run in runs.items()}
     for output, errors in outputs.values():
         if not output:
-            raise RuntimeError(f"verify has no verdict on {cluster.name}: {errors[-500:]}")
+            raise RuntimeError(f"verify printed no report for {cluster.name}: {errors[-500:]}")
     return {acks: json.loads(output) for acks, (output, _) in outputs.items()}
 
 

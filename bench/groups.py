@@ -264,7 +264,7 @@ async def read_all(nodes: Nodes, groups: int, partitions: int) -> None:
         }
         expected = {number: committed(group, number) for number in range(partitions)}
         if found != expected:
-            raise RuntimeError(f"{group_id} has {found}, committed was {expected}")
+            raise RuntimeError(f"{group_id} has the offsets {found}, expected {expected}")
 
     await asyncio.gather(*(read(group) for group in range(groups)))
 
@@ -308,7 +308,7 @@ async def measure(nodes: Nodes, member_count: int, groups: int, partitions: int)
     kept = sum(code is ErrorCode.NONE for code in codes)
     print(
         f"coordinator killed: {kept} of {member_count} members are still members, "
-        f"all of them know after {time.monotonic() - started:.2f} s"
+        f"all have a heartbeat response after {time.monotonic() - started:.2f} s"
     )
     await read_all(nodes, groups, partitions)
     print(f"all {groups * partitions} offsets are read back, {time.monotonic() - started:.2f} s after the kill")

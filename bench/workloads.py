@@ -391,7 +391,7 @@ def new_topic(cluster: Cluster, partitions: int) -> Iterator[str]:
 
 
 def _memory_of_a_node(cluster: Cluster) -> float:
-    return median(usage.memory_mb(usage.processes_of([group])) for group in cluster.groups().values())
+    return median(usage.memory_mb(usage.processes_of([group])) for group in cluster.process_groups().values())
 
 
 def _leader(cluster: Cluster, topic: str) -> int:

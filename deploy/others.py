@@ -248,7 +248,7 @@ def _write_and_read(client: dict[str, Any]) -> None:
 def main(compose: Sequence[str]) -> None:
     port = free_ports(7)
     for example in (apache(port), confluent(port + 3), bitnami(port + 4)):
-        print(f"as for {example.name}'s image: {check(example, compose)}", flush=True)
+        print(f"{example.name}-style compose file: {check(example, compose)}", flush=True)
 
 
 if __name__ == "__main__":

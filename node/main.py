@@ -12,7 +12,7 @@ COMMANDS = {
     "down": "Stop a local cluster.",
     "run": "Run a command with a temporary cluster.",
     "node": "Kill, stop, start, pause, cut off a node of a local cluster.",
-    "chaos": "Inject faults into a local cluster by a seeded schedule.",
+    "chaos": "Inject faults into a local cluster on a random schedule.",
     "console": "Serve a live web page for any cluster.",
     "watch": "Show nodes, leaders and decisions live in the terminal.",
     "verify": "Check any cluster for lost, duplicated, reordered records.",

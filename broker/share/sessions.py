@@ -16,7 +16,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.wire.messages.share_fetch import CLOSE_EPOCH, OPEN_EPOCH, next_session_epoch
 
-#: The most partitions in a session that this broker does not know. They may exist in metadata that is on its way.
+#: Maximum number of unknown partitions per session. Some are allowed because this broker's metadata may lag.
 _UNKNOWN_PARTITIONS_MAX: Final = 256
 
 

@@ -87,7 +87,7 @@ class RenewableCertificates:
             self._expiries = _expiries(renewed, self._stores)
             self._warned_at = None
             files = filter(None, (self._stores.key_store, self._stores.trust_store))
-            log.info("the renewed certificates in %s are used", " and ".join(map(str, files)))
+            log.info("loaded the renewed certificates from %s", " and ".join(map(str, files)))
 
     def _warn_of_expiry(self) -> None:
         now = self._now()

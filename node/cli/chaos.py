@@ -1,4 +1,4 @@
-"""`blumfeld chaos`: injects faults into a local cluster by a seeded schedule."""
+"""`blumfeld chaos`: injects faults into a local cluster on a random schedule."""
 
 import secrets
 import signal
@@ -49,7 +49,7 @@ from node.local.cluster import ClusterError, LocalCluster, load
 def chaos(
     directory: Path, duration_ms: int, interval_ms: int, kinds: tuple[str, ...], nodes_max: int | None, seed: int | None
 ) -> None:
-    """Kill, pause and cut off nodes of a local cluster by a seeded schedule.
+    """Kill, pause and cut off nodes of a local cluster on a random schedule.
 
     Every fault is undone before the next round, and also after Ctrl-C. Run `blumfeld verify` or your own application
     at the same time.

@@ -1,4 +1,4 @@
-"""A seeded schedule of faults for a local cluster. No I/O."""
+"""A random schedule of faults for a local cluster, reproducible from its seed. No I/O."""
 
 import random
 from collections.abc import Iterator, Sequence

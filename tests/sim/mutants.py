@@ -125,7 +125,7 @@ def names_of_new_files_are_not_synced(patch: Patch) -> None:
     patch.setattr(PartitionLog, "_mark_directory_unsynced", lambda _self, _folder: None)
 
 
-def a_recovery_point_vouches_for_what_is_not_on_disk(patch: Patch) -> None:
+def the_recovery_point_covers_unsynced_data(patch: Patch) -> None:
     def write(self: LogDir) -> None:
         self._write_offsets(
             "recovery-point-offset-checkpoint", {partition: log.log_end_offset for partition, log in self.logs.items()}
@@ -615,7 +615,7 @@ MUTANTS: Final = (
     Mutant(
         a_start_believes_what_is_in_memory,
         test="tests/unit/broker/log/test_recovery.py"
-        "::test_what_a_failed_sync_did_not_write_is_not_vouched_for_after_a_restart",
+        "::test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart",
     ),
     Mutant(the_journal_is_not_synced, ("fail-stop: controller", "S20")),
     Mutant(
@@ -629,7 +629,7 @@ MUTANTS: Final = (
     ),
     Mutant(names_of_new_files_are_not_synced, ("S14", "S23")),
     Mutant(
-        a_recovery_point_vouches_for_what_is_not_on_disk,
+        the_recovery_point_covers_unsynced_data,
         test="tests/unit/broker/log/test_log_dir.py::test_a_recovery_point_on_disk_claims_no_more_than_was_flushed",
     ),
     Mutant(

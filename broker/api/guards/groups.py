@@ -58,7 +58,7 @@ def join_group(
 def sync_group(
     access: AccessControl, handle: Handle, request: SyncGroupRequest, context: RequestContext
 ) -> HandlerResult[Any]:
-    """As in Kafka, an incomplete request is rejected as such before it is authorized."""
+    """As in Kafka, a request that lacks its protocol type or name skips authorization: the handler rejects it."""
     complete = context.api_version < _FIRST_SYNC_VERSION_WITH_PROTOCOL or None not in (
         request.protocol_type,
         request.protocol_name,

@@ -35,11 +35,11 @@ async function request(url, options) {
 export function poll(signal, intervalMs, step) {
   let wake = () => {};
   let again = false;
-  const now = () => {
+  const pollNow = () => {
     again = true;
     wake();
   };
-  document.addEventListener("visibilitychange", now, { signal });
+  document.addEventListener("visibilitychange", pollNow, { signal });
   (async () => {
     while (!signal.aborted) {
       again = false;
@@ -51,5 +51,5 @@ export function poll(signal, intervalMs, step) {
       });
     }
   })();
-  return now;
+  return pollNow;
 }

@@ -1,4 +1,4 @@
-"""What `make bench` says is what was measured."""
+"""Tests that the tables and plots of `make bench` match the measurements."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from results import Results, Row, rows
 
 
 def measured() -> Results:
-    """Two rounds of a rate, one of a latency, of which the second cluster missed one."""
+    """Return two throughput rounds for both clusters, and one latency round for the first cluster only."""
     found = Results(("Ours", "Theirs"), about={"write-1k": "1 KiB"}, made="Here and now.")
     for cluster, rates in {"Ours": (300.0, 500.0), "Theirs": (100.0, 60.0)}.items():
         for rate in rates:
@@ -27,13 +27,13 @@ def test_a_ratio_is_that_of_the_medians() -> None:
     assert row(measured(), "Throughput").ratio == 5
 
 
-def test_a_cluster_without_figures_leaves_its_place_empty() -> None:
+def test_a_cluster_without_measurements_has_empty_cells() -> None:
     found = row(measured(), "Latency")
     assert found.ratio is None
     assert found.cells() == ("1.50", "-", "", "", "")
 
 
-def test_a_row_has_medians_spreads_and_what_the_nodes_took() -> None:
+def test_a_row_has_medians_spreads_and_cpu_usage() -> None:
     assert row(measured(), "Throughput").cells() == ("400 (300-500)", "80.0 (60.0-100)", "5.00", "5.00 / 20.0", "0.25")
 
 
@@ -58,7 +58,7 @@ def test_the_page_has_the_ordinary_workloads_first_and_no_empty_columns() -> Non
     )
 
 
-def test_results_replace_only_what_stands_between_the_marks(tmp_path: Path) -> None:
+def test_results_replace_only_the_text_between_the_markers(tmp_path: Path) -> None:
     (tmp_path / "docs").mkdir()
     for name in ("README.md", "docs/performance.md"):
         (tmp_path / name).write_text(f"before\n{pages.BEGIN}\nold\n{pages.END}\nbehind\n")
@@ -76,14 +76,14 @@ def test_saved_results_are_read_back(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("content", ["", "[]", "{}", '{"rounds": {}}', '{"clusters": ["a", "b"], "other": 1}'])
-def test_a_file_with_anything_else_is_refused(tmp_path: Path, content: str) -> None:
+def test_a_malformed_results_file_is_rejected(tmp_path: Path, content: str) -> None:
     path = tmp_path / "results.json"
     path.write_text(content)
     with pytest.raises(ValueError):
         results.load(path)
 
 
-def test_what_is_measured_again_replaces_only_itself() -> None:
+def test_a_rerun_replaces_only_the_workloads_that_it_measured() -> None:
     before = measured()
     before.failures = ["write-1k, Theirs: slow", "latency-1000, Theirs: gone"]
     again = Results(("Ours", "Theirs"), made="Later.")
@@ -94,7 +94,7 @@ def test_what_is_measured_again_replaces_only_itself() -> None:
     assert both.made == "Later."
 
 
-def test_pictures_show_every_ratio_and_need_none() -> None:
+def test_plots_show_the_workloads_and_accept_empty_results() -> None:
     assert "write-1k: MB/s" in plots.better(measured())
     assert "latency-1000" in plots.latencies(measured())
     assert plots.better(Results(("Ours", "Theirs"))).endswith("</svg>\n")

@@ -54,7 +54,7 @@ class Case:
     def probed(self, broker_id: int, found: Uuid | None) -> list[Effect]:
         return self.liveness.on_probe(broker_id, self.world.epoch(broker_id), found, self.now)
 
-    def image(self) -> None:
+    def publish_image(self) -> None:
         self.liveness.on_image(self.world.image, self.now)
 
 
@@ -88,7 +88,7 @@ def test_a_proposal_is_repeated_while_the_metadata_does_not_show_it() -> None:
     assert len(_fences(case.tick(2400))) == 1
     assert len(_fences(case.tick(2600))) == 1
     case.world.fence(1)
-    case.image()
+    case.publish_image()
     assert _fences(case.tick(3500)) == []
 
 
@@ -131,7 +131,7 @@ def test_a_suspect_that_answers_keeps_its_lease_and_is_probed_again() -> None:
     assert _fences(case.tick(2000)) == [(1, "it sent no heartbeat for 2.0 s")]
 
 
-def test_a_broker_that_reconnects_is_no_suspect() -> None:
+def test_a_broker_that_reconnects_is_not_suspected() -> None:
     case = Case()
     case.heartbeat(1, session=1)
     case.heartbeat(1, session=2)
@@ -211,18 +211,18 @@ def test_a_probe_that_failed_during_a_controller_stall_is_ignored() -> None:
 def test_a_fenced_broker_is_unfenced_when_it_has_caught_up() -> None:
     case = Case()
     case.world.do(registration(3))
-    case.image()
+    case.publish_image()
     offset = case.world.image.offset
     assert case.heartbeat(3, applied=offset - 1) == []
     assert case.heartbeat(3) == [ProposeUnfence(broker_id=3, broker_epoch=case.world.epoch(3))]
-    assert case.heartbeat(3) == [], "once is enough for a while"
+    assert case.heartbeat(3) == [], "the proposal is not repeated immediately"
 
 
 def test_a_live_broker_must_apply_its_fencing_before_it_is_unfenced() -> None:
     case = Case()
     before = case.world.image.offset
     case.world.fence(1)
-    case.image()
+    case.publish_image()
     assert case.heartbeat(1, applied=before) == []
     assert [type(effect) for effect in case.heartbeat(1)] == [ProposeUnfence]
 
@@ -232,7 +232,7 @@ def test_a_heartbeat_of_an_unknown_incarnation_is_told_to_register() -> None:
     heartbeat = case.message(1)
     case.world.fence(1)
     case.world.restart(1, life=2, clean=False)
-    case.image()
+    case.publish_image()
     assert case.liveness.on_heartbeat(5, heartbeat, case.now) == []
     assert not case.liveness.heartbeat_response(heartbeat).registered
     assert case.liveness.heartbeat_response(case.message(1)).registered
@@ -245,21 +245,21 @@ def test_a_competing_registration_triggers_a_probe_of_the_registered_broker() ->
     assert isinstance(probe, Probe)
     assert case.liveness.on_competing_registration(1, incarnation(1, life=2), case.now) == []
     assert case.liveness.on_competing_registration(1, incarnation(1), case.now) == [], (
-        "a repeated registration is no rival"
+        "a repeated registration of the same incarnation triggers no probe"
     )
-    assert case.probed(1, None) == [], "a session says more than a probe that found nobody"
+    assert case.probed(1, None) == [], "a failed probe does not fence a broker with an open session"
     case.now += 1000
     case.liveness.on_competing_registration(1, incarnation(1, life=2), case.now)
     ((_, reason),) = _fences(case.probed(1, incarnation(1, life=2)))
     assert "another process tried to register with its id" in reason
 
 
-def test_a_shutdown_is_allowed_when_the_broker_leads_nothing_and_all_others_know() -> None:
+def test_a_shutdown_is_allowed_when_the_broker_leads_nothing_and_the_others_have_applied_that() -> None:
     case = Case()
     case.heartbeat(2)
     assert case.heartbeat(1, stop=True) == [ProposeShutdown(broker_id=1, broker_epoch=case.world.epoch(1))]
     case.world.do(BeginControlledShutdown(broker_id=1, broker_epoch=case.world.epoch(1)))
-    case.image()
+    case.publish_image()
     offset = case.world.image.offset
     case.liveness.on_shutdown_progress(1, case.world.epoch(1), 3, offset)
     assert not case.liveness.heartbeat_response(case.message(1)).shutdown_allowed
@@ -287,5 +287,5 @@ def test_the_lowest_applied_offset_counts_unfenced_brokers_only() -> None:
     case.heartbeat(2, applied=5)
     assert case.liveness.lowest_applied_offset() == 5
     case.world.fence(2)
-    case.image()
+    case.publish_image()
     assert case.liveness.lowest_applied_offset() == 7

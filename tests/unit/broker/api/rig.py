@@ -170,7 +170,7 @@ class FakeTxnVerifier:
     """Collects verification requests, which the test completes with `answer`."""
 
     def __init__(self) -> None:
-        self.questions: list[VerificationParams] = []
+        self.pending: list[VerificationParams] = []
 
     def verify(
         self,
@@ -180,11 +180,11 @@ class FakeTxnVerifier:
         join: bool,
         done: Callable[[ErrorCode], None],
     ) -> None:
-        self.questions.append(VerificationParams(producer, partition, join, done))
+        self.pending.append(VerificationParams(producer, partition, join, done))
 
     def answer(self, code: ErrorCode = ErrorCode.NONE) -> VerificationParams:
         """Complete the oldest verification request with `code`."""
-        query = self.questions.pop(0)
+        query = self.pending.pop(0)
         query.done(code)
         return query
 

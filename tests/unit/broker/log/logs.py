@@ -130,7 +130,7 @@ def read_values(log: PartitionLog, max_bytes: int = 1 << 20, limit_offset: int |
     return [record.value for record in records_of(read_bytes(log, max_bytes, limit_offset))]
 
 
-def assert_derived_state_is_a_rebuild(broker: Broker) -> None:
+def assert_derived_state_matches_a_rebuild(broker: Broker) -> None:
     """Assert that indexes, epochs and producer state equal a rebuild from the batches."""
     log = broker.log
     data = read_bytes(log)

@@ -34,7 +34,7 @@ def test_partition_metadata_holds_the_topic_id() -> None:
     assert checkpoints.parse_partition_metadata(content) == UUID
 
 
-def test_meta_properties_are_read_as_kafka_writes_them_too() -> None:
+def test_meta_properties_round_trip_and_may_have_kafkas_comment_header() -> None:
     meta = MetaProperties(cluster_id="MkU3OEVBNTcwNTJENDM2Qg", node_id=3, directory_id=UUID)
     content = checkpoints.render_meta_properties(meta)
     assert checkpoints.parse_meta_properties(content) == meta

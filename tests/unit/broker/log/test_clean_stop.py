@@ -18,7 +18,7 @@ from tests.unit.broker.log.logs import (
     SMALL,
     TOPIC_ID,
     Broker,
-    assert_derived_state_is_a_rebuild,
+    assert_derived_state_matches_a_rebuild,
     idempotent,
     plain,
     read_values,
@@ -306,7 +306,7 @@ def test_summaries_that_do_not_fit_the_files_count_for_nothing(tmp_path: Path, c
     log = broker.start()
     assert read_values(log)[:4] == [b"%d" % number * 30 for number in range(4)]
     assert len(read_values(log)) == log.log_end_offset
-    assert_derived_state_is_a_rebuild(broker)
+    assert_derived_state_matches_a_rebuild(broker)
 
 
 def test_segments_removed_by_hand_are_dropped_from_the_log(tmp_path: Path) -> None:

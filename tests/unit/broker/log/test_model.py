@@ -16,7 +16,7 @@ from cluster.records.batch import iterate_batches
 from tests.unit.broker.log.logs import (
     NOW,
     Broker,
-    assert_derived_state_is_a_rebuild,
+    assert_derived_state_matches_a_rebuild,
     idempotent,
     plain,
     read_bytes,
@@ -184,8 +184,8 @@ class LogAgainstList(RuleBasedStateMachine):
         assert [record.value for record in records_of(read_bytes(log, 300))] == flat
 
     @rule()
-    def it_is_a_rebuild(self) -> None:
-        assert_derived_state_is_a_rebuild(self.broker)
+    def derived_state_matches_a_rebuild(self) -> None:
+        assert_derived_state_matches_a_rebuild(self.broker)
 
 
 TestLogAgainstList = LogAgainstList.TestCase

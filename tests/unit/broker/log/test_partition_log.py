@@ -18,7 +18,7 @@ from tests.unit.broker.log.logs import (
     NOW,
     SMALL,
     Broker,
-    assert_derived_state_is_a_rebuild,
+    assert_derived_state_matches_a_rebuild,
     idempotent,
     marker,
     plain,
@@ -156,7 +156,7 @@ def test_a_write_that_fails_half_way_leaves_the_log_as_it_was(tmp_path: Path, ap
     assert broker.log.log_end_offset == 10
     assert broker.log.append_as_leader(plain(b"fits again"), 0, NOW).base_offset == 10
     assert read_values(broker.log) == [*values, b"fits again"]
-    assert_derived_state_is_a_rebuild(broker)
+    assert_derived_state_matches_a_rebuild(broker)
 
 
 # --- Rolling
@@ -165,7 +165,7 @@ def test_a_write_that_fails_half_way_leaves_the_log_as_it_was(tmp_path: Path, ap
 def test_a_segment_rolls_before_it_grows_too_large(broker: Broker) -> None:
     fill(broker, 30)
     assert all(path.stat().st_size <= SMALL.segment_bytes for path in broker.files(".log"))
-    assert_derived_state_is_a_rebuild(broker)
+    assert_derived_state_matches_a_rebuild(broker)
 
 
 def test_a_segment_rolls_when_its_records_span_too_much_time(tmp_path: Path) -> None:
@@ -214,7 +214,7 @@ def test_a_follower_spreads_one_message_over_its_own_segments(tmp_path: Path) ->
     follower.log.append_as_follower(leader.log.read(0, 1 << 20).data)
     assert follower.log.segment_count > 3
     assert read_values(follower.log) == values
-    assert_derived_state_is_a_rebuild(follower)
+    assert_derived_state_matches_a_rebuild(follower)
 
 
 def test_a_follower_rejects_corruption_duplicates_and_decreasing_epochs(broker: Broker) -> None:
@@ -306,13 +306,13 @@ def test_truncation_keeps_the_prefix_and_appends_continue_from_there(broker: Bro
     values.append(b"from a producer")
     assert broker.log.truncate_to(offset) == min(offset, 41)
     assert read_values(broker.log) == values[:offset]
-    assert_derived_state_is_a_rebuild(broker)
+    assert_derived_state_matches_a_rebuild(broker)
     broker.log.append_as_leader(plain(b"new"), 9, NOW)
     assert read_values(broker.log) == [*values[:offset], b"new"]
     broker.kill()
     broker.start()
     assert read_values(broker.log) == [*values[:offset], b"new"]
-    assert_derived_state_is_a_rebuild(broker)
+    assert_derived_state_matches_a_rebuild(broker)
 
 
 def test_truncation_inside_a_batch_drops_the_whole_batch(broker: Broker) -> None:
@@ -425,7 +425,7 @@ def test_truncation_rolls_back_the_producer_state(broker: Broker) -> None:
     for sequence in range(30):
         broker.log.append_as_leader(idempotent(7, sequence, b"a"), 0, NOW)
     broker.log.truncate_to(12)
-    assert_derived_state_is_a_rebuild(broker)
+    assert_derived_state_matches_a_rebuild(broker)
     info = broker.log.append_as_leader(idempotent(7, 12, b"again"), 1, NOW)
     assert (info.base_offset, info.duplicate) == (12, False)
 

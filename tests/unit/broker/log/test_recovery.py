@@ -24,7 +24,7 @@ from tests.unit.broker.log.logs import (
     SMALL,
     TOPIC_ID,
     Broker,
-    assert_derived_state_is_a_rebuild,
+    assert_derived_state_matches_a_rebuild,
     idempotent,
     marker,
     plain,
@@ -72,8 +72,8 @@ class Damaged:
         return copy
 
 
-def same_records(records: list[Record], prefix_of: list[Record]) -> bool:
-    return records == prefix_of[: len(records)]
+def is_prefix(records: list[Record], all_records: list[Record]) -> bool:
+    return records == all_records[: len(records)]
 
 
 def test_a_log_torn_above_the_recovery_point_recovers_the_longest_valid_prefix(tmp_path: Path) -> None:
@@ -101,7 +101,7 @@ def test_a_log_torn_above_the_recovery_point_recovers_the_longest_valid_prefix(t
         survivors = sum(end <= cut for end in ends)
         assert records_of(read_bytes(copy.log)) == records[:survivors], cut
         if cut % 7 == 0:
-            assert_derived_state_is_a_rebuild(copy)
+            assert_derived_state_matches_a_rebuild(copy)
         assert copy.log.append_as_leader(plain(b"next"), 3, NOW).base_offset == survivors
         copy.kill()
 
@@ -173,7 +173,7 @@ def test_a_flipped_byte_above_the_recovery_point_leaves_a_good_prefix(tmp_path: 
     for path in broker.files(".log"):
         for position in range(path.stat().st_size):
             copy = damaged.start(flip(path.name, position, 0x10))
-            assert same_records(records_of(read_bytes(copy.log)), records), (path.name, position)
+            assert is_prefix(records_of(read_bytes(copy.log)), records), (path.name, position)
             copy.kill()
 
 
@@ -220,7 +220,7 @@ def test_derived_files_may_be_missing_empty_or_garbage(tmp_path: Path, suffix: s
 
 
 @pytest.mark.parametrize("clean", [True, False])
-def test_whatever_a_producer_may_send_again_is_a_duplicate_after_a_start(tmp_path: Path, clean: bool) -> None:
+def test_retried_batches_are_detected_as_duplicates_after_a_restart(tmp_path: Path, clean: bool) -> None:
     """This includes batches before the segment at which recovery starts."""
     broker = Broker(tmp_path)
     for sequence in range(WINDOW + 1):
@@ -326,7 +326,7 @@ def test_a_corrupt_log_is_still_rejected_after_another_restart(tmp_path: Path) -
         broker.start()
 
 
-def test_a_tail_lost_below_the_log_start_leaves_an_empty_log_there(tmp_path: Path) -> None:
+def test_a_log_that_ends_below_its_start_offset_recovers_empty_at_that_offset(tmp_path: Path) -> None:
     broker = three_segments(tmp_path / "log")
     broker.log.increment_log_start_offset(9)
     broker.directory.write_log_starts()
@@ -373,7 +373,7 @@ def test_a_later_process_syncs_the_directory_entry_of_an_unflushed_segment(tmp_p
 
 
 @pytest.mark.parametrize("left_over", ["a batch", "zeros"])
-def test_what_a_power_cut_brings_back_behind_a_sealed_segment_is_cut_again(tmp_path: Path, left_over: str) -> None:
+def test_a_sealed_segment_is_truncated_again_if_a_power_loss_restores_its_tail(tmp_path: Path, left_over: str) -> None:
     """The recovery point is at the start of the next segment, but the earlier truncation may not have reached the
     disk.
     """
@@ -392,14 +392,16 @@ def test_what_a_power_cut_brings_back_behind_a_sealed_segment_is_cut_again(tmp_p
     segment.write_bytes(uncut if left_over == "a batch" else uncut[:end] + bytes(len(uncut) - end))
     broker.start()
     assert read_values(broker.log) == [b"v0", b"v1", b"v2"][: broker.log.log_end_offset]
-    assert_derived_state_is_a_rebuild(broker)
+    assert_derived_state_matches_a_rebuild(broker)
     assert broker.log.append_as_leader(plain(b"next"), 3, NOW).base_offset == broker.log.log_end_offset - 1
     broker.kill()
 
 
 @pytest.mark.parametrize("loses_sectors", [False, True])
 @pytest.mark.parametrize("flushed", [0, 3])
-def test_what_a_failed_sync_did_not_write_is_not_vouched_for_after_a_restart(flushed: int, loses_sectors: bool) -> None:
+def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(
+    flushed: int, loses_sectors: bool
+) -> None:
     """The OS reports a failed sync only once. The next sync succeeds, and reads return unwritten data or fail."""
     config = replace(SMALL, flush_messages=1)
     medium = Medium(seed=1)

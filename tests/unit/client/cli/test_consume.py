@@ -14,7 +14,7 @@ from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, FakeTopic
 FROM_BEGINNING = ("--from", "beginning", "-e")
 
 
-def filled(fake: FakeCluster) -> FakeTopic:
+def add_topic_with_records(fake: FakeCluster) -> FakeTopic:
     """Create a topic with five records in one partition and one in the other. Timestamps are 1000 + offset."""
     topic = fake.add_topic("orders", 2)
     for number in range(5):
@@ -30,7 +30,7 @@ def put(topic: FakeTopic, partition: int, key: str, value: str | None, headers: 
 
 
 def test_all_records_are_printed_one_value_per_line(fake: FakeCluster, run: Run) -> None:
-    filled(fake)
+    add_topic_with_records(fake)
     result = run("consume", "orders", *FROM_BEGINNING)
     assert (result.exit_code, result.stderr) == (0, "")
     assert sorted(result.stdout.splitlines()) == ["v0", "v1", "v2", "v3", "v4", "w0"]
@@ -55,12 +55,12 @@ def test_an_empty_topic_ends_at_once(fake: FakeCluster, run: Run) -> None:
     ],
 )
 def test_reading_starts_at_the_from_position(fake: FakeCluster, run: Run, where: str, expected: list[str]) -> None:
-    filled(fake)
+    add_topic_with_records(fake)
     assert run("consume", "orders", "-p", "0", "--from", where, "-e").stdout.splitlines() == expected
 
 
 def test_the_count_option_limits_the_number_of_records(fake: FakeCluster, run: Run) -> None:
-    filled(fake)
+    add_topic_with_records(fake)
     result = run("consume", "orders", "-p", "0", "--from", "beginning", "-n", "3")
     assert result.stdout.splitlines() == ["v0", "v1", "v2"]
 
@@ -103,7 +103,7 @@ def test_records_are_printed_as_json(fake: FakeCluster, run: Run) -> None:
 def test_a_missing_topic_partition_or_offset_is_an_error_and_creates_nothing(
     fake: FakeCluster, run: Run, arguments: list[str], code: int, expected_text: str
 ) -> None:
-    filled(fake)
+    add_topic_with_records(fake)
     fake.auto_create = True
     result = run("consume", *arguments, "-e")
     assert (result.exit_code, result.stdout) == (code, "")

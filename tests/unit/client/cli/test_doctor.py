@@ -43,7 +43,7 @@ def test_each_bad_bootstrap_address_is_reported_with_its_own_cause(run, fake):
         (["kafka", "kafka"], "192.0.2.2", described(), "brokers 1,2 advertise the same address"),
     ],
 )
-def test_a_wrong_advertised_address_is_a_problem_whose_cure_names_the_setting(hosts, address, result, text):
+def test_a_wrong_advertised_address_is_a_problem_whose_fix_names_the_setting(hosts, address, result, text):
     cluster = described(*hosts)
     bootstrap = Probe(Endpoint("bootstrap", 9092), ("192.0.2.1",), cluster)
     probes = [Probe(broker.endpoint, (address,), result) for broker in cluster.brokers]
@@ -62,7 +62,7 @@ def test_a_wrong_advertised_address_is_a_problem_whose_cure_names_the_setting(ho
         ((1,), (1,), 2, "reads and writes", "add replicas"),
     ],
 )
-def test_a_topic_that_one_more_failure_stops_is_a_warning(replicas, isr, min_insync, effect, cure):
+def test_a_topic_that_cannot_survive_another_failure_gets_a_warning(replicas, isr, min_insync, effect, cure):
     topic = TopicMetadata("orders", ZERO_UUID, False, {0: PartitionMetadata(0, 1, 0, replicas, isr)})
     health = Health(cluster=described("a", "b", "c"), topics=[topic], log_dirs={}, min_insync={"orders": min_insync})
     warnings = [finding for finding in health_findings(health) if finding.severity is Severity.WARNING]

@@ -180,10 +180,10 @@ def test_a_leader_hint_avoids_a_metadata_request() -> None:
             return response
 
         fake.script(PRODUCE, answer)
-        questions = len(fake.requests_of(METADATA))
+        metadata_requests = len(fake.requests_of(METADATA))
         await producer.send_and_wait("orders", b"after")
         assert values(fake) == [b"before", b"after"]
-        assert len(fake.requests_of(METADATA)) == questions
+        assert len(fake.requests_of(METADATA)) == metadata_requests
 
     run(scenario)
 
@@ -191,8 +191,10 @@ def test_a_leader_hint_avoids_a_metadata_request() -> None:
 def test_a_broker_error_fails_the_affected_records_with_the_broker_message() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders", 2)
-        to_blame = BatchIndexAndErrorMessage(batch_index=0, batch_index_error_message="Null key in compacted topic.")
-        fake.script(PRODUCE, refusal(ErrorCode.INVALID_RECORD, record_errors=[to_blame]))
+        record_error = BatchIndexAndErrorMessage(
+            batch_index=0, batch_index_error_message="Null key in compacted topic."
+        )
+        fake.script(PRODUCE, refusal(ErrorCode.INVALID_RECORD, record_errors=[record_error]))
         with pytest.raises(ClientError, match="orders/1: Null key in compacted topic -> give every record"):
             await producer.send_and_wait("orders", b"v", partition=1)
         assert (producer.counters.failed, producer.counters.acknowledged) == (1, 0)

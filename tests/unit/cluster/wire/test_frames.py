@@ -44,7 +44,7 @@ def test_a_bare_sasl_token_may_be_empty() -> None:
 
 
 @pytest.mark.parametrize(
-    ("seen", "stranger"),
+    ("seen", "expected_text"),
     [
         (b"\x16\x03\x01\x02\x00\x01", "a TLS client on a listener without TLS"),
         (b"\x15\x03\x03\x00\x02", "a TLS alert on a listener without TLS"),
@@ -57,6 +57,6 @@ def test_a_bare_sasl_token_may_be_empty() -> None:
         (b"SSH-2.0-OpenSSH_9.6\r\n", "an SSH client"),
     ],
 )
-def test_another_protocol_on_the_port_is_named_in_the_error(seen: bytes, stranger: str) -> None:
-    with pytest.raises(FrameError, match=stranger):
+def test_another_protocol_on_the_port_is_named_in_the_error(seen: bytes, expected_text: str) -> None:
+    with pytest.raises(FrameError, match=expected_text):
         find_frame(seen, 0, len(seen), _LIMIT)

@@ -9,7 +9,7 @@ from controller.raft.journal import NO_OP, Entry, Identity, Journal, VoterMember
 from tests.sim.disk import Medium, SimDisk
 from tests.unit.controller.raft.disk import Killed, MemoryDisk
 
-CURE = "restore the directory /disk/.* from a backup"
+ADVICE = "restore the directory /disk/.* from a backup"
 PATH = "journal"
 IDENTITY = Identity(1, (1, 2, 3))
 
@@ -115,7 +115,7 @@ def test_corruption_in_data_known_to_be_synced_is_rejected() -> None:
     damaged = bytearray(disk.read(PATH))
     damaged[place] ^= 1
     disk.put(PATH, bytes(damaged))
-    with pytest.raises(StorageCorrupt, match=f"had been synced.*{CURE}"):
+    with pytest.raises(StorageCorrupt, match=f"had been synced.*{ADVICE}"):
         reopened(disk)
 
 
@@ -176,7 +176,7 @@ def test_a_failed_sync_is_fail_stop() -> None:
 
 
 @pytest.mark.parametrize("loses_sectors", [False, True])
-def test_what_a_failed_sync_did_not_write_is_not_vouched_for_after_a_restart(loses_sectors: bool) -> None:
+def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(loses_sectors: bool) -> None:
     """The OS reports a failed sync only once. The next sync succeeds, and reads return unwritten data or fail."""
     disk = SimDisk(Medium(seed=1))
     journal = Journal(disk, PATH, IDENTITY)

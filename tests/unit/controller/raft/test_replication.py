@@ -11,7 +11,7 @@ from controller.raft.snapshot import Snapshot, encode_snapshot
 from tests.unit.controller.raft.disk import Killed
 from tests.unit.controller.raft.rig import Rig, Violation
 
-CURE = "restore the directory /disk/.* from a backup"
+ADVICE = "restore the directory /disk/.* from a backup"
 COMPACT = RaftSettings(snapshot_entries=20, retained_entries=3, snapshot_chunk_bytes=64)
 
 
@@ -345,7 +345,7 @@ def test_an_unreadable_snapshot_keeps_the_voter_from_starting() -> None:
     data = bytearray(rig.disks[1].read("raft/snapshot"))
     data[len(data) // 2] ^= 0xFF
     rig.disks[1].put("raft/snapshot", bytes(data))
-    with pytest.raises(StorageCorrupt, match=f"snapshot.*{CURE}"):
+    with pytest.raises(StorageCorrupt, match=f"snapshot.*{ADVICE}"):
         rig.start(1)
 
 
@@ -365,7 +365,7 @@ def test_a_trimmed_log_without_its_snapshot_or_a_snapshot_without_a_log_is_refus
         fill(rig, 30)
         rig.crash(1)
         rig.disks[1].unlink(missing)
-        with pytest.raises(StorageCorrupt, match=CURE):
+        with pytest.raises(StorageCorrupt, match=ADVICE):
             rig.start(1)
 
 
@@ -375,7 +375,7 @@ def test_a_log_that_disagrees_with_the_snapshot_about_a_committed_entry_is_refus
     rig.crash(1)
     foreign = Snapshot(last_index=20, last_term=77, state=b"list")
     rig.disks[1].put("raft/snapshot", encode_snapshot(foreign))
-    with pytest.raises(StorageCorrupt, match=f"disagree.*{CURE}"):
+    with pytest.raises(StorageCorrupt, match=f"disagree.*{ADVICE}"):
         rig.start(1)
 
 

@@ -8,7 +8,7 @@ from controller.raft.barrier import StorageCorrupt, StorageFailed, sync_each
 from controller.raft.snapshot import IncomingSnapshot, Snapshot, SnapshotStore, decode_snapshot, encode_snapshot
 from tests.unit.controller.raft.disk import Killed, MemoryDisk
 
-CURE = "restore the directory /disk/.* from a backup"
+ADVICE = "restore the directory /disk/.* from a backup"
 PATH = "snapshot"
 SOURCE = (1, 7, 30, 6)
 
@@ -40,9 +40,9 @@ def test_any_damage_is_refused() -> None:
 def test_an_unreadable_snapshot_is_not_treated_as_missing() -> None:
     disk = MemoryDisk()
     disk.put(PATH, encode_snapshot(snapshot())[:-1])
-    with pytest.raises(StorageCorrupt, match=CURE):
+    with pytest.raises(StorageCorrupt, match=ADVICE):
         SnapshotStore(disk, PATH, 1000).load()
-    with pytest.raises(StorageCorrupt, match=f"exceed 3: {CURE}"):
+    with pytest.raises(StorageCorrupt, match=f"exceed 3: {ADVICE}"):
         SnapshotStore(disk, PATH, 3).load()
 
 

@@ -148,5 +148,5 @@ class GuardedBroker(Rig):
         return await await_response(map_response(answer, lambda response: None, request, version))
 
     def _refuse_transactions(self) -> None:
-        while self.txn_verifier.questions:
+        while self.txn_verifier.pending:
             self.txn_verifier.answer(ErrorCode.INVALID_TXN_STATE)

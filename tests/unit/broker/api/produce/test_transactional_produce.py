@@ -68,7 +68,7 @@ def test_verification_happens_once_per_transaction_and_partition(broker: Broker,
     assert codes(first) == [ErrorCode.NONE]
     response = only(broker.ask(request(1), version))
     assert (response.error_code, response.base_offset) == (0, 1)
-    assert not broker.txn_verifier.questions
+    assert not broker.txn_verifier.pending
 
 
 def test_only_the_same_producers_batches_queue_behind_a_verification(broker: Broker) -> None:
@@ -84,8 +84,8 @@ def test_only_the_same_producers_batches_queue_behind_a_verification(broker: Bro
     )
     assert only(broker.ask(other, 12)).base_offset == 0
     elsewhere = broker.ask_later(request(0, partition=1), 12)
-    assert len(broker.txn_verifier.questions) == 2
-    broker.txn_verifier.questions.reverse()
+    assert len(broker.txn_verifier.pending) == 2
+    broker.txn_verifier.pending.reverse()
     broker.txn_verifier.answer()
     assert codes(elsewhere) == [ErrorCode.NONE]
     assert not any(each.responses for each in waiting)
@@ -121,7 +121,7 @@ def test_coordinator_errors_are_mapped_to_codes_that_the_producer_knows(
     waiting = [broker.ask_later(request(sequence), version) for sequence in (0, 1)]
     broker.txn_verifier.answer(coordinator_code)
     assert codes(*waiting) == [expected_code, expected_code]
-    assert not broker.txn_verifier.questions
+    assert not broker.txn_verifier.pending
     assert broker.replicas.partition("t", 0).log.log_end_offset == 0
 
 
@@ -194,7 +194,7 @@ def test_invalid_requests_are_rejected_without_verification(
 def test_records_of_a_transaction_must_be_acknowledged(broker: Broker) -> None:
     with pytest.raises(CloseConnection, match="INVALID_REQUIRED_ACKS"):
         broker.call(request(0, acks=0), 12)
-    assert not broker.txn_verifier.questions
+    assert not broker.txn_verifier.pending
 
 
 def test_a_batch_larger_than_the_bound_may_wait_alone(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -42,7 +42,7 @@ NONE = ErrorCode.NONE
 INVALID_GROUP_ID = ErrorCode.INVALID_GROUP_ID
 
 
-async def alone(directory: Path) -> Rig:
+async def single_replica_rig(directory: Path) -> Rig:
     """Return a started coordinator without followers, so that it responds immediately."""
     return await Rig(directory, replicas=(1,)).start()
 
@@ -52,7 +52,7 @@ async def alone(directory: Path) -> Rig:
 
 @on_loop
 async def test_the_coordinator_is_the_leader_of_the_groups_partition(tmp_path: Path) -> None:
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     found = rig.ask(FindCoordinatorRequest(key="readers"), 2)
     assert (found.error_code, found.node_id, found.host, found.port) == (NONE, 1, "host-1", 9092)
     many = rig.ask(FindCoordinatorRequest(coordinator_keys=["readers", "others"]), 4).coordinators
@@ -61,7 +61,9 @@ async def test_the_coordinator_is_the_leader_of_the_groups_partition(tmp_path: P
 
 @on_loop
 async def test_share_groups_have_no_coordinator(tmp_path: Path) -> None:
-    found = (await alone(tmp_path)).ask(FindCoordinatorRequest(coordinator_keys=["g:topic:0"], key_type=2), 6)
+    found = (await single_replica_rig(tmp_path)).ask(
+        FindCoordinatorRequest(coordinator_keys=["g:topic:0"], key_type=2), 6
+    )
     assert [each.error_code for each in found.coordinators] == [ErrorCode.INVALID_REQUEST]
 
 
@@ -75,7 +77,7 @@ async def test_the_first_request_creates_the_offsets_topic(tmp_path: Path) -> No
 
 @on_loop
 async def test_a_partition_without_a_leader_has_no_coordinator(tmp_path: Path) -> None:
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     rig.lead(leader=-1, epoch=6)
     found = rig.ask(FindCoordinatorRequest(key="readers"), 2)
     assert (found.error_code, found.node_id, found.port) == (ErrorCode.COORDINATOR_NOT_AVAILABLE, -1, -1)
@@ -83,14 +85,14 @@ async def test_a_partition_without_a_leader_has_no_coordinator(tmp_path: Path) -
 
 @on_loop
 async def test_keys_of_other_types_have_no_coordinator(tmp_path: Path) -> None:
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     assert rig.ask(FindCoordinatorRequest(key="t", key_type=2), 2).error_code == ErrorCode.INVALID_REQUEST
 
 
 # The offsets topic.
 
 
-def topic_of_groups(rig: Rig, nodes_expected: int = 3) -> InternalTopic:
+def internal_offsets_topic(rig: Rig, nodes_expected: int = 3) -> InternalTopic:
     return InternalTopic(
         spec=offsets_topic(OFFSETS, BrokerProperties.of({})),
         broker_id=1,
@@ -106,7 +108,7 @@ async def test_the_offsets_topic_is_compacted_and_replicated_to_the_available_br
     rig = Rig(tmp_path)
     rig.controller.image = cluster_image(brokers=[broker_image(1), broker_image(2), broker_image(3, fenced=True)])
     rig.controller.script.append(TopicsCreated(topics=(CreatedTopic(name=OFFSETS),)))
-    await topic_of_groups(rig, nodes_expected=1).create()
+    await internal_offsets_topic(rig, nodes_expected=1).create()
     (command,) = rig.controller.commands
     assert isinstance(command, CreateTopics)
     (topic,) = command.topics
@@ -123,7 +125,7 @@ async def test_offsets_topic_creation_waits_for_starting_brokers(tmp_path: Path)
     """Otherwise an early request would leave the topic with a single replica."""
     rig = Rig(tmp_path)
     rig.controller.image = cluster_image(brokers=[broker_image(1)])
-    topic = topic_of_groups(rig)
+    topic = internal_offsets_topic(rig)
     await topic.create()
     assert rig.controller.commands == []
     rig.clock.advance(STARTUP_WAIT_MS)
@@ -136,7 +138,7 @@ async def test_offsets_topic_creation_waits_for_starting_brokers(tmp_path: Path)
 async def test_replicas_missing_since_startup_are_added_later(tmp_path: Path) -> None:
     """With min.insync.replicas=2 and two replicas, losing one node would stop all groups."""
     rig = Rig(tmp_path)
-    topic = topic_of_groups(rig)
+    topic = internal_offsets_topic(rig)
     short, whole = partition_image(replicas=(1, 2)), partition_image(replicas=(1, 2, 3))
     moving = replace(short, replicas=(1, 2, 3), adding_replicas=(3,))
     two, three = [broker_image(1), broker_image(2)], [broker_image(1), broker_image(2), broker_image(3)]
@@ -146,7 +148,7 @@ async def test_replicas_missing_since_startup_are_added_later(tmp_path: Path) ->
         await topic.replicate()
     rig.controller.image = cluster_image({OFFSETS: [replace(short, leader=2)] * 2}, brokers=three)
     await topic.replicate()
-    assert rig.controller.commands == [], "nothing to do, nobody to do it with, or somebody else's work"
+    assert rig.controller.commands == [], "no replica is missing, no broker is free, or another broker leads"
     rig.controller.image = cluster_image({OFFSETS: [short, moving, whole, short]}, brokers=three)
     rig.controller.script.append(PartitionsReassigned(partitions=()))
     await topic.replicate()
@@ -159,8 +161,8 @@ def test_missing_replicas_go_to_other_racks_and_are_spread() -> None:
     racks = {1: "a", 2: "a", 3: "b", 4: "b", 5: "b"}
     brokers = [broker_image(broker_id, rack=rack) for broker_id, rack in racks.items()]
     image = cluster_image({OFFSETS: [partition_image(replicas=(1,))] * 6}, brokers=brokers)
-    seconds = [item.replicas[1] for item in missing_replicas(image, OFFSETS, 2) if item.replicas]
-    assert sorted(seconds) == [3, 3, 4, 4, 5, 5]
+    second_replicas = [item.replicas[1] for item in missing_replicas(image, OFFSETS, 2) if item.replicas]
+    assert sorted(second_replicas) == [3, 3, 4, 4, 5, 5]
     assert all(len(set(item.replicas or ())) == 5 for item in missing_replicas(image, OFFSETS, 9))
 
 
@@ -169,7 +171,7 @@ async def test_concurrent_requests_create_the_topic_once(tmp_path: Path) -> None
     rig = Rig(tmp_path)
     rig.controller.image = cluster_image()
     rig.controller.script.append(TopicsCreated(topics=(CreatedTopic(name=OFFSETS),)))
-    topic = topic_of_groups(rig)
+    topic = internal_offsets_topic(rig)
     first, second = rig.spawner.spawn(topic.create(), "one"), rig.spawner.spawn(topic.create(), "two")
     await rig.spawner.join()
     assert first.done()
@@ -183,7 +185,7 @@ async def test_concurrent_requests_create_the_topic_once(tmp_path: Path) -> None
 @on_loop
 async def test_many_groups_are_fetched_at_once_each_with_its_own_answer(tmp_path: Path) -> None:
     """KIP-709."""
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     rig.ask(commit_of(5), 7)
     wanted = [OffsetFetchRequestTopics(name="orders", partition_indexes=[0, 1])]
     groups = [
@@ -199,7 +201,7 @@ async def test_many_groups_are_fetched_at_once_each_with_its_own_answer(tmp_path
 @on_loop
 async def test_from_version_10_on_topics_are_named_by_their_ids(tmp_path: Path) -> None:
     """KIP-516: a topic recreated under the same name is not mistaken for the old topic."""
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     known, unknown = topic_id("orders"), topic_id("gone")
     request = commit_of(5)
     request.topics = [
@@ -223,7 +225,7 @@ async def test_from_version_10_on_topics_are_named_by_their_ids(tmp_path: Path) 
 
 @on_loop
 async def test_before_version_2_the_group_error_is_reported_per_partition(tmp_path: Path) -> None:
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     rig.lead(leader=2, epoch=6)
     old = rig.ask(fetch_of(), 1)
     assert old.topics[0].partitions[0].error_code == ErrorCode.NOT_COORDINATOR
@@ -234,7 +236,7 @@ async def test_before_version_2_the_group_error_is_reported_per_partition(tmp_pa
 @on_loop
 async def test_offsets_are_deleted_one_by_one(tmp_path: Path) -> None:
     """KIP-496."""
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     rig.ask(commit_of(5), 7)
     partitions = [OffsetDeleteRequestPartition(partition_index=number) for number in (0, 9)]
     topics = [OffsetDeleteRequestTopic(name="orders", partitions=partitions)]
@@ -249,7 +251,7 @@ async def test_offsets_are_deleted_one_by_one(tmp_path: Path) -> None:
 @on_loop
 async def test_offsets_accept_an_empty_group_id(tmp_path: Path) -> None:
     """Old clients do not always set a group id."""
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     assert code_of(rig.ask(commit_of(5, group_id=""), 7)) is NONE
     assert offset_of(rig.ask(fetch_of(""), 7)) == 5
 
@@ -258,7 +260,7 @@ async def test_offsets_accept_an_empty_group_id(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("request_of_nobody", "version"),
+    ("group_request", "version"),
     [
         (JoinGroupRequest(group_id="", session_timeout_ms=10_000, member_id="", protocol_type="consumer"), 5),
         (SyncGroupRequest(group_id="", generation_id=1, member_id="who"), 3),
@@ -267,15 +269,15 @@ async def test_offsets_accept_an_empty_group_id(tmp_path: Path) -> None:
     ],
 )
 @on_loop
-async def test_membership_requests_require_a_group_id(tmp_path: Path, request_of_nobody: Any, version: int) -> None:
-    rig = await alone(tmp_path)
-    assert rig.ask(request_of_nobody, version).error_code == INVALID_GROUP_ID
+async def test_membership_requests_require_a_group_id(tmp_path: Path, group_request: Any, version: int) -> None:
+    rig = await single_replica_rig(tmp_path)
+    assert rig.ask(group_request, version).error_code == INVALID_GROUP_ID
 
 
 @on_loop
 async def test_a_rejected_join_has_a_null_protocol_name_only_from_version_7(tmp_path: Path) -> None:
     """Up to version 6 the field is not nullable."""
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     request = JoinGroupRequest(group_id="", session_timeout_ms=10_000, member_id="who", protocol_type="consumer")
     assert (rig.ask(request, 6).protocol_name, rig.ask(request, 7).protocol_name) == ("", None)
     assert rig.ask(request, 7).member_id == "who"
@@ -284,7 +286,7 @@ async def test_a_rejected_join_has_a_null_protocol_name_only_from_version_7(tmp_
 @on_loop
 async def test_sync_group_names_its_protocol_from_version_5_on(tmp_path: Path) -> None:
     """KIP-559."""
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     request = SyncGroupRequest(group_id="readers", generation_id=1, member_id="who")
     assert rig.ask(request, 4).error_code == ErrorCode.UNKNOWN_MEMBER_ID
     assert rig.ask(request, 5).error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
@@ -292,7 +294,7 @@ async def test_sync_group_names_its_protocol_from_version_5_on(tmp_path: Path) -
 
 @on_loop
 async def test_leave_errors_are_top_level_for_one_member_and_per_member_for_a_batch(tmp_path: Path) -> None:
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     request = LeaveGroupRequest(group_id="readers", member_id="who", members=[MemberIdentity(member_id="who")])
     assert rig.ask(request, 2).error_code == ErrorCode.UNKNOWN_MEMBER_ID
     many = rig.ask(request, 3)
@@ -305,7 +307,7 @@ async def test_leave_errors_are_top_level_for_one_member_and_per_member_for_a_ba
 @on_loop
 async def test_an_unknown_group_is_dead_and_has_an_error_from_version_6(tmp_path: Path) -> None:
     """KIP-1043."""
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     rig.ask(commit_of(5), 7)
     request = DescribeGroupsRequest(groups=["readers", "nobody"], include_authorized_operations=True)
     groups = rig.ask(request, 5).groups
@@ -325,7 +327,7 @@ async def test_rebalance_reasons_are_logged_and_returned_on_request(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "broker.coordinator.runtime")
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     protocol = JoinGroupRequestProtocol(name="range", metadata=b"")
     request = JoinGroupRequest(
         group_id="readers",
@@ -347,7 +349,7 @@ async def test_rebalance_reasons_are_logged_and_returned_on_request(
 
 @on_loop
 async def test_group_state_and_type_filters_are_case_insensitive(tmp_path: Path) -> None:
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     rig.ask(commit_of(5), 7)
 
     def listed(**filters: Any) -> list[str]:
@@ -359,7 +361,7 @@ async def test_group_state_and_type_filters_are_case_insensitive(tmp_path: Path)
 
 @on_loop
 async def test_groups_are_deleted_one_by_one(tmp_path: Path) -> None:
-    rig = await alone(tmp_path)
+    rig = await single_replica_rig(tmp_path)
     rig.ask(commit_of(5), 7)
     results = rig.ask(DeleteGroupsRequest(groups_names=["readers", "nobody"]), 1).results
     assert [(result.group_id, result.error_code) for result in results] == [

@@ -66,7 +66,7 @@ async def test_offsets_are_added_to_the_transaction_once_and_apply_on_commit(tmp
     end(rig)
     assert stable(rig) == 6
     rig.call(commit_of(7, epoch=1), 5)
-    assert len(rig.txn_verifier.questions) == 1, "the next transaction is another one"
+    assert len(rig.txn_verifier.pending) == 1, "the next transaction is another one"
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ async def test_a_producer_fenced_before_or_during_verification_commits_nothing(t
     rig.txn_verifier.answer()
     assert code_of(late.response) is ErrorCode.INVALID_PRODUCER_EPOCH
     assert code_of(rig.ask(commit_of(5, epoch=1), 5)) is ErrorCode.INVALID_PRODUCER_EPOCH
-    assert rig.txn_verifier.questions == []
+    assert rig.txn_verifier.pending == []
     assert stable(rig) == -1
 
 
