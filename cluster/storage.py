@@ -5,6 +5,7 @@ leaves either the old or the new content.
 """
 
 import errno
+from collections.abc import Iterable
 from typing import Final
 
 from cluster.seams import Buffer, Disk, Unreadable
@@ -48,6 +49,21 @@ def replace_file(disk: Disk, path: str, content: Buffer, *, durable: bool = True
     disk.rename(temporary, path)
     if durable:
         disk.fsync_dir(path.rpartition("/")[0])
+
+
+def free_files(disk: Disk, directory: str, paths: Iterable[str]) -> None:
+    """Empty files in `directory` that were renamed for deletion. Blocks.
+
+    Unlinking a file frees no space while it is still open, for example for a transfer to a slow client.
+    """
+    # Otherwise a power loss could bring an emptied file back under its old name.
+    disk.fsync_dir(directory)
+    for path in filter(disk.exists, paths):
+        file = disk.open(path)
+        try:
+            file.truncate(0)
+        finally:
+            file.close()
 
 
 def restore_file(disk: Disk, path: str, content: bytes) -> bool:

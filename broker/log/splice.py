@@ -47,9 +47,15 @@ class Splice:
         self._new.close()
         self.segment.remove_indexes()
         self._files.discard(self._path)
-        self._files.disk.rename(self._temporary, self._path)
-        self.segment.on_file_replaced(self.size)
-        self._files.disk.fsync_dir(self._path.rpartition("/")[0])
+        old = self._files.disk.open(self._path)
+        try:
+            self._files.disk.rename(self._temporary, self._path)
+            self.segment.on_file_replaced(self.size)
+            self._files.disk.fsync_dir(self._path.rpartition("/")[0])
+            # A transfer to a slow client may keep the old file open, and with it its space.
+            old.truncate(0)
+        finally:
+            old.close()
 
     def abandon(self) -> None:
         """Remove the new file unless it was installed."""

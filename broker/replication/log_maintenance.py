@@ -18,7 +18,7 @@ from broker.replication.segment_access import PAUSE_MS
 from broker.replication.space_reclaimer import reclaim_space
 from cluster.config.properties import BrokerProperties
 from cluster.seams import Clock, Unreadable
-from cluster.storage import FULL, is_nearly_full
+from cluster.storage import FULL, free_files, is_nearly_full
 
 log = logging.getLogger(__name__)
 
@@ -250,6 +250,8 @@ class LogMaintenance:
         for path in [path for path, due_ms in self._files_to_unlink.items() if at_once or due_ms <= now_ms]:
             del self._files_to_unlink[path]
             if self._logs.disk.exists(path):
+                if at_once and path.endswith(names.LOG_SUFFIX + names.DELETED_SUFFIX):
+                    free_files(self._logs.disk, path.rpartition("/")[0], [path])
                 self._logs.disk.unlink(path)
         directories = self._logs.deleted_directories()
         delay_ms = self._properties.integer("log.segment.delete.delay.ms")
@@ -258,6 +260,9 @@ class LogMaintenance:
         }
         for directory, due_ms in self._directories_to_remove.items():
             if at_once or due_ms <= now_ms:
+                if at_once and self._logs.disk.exists(directory):
+                    paths = [f"{directory}/{name}" for name in self._logs.disk.listdir(directory)]
+                    free_files(self._logs.disk, names.ROOT, paths)
                 self._logs.remove_directory(directory)
 
     def _run_reporting_errors(self, work: Callable[[], None]) -> None:

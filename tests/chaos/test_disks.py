@@ -23,7 +23,9 @@ def test_a_leader_with_a_full_disk_resigns_and_rejoins_when_there_is_space(tmp_p
         leader = lab.leader(TOPIC)
         lab.disks[leader].fill()
         trial.load.wait_for_progress()
-        wait_for(lambda: "can be written to its disk" in lab.log_text(leader) or None, "log line about the disk")
+        wait_for(
+            lambda: "the disk of the log directory is full" in lab.log_text(leader) or None, "log line about the disk"
+        )
         assert lab.is_running(leader)
         lab.disks[leader].free_space()
         lab.wait_full_isr(TOPIC)

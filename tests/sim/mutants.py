@@ -685,10 +685,13 @@ MUTANTS: Final = (
         votes_are_forgotten_with_the_process,
         test="tests/unit/controller/raft/test_election.py::test_a_vote_survives_a_restart",
     ),
-    Mutant(reads_do_not_verify_checksums, ("H1", "H2"), draw=draw_with_bit_rot),
-    Mutant(leader_epochs_of_batches_are_not_verified, ("H2",), draw=draw_with_bit_rot),
+    Mutant(reads_do_not_verify_checksums, ("H1", "H2", "S2"), draw=draw_with_bit_rot),
+    Mutant(leader_epochs_of_batches_are_not_verified, test="tests/unit/broker/replication/test_repair.py"),
     Mutant(logs_are_not_scrubbed, ("H2",), draw=draw_with_bit_rot),
-    Mutant(indexes_are_not_scrubbed, ("H2",), draw=draw_with_bit_rot),
+    Mutant(
+        indexes_are_not_scrubbed,
+        test="tests/unit/broker/replication/test_repair.py::test_the_scrubber_rewrites_a_damaged_file_beside_the_log",
+    ),
     Mutant(a_repair_writes_nothing, ("H2", "L", "T3"), draw=draw_with_bit_rot),
     Mutant(a_controller_does_not_verify_its_files, ("H2",), draw=draw_with_bit_rot),
     Mutant(

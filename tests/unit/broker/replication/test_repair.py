@@ -282,6 +282,7 @@ def test_a_replica_whose_log_has_diverged_is_not_copied_from():
             broker.append(stamped(plain(b"%d" % epoch * 20), 2 * BATCHES, epoch))
         brokers[0].flip(2 * BATCHES)
         await settle(brokers)
+        assert brokers[0].repair.repaired_ranges == 0
         with pytest.raises(KafkaError):
             brokers[0].read(2 * BATCHES)
 

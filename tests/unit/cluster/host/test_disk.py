@@ -14,7 +14,7 @@ import pytest
 
 from cluster.host.disk import HostDisk, HostFileRange
 from cluster.seams import Buffer, Disk, Payload, Unreadable
-from cluster.storage import TEMPORARY_SUFFIX, read_file, replace_file
+from cluster.storage import TEMPORARY_SUFFIX, free_files, read_file, replace_file
 from tests.sim.disk import Health, Medium, SimDisk
 
 #: Factories for a new, empty disk, by implementation name.
@@ -360,3 +360,12 @@ def test_the_number_of_open_file_ranges_is_bounded(tmp_path: Path, monkeypatch: 
     assert [read_all(each, 3) for each in waiting] == [b"012"] * 3
     del waiting
     assert isinstance(file.file_range(3, 0), HostFileRange)
+
+
+def test_a_freed_file_takes_no_space_although_it_is_still_open(tmp_path):
+    disk = HostDisk(str(tmp_path))
+    held = disk.open("a", create=True)
+    held.pwrite([bytes(5000)], 0)
+    free_files(disk, "", ["a", "missing"])
+    assert held.size() == 0
+    held.close()
