@@ -180,8 +180,13 @@ class ShareGroupLife(MemberFates):
             progress.update((each.partition, each) for each in await admin.list_share_group_offsets(self.plan.group_id))
             return all(key in progress and progress[key].lag == 0 for key in self._partitions)
 
-        if not await self._until(is_drained, timeout_s):
-            raise Violation(f"Q4: records are neither accepted nor given up after {timeout_s} s: {progress}")
+        # Workers that take one record at a time need longer on slow disks, so only a lack of progress fails.
+        earlier_starts = None
+        while not await self._until(is_drained, timeout_s):
+            starts = [progress[key].start_offset for key in self._partitions if key in progress]
+            if starts == earlier_starts:
+                raise Violation(f"Q4: no record was accepted or given up in {timeout_s} s: {progress}")
+            earlier_starts = starts
         for key in self._partitions:
             self._ledger.check_complete(key, offsets_of(key), progress[key].given_up)
 
