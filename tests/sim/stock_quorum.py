@@ -52,16 +52,16 @@ class _Clock:
 
     def __init__(self) -> None:
         self.now_s = 0.0
-        self._looks = 0
+        self._reads = 0
 
     def set(self, now_ms: int) -> None:
         self.now_s = max(self.now_s, now_ms / 1000)
-        self._looks = 0
+        self._reads = 0
 
     def __call__(self) -> float:
         self.now_s += _CLOCK_READ_S
-        self._looks += 1
-        if self._looks > _CLOCK_READS_MAX:
+        self._reads += 1
+        if self._reads > _CLOCK_READS_MAX:
             raise Violation("a voter is in a busy loop")
         return self.now_s
 
@@ -196,7 +196,7 @@ class StockRig(Rig):
     def wipe(self, node_id: int) -> None:
         """Do nothing, because the library cannot handle a wiped disk."""
 
-    def standing(self, node_id: int) -> VoterMembership:
+    def membership(self, node_id: int) -> VoterMembership:
         return VoterMembership.VOTER
 
     def leader(self) -> int | None:
@@ -242,7 +242,7 @@ class StockRig(Rig):
         self._carry(source, target, pickle.dumps(message))
         return True
 
-    def _arriving(self, source: int, target: int, frame: bytes) -> None:
+    def _deliver_frame(self, source: int, target: int, frame: bytes) -> None:
         node: Any = self.nodes.get(target)
         if node is not None:
             self._stock_clock.set(self.clock.time_ms)

@@ -395,9 +395,9 @@ class Rig:
 
         def arrive() -> None:
             if link.epoch == epoch:
-                self._arriving(source, target, frame)
+                self._deliver_frame(source, target, frame)
 
         self._at(link.last_ms, arrive)
 
-    def _arriving(self, source: int, target: int, frame: bytes) -> None:
+    def _deliver_frame(self, source: int, target: int, frame: bytes) -> None:
         self._event(target, Received(source, list(Frame.FromString(frame).messages)))
