@@ -66,7 +66,7 @@ class ClusterSet:
 
     def __init__(self, openers: Mapping[str, Opener], stack: ExitStack) -> None:
         self._clusters: dict[str, Cluster] = {}
-        self.awake = ""
+        self.unpaused = ""
         for name, opener in openers.items():
             started = time.monotonic()
             self._clusters[name] = stack.enter_context(opener())
@@ -77,11 +77,11 @@ class ClusterSet:
     def switch_to(self, name: str) -> Cluster:
         """Suspend the other clusters, resume this one, and return it once its replicas are in sync."""
         cluster = self._clusters[name]
-        if self.awake != name:
-            if self.awake:
-                clusters.pause(self._clusters[self.awake])
+        if self.unpaused != name:
+            if self.unpaused:
+                clusters.pause(self._clusters[self.unpaused])
             clusters.resume(cluster)
-            self.awake = name
+            self.unpaused = name
             # Resumed nodes briefly consider each other dead.
             time.sleep(1)
         clusters.wait_in_sync(cluster)
@@ -121,14 +121,14 @@ class Session:
             cluster_set = ClusterSet({name: openers[name] for name in self._names}, stack)
             cluster_set.warm_up(self._seconds)
             for workload in workloads:
-                self._measure(workload.name, partial(self._run, workload, cluster_set), cluster_set.awake)
+                self._measure(workload.name, partial(self._run, workload, cluster_set), cluster_set.unpaused)
 
     def _run(self, workload: Workload, cluster_set: ClusterSet, name: str) -> Figures:
         return workload.run(cluster_set.switch_to(name), self._seconds)
 
-    def _measure(self, workload: str, run: Callable[[str], Figures], awake: str = "") -> None:
+    def _measure(self, workload: str, run: Callable[[str], Figures], unpaused: str = "") -> None:
         """Run all rounds on all clusters. A failed run is reported, and the others continue."""
-        for name in turns(self._names, self._rounds, awake):
+        for name in turns(self._names, self._rounds, unpaused):
             title = f"{workload:18} {name:14}"
             try:
                 figures = least_disturbed(partial(_run_and_report, title, partial(run, name)))

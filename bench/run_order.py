@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 
 
-def turns(names: Sequence[str], rounds: int, awake: str = "") -> Iterator[str]:
-    """Yield each cluster once per round, starting with `awake` and switching clusters as rarely as possible."""
-    order = sorted(names, key=lambda name: name != awake)
+def turns(names: Sequence[str], rounds: int, unpaused: str = "") -> Iterator[str]:
+    """Yield each cluster once per round, starting with `unpaused` and switching clusters as rarely as possible."""
+    order = sorted(names, key=lambda name: name != unpaused)
     for _ in range(rounds):
         yield from order
         order.reverse()

@@ -74,8 +74,8 @@ class StartRefused(Exception):
 class BrokerServer:
     """One broker process. Construct it inside the running event loop, then call `start` once and `stop` once.
 
-    `fail_stop` ends the process at once, with a message. `await_room` does the same, but the node restarts the broker
-    when its disk has free space, and with `restart` it does so at once.
+    `fail_stop` ends the process at once, with a message. `exit_disk_full` does the same, but the node restarts the
+    broker when its disk has free space, and with `restart` it does so at once.
 
     `files_max` is the process's limit of open files. `secure_port` creates the port for a
     listener that has TLS or is shared with other nodes, and returns None for other listeners. `read_stores` reads
@@ -92,7 +92,7 @@ class BrokerServer:
         rng: Rng,
         spawner: Spawner,
         fail_stop: Callable[[str], None],
-        await_room: Callable[[str], None],
+        exit_disk_full: Callable[[str], None],
         restart: Callable[[str], None],
         files_max: int = 1 << 20,
         secure_port: Callable[[BoundListener], SecurePort | None] | None = None,
@@ -110,7 +110,7 @@ class BrokerServer:
         self._rng = rng
         self._spawner = spawner
         self._fail_stop = fail_stop
-        self._await_room = await_room
+        self._exit_disk_full = exit_disk_full
         self._restart = restart
         self._reserve = DiskReserve(disk, self._properties.integer("blumfeld.disk.reserve.bytes"))
         self._is_waiting_for_space = False
@@ -308,7 +308,7 @@ class BrokerServer:
             fail_stop=self._fail_stop,
             on_disk_full=self._on_disk_full,
             on_damage=self._on_damage,
-            await_space=self._await_room,
+            exit_disk_full=self._exit_disk_full,
         )
         logs.on_disk_full = self._on_storage_error
         self._repair = repair = LogRepair(

@@ -29,7 +29,7 @@ MOUNTED_FILES: Final = (
     "/etc/kafka/kafka.properties",
 )
 DEFAULT_CONFIG_FILE: Final = "/etc/blumfeld/server.properties"
-#: The content of OWN_FILE as shipped in the image.
+#: The content of DEFAULT_CONFIG_FILE as shipped in the image.
 DEFAULT_SETTINGS: Final = {
     "log.dir": "/var/lib/blumfeld",
     "listeners": "PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:9093",

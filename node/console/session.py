@@ -23,7 +23,7 @@ _SEARCHES_MAX: Final = 2
 
 
 class Session:
-    """`local_directory` holds the cluster if it is a local one. The constructor raises ConfigError."""
+    """`local_directory` is the directory of a local cluster, or None. The constructor raises ConfigError."""
 
     def __init__(self, target: Target, local_directory: Path | None) -> None:
         self.local_directory = local_directory
@@ -40,7 +40,7 @@ class Session:
 
     @property
     def admin(self) -> Admin:
-        """The client for the user's requests. It uses the broker that the monitor found to be current."""
+        """The client for the user's requests. It prefers the broker from which the monitor reads metadata."""
         self._cluster.preferred_broker = self.monitor.source
         return Admin(cluster=self._cluster)
 

@@ -2,9 +2,9 @@
 
 The two roles are separate processes so that one's work cannot delay the other's heartbeats. Neither outlives the
 parent. A crashed controller is restarted from its journal. A crashed broker stops the whole node, because its disk may
-have failed. A role that exits because the disk is full is restarted once there is free space,
-for which the disk reserve is released. A node with a metrics
-port has a third child, the monitor, whose failure never stops the node.
+have failed. A role that exits because the disk is full is restarted once there is free space. The supervisor
+deletes the disk reserve file if that space is needed. A node with a metrics port has a third child, the monitor, whose
+failure never stops the node.
 """
 
 import logging
@@ -73,7 +73,8 @@ class Supervisor:
                 log.critical("node %d is stopping: %s", self._config.node_id, failures[0])
                 self._stop()
                 return 1
-            # Wait for a timeout, in which a running broker has noticed the full disk and stopped appending.
+            # Free space only after a second without signals, so that a running broker has seen the full disk and
+            # stopped appending.
             if self._waiting_for_space and received is None and self._make_space():
                 log.info("node %d: the disk has free space again", self._config.node_id)
                 starts, self._waiting_for_space = self._waiting_for_space, []

@@ -356,7 +356,7 @@ def test_a_torn_end_of_the_journal_is_truncated(cluster: Cluster) -> None:
 # While the node runs.
 
 
-def test_damage_in_all_copies_is_repaired_and_what_is_lost_is_named_until_it_is_given_up(cluster: Cluster) -> None:
+def test_damage_in_all_copies_is_repaired_and_lost_records_are_reported_until_given_up(cluster: Cluster) -> None:
     create_led_by_victim(cluster, "rot")
     fill(cluster, "rot")
     wait_equal(cluster, "rot")

@@ -147,7 +147,7 @@ def test_rejected_records_reach_a_dead_letter_topic_on_another_broker(cluster):
     ]
 
 
-def test_a_new_leader_delivers_only_what_was_not_accepted(cluster):
+def test_a_new_leader_delivers_only_unaccepted_records(cluster):
     make_queue(cluster, "failover", 3)
     with worker(cluster, "failover") as consumer:
         held, accepted = take(consumer), take(consumer)

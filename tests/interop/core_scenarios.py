@@ -625,7 +625,7 @@ def records(recorder: Recorder) -> None:
                     max_wait_ms=0, min_bytes=0, session_epoch=-1, topics=[FetchTopic(topic="log", partitions=[wanted])]
                 )
                 response = recorder.send_unrecorded(request, version).responses[0].partitions[0]
-                recorder.keep(
+                recorder.record(
                     f"fetched from {offset} v{version}",
                     [response.error_code, response.high_watermark, response.log_start_offset],
                 )

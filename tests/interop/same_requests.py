@@ -74,10 +74,10 @@ class Recorder:
     def ask(self, name: str, request: Request[Any], version: int | None = None) -> Any:
         """Send a request, and record and return the response. `version` defaults to the highest common version."""
         version = max(self.versions(request)) if version is None else version
-        kept = f"{self._scenario}: {name} ({type(request).__name__.removesuffix('Request')} v{version})"
-        assert kept not in self.responses, f"two requests are named {kept}"
+        label = f"{self._scenario}: {name} ({type(request).__name__.removesuffix('Request')} v{version})"
+        assert label not in self.responses, f"two requests are named {label}"
         response = self._raw.ask(request, version)
-        self.responses[kept] = plain(response)
+        self.responses[label] = plain(response)
         return response
 
     def ask_all(self, name: str, request: Request[Any], versions: Iterable[int] = range(100)) -> Any:
@@ -92,8 +92,8 @@ class Recorder:
         """Send a request and return the response without recording it."""
         return self._raw.ask(request, version)
 
-    def keep(self, name: str, what: Any) -> None:
-        self.responses[f"{self._scenario}: {name}"] = plain(what)
+    def record(self, name: str, value: Any) -> None:
+        self.responses[f"{self._scenario}: {name}"] = plain(value)
 
     def until(self, request: Request[Any], predicate: Callable[[Any], bool], version: int | None = None) -> None:
         """Repeat a request until its response satisfies `predicate`, without recording it."""
@@ -118,9 +118,9 @@ def plain(value: Any, name: str = "") -> Any:
             if column.name not in _CLUSTER_SPECIFIC
         }
     if name == "topic_id":
-        return "drawn" if value != ZERO_UUID else None
+        return "random" if value != ZERO_UUID else None
     if name in _RANDOM_FIELDS:
-        return "drawn" if value not in ("", -1, None) else value
+        return "random" if value not in ("", -1, None) else value
     if isinstance(value, list | tuple):
         return sorted((plain(item) for item in value), key=repr)
     if isinstance(value, bytes | bytearray | memoryview):

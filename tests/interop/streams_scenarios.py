@@ -66,7 +66,7 @@ def streams_groups(recorder):
     )
     epoch = recorder.send_unrecorded(describe, 0).groups[0].members[0].member_epoch
     first = wait_for(lambda: _response_with_tasks(recorder, _heartbeat("a", epoch)), "assignment")
-    recorder.keep("the topics exist", first)
+    recorder.record("the topics exist", first)
     recorder.ask("stable", describe)
     recorder.ask("listed", ListGroupsRequest(types_filter=["streams"], states_filter=["stable"]))
     recorder.ask("described as a classic group", DescribeGroupsRequest(groups=["s"]))
@@ -78,14 +78,14 @@ def streams_groups(recorder):
     recorder.ask("an unknown task", _heartbeat("a", first.member_epoch, **unknown_task))
     recorder.ask("another topology", _join("s", _reading("s-two"), "b"))
     second = recorder.send_unrecorded(_join("s", member_id="b", user_endpoint=UserEndpoint(host="b", port=80)), 0)
-    recorder.keep(
+    recorder.record(
         "a second member waits", [second.member_epoch, second.active_tasks, second.partitions_by_user_endpoint]
     )
     kept = recorder.send_unrecorded(_heartbeat("a", first.member_epoch), 0)
-    recorder.keep("the first keeps half", [kept.member_epoch, sum(len(row.partitions) for row in kept.active_tasks)])
+    recorder.record("the first keeps half", [kept.member_epoch, sum(len(row.partitions) for row in kept.active_tasks)])
     recorder.ask("the first leaves and requests a shutdown", _heartbeat("a", -1, shutdown_application=True))
     last = recorder.send_unrecorded(_heartbeat("b", second.member_epoch), 0)
-    recorder.keep(
+    recorder.record(
         "the second gets all", [last.member_epoch, last.status, last.active_tasks, last.partitions_by_user_endpoint]
     )
     recorder.ask("the second leaves", _heartbeat("b", -1))

@@ -137,7 +137,7 @@ def test_clients_share_a_group(source: Numbers) -> None:
         assert group.redelivered_behind_a_commit() == []
 
 
-def test_kafkas_own_tool_reads_what_the_coordinator_wrote(cluster: Cluster, source: Numbers) -> None:
+def test_kafkas_own_tool_reads_the_coordinators_records(cluster: Cluster, source: Numbers) -> None:
     """The coordinator's records have Kafka's format, including those for classic members."""
     need(PROGRAMS["console"].missing())
     with group_of("confluent-kafka", source) as group:

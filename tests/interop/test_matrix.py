@@ -9,7 +9,7 @@ from tests.interop.corpus import CODECS
 from tests.interop.runs import Read, Target, Written, arrived_counts, need, sent_counts
 
 
-def writer_of(name: str, written: Mapping[str, Written]) -> Written:
+def written_by(name: str, written: Mapping[str, Written]) -> Written:
     need(CLIENTS[name].missing())
     if written[name].failure:
         pytest.fail(f"{name} could not write:\n{written[name].failure}")
@@ -20,7 +20,7 @@ def writer_of(name: str, written: Mapping[str, Written]) -> Written:
 def test_every_record_arrives_once_with_or_without_acknowledgement(
     writer: str, target: Target, written: Mapping[str, Written]
 ) -> None:
-    ours = writer_of(writer, written)
+    ours = written_by(writer, written)
     assert {record.codec for record in ours.records} == set(CODECS)
     assert {record.acks for record in ours.records} == {"all", "1", "0"}
     assert arrived_counts(target.bootstrap, ours) == sent_counts(ours)
@@ -31,7 +31,7 @@ def test_every_record_arrives_once_with_or_without_acknowledgement(
 def test_reader_sees_what_writer_wrote(
     writer: str, reader: str, written: Mapping[str, Written], read: Mapping[str, Read]
 ) -> None:
-    ours = writer_of(writer, written)
+    ours = written_by(writer, written)
     need(CLIENTS[reader].missing())
     if read[reader].failure:
         pytest.fail(f"{reader} could not read:\n{read[reader].failure}")

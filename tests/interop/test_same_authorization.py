@@ -43,7 +43,7 @@ from tests.unit.broker.api.guards.requests import (
     TOPIC,
     TRANSACTION,
     WRITE,
-    questions,
+    sample_requests,
 )
 from tests.unit.broker.api.guards.test_guards import codes
 
@@ -128,7 +128,7 @@ def test_every_api_denies_the_same_requests(clusters: Clusters, who: str) -> Non
     for recorder, bootstrap in zip((ours, theirs), clusters, strict=True):
         recorder.begin(who)
         topic_id = Recorder(bootstrap, ADMINISTRATOR).metadata(TOPIC).topic_id
-        for number, query in enumerate(questions(topic_id)):
+        for number, query in enumerate(sample_requests(topic_id)):
             response = recorder.ask(f"question {number}", query.request, query.version)
             expected = {query.refused[who]} if who in query.refused else set()
             assert REFUSALS.intersection(codes(response)) == expected, (query, response)

@@ -211,7 +211,7 @@ def normalized(ended: ProgramResult) -> list[str]:
     return [f"exit code {ended.code}", *sorted(paragraphs)]
 
 
-def test_every_step_prints_what_it_prints_on_apache_kafka(clusters: Clusters) -> None:
+def test_every_step_has_the_same_output_as_on_apache_kafka(clusters: Clusters) -> None:
     found = [(step, normalized(take(step, clusters.ours)), normalized(take(step, clusters.theirs))) for step in STEPS]
     different = [
         f"{step.who}: {step.tool} {step.arguments}\n  here     {ours}\n  in Kafka {theirs}"

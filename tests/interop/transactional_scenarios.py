@@ -275,14 +275,14 @@ def _record_partition_state(recorder: Recorder, name: str) -> None:
         read = recorder.send_unrecorded(request, 12).responses[0].partitions[0]
         batches = [header.base_offset for _, header in iterate_batches(records_view(read.records) or b"")]
         aborted = [each.first_offset for each in read.aborted_transactions or ()]
-        recorder.keep(
+        recorder.record(
             f"{name}: read at {isolation_level}",
             [read.error_code, read.high_watermark, read.last_stable_offset, batches, aborted],
         )
     described = recorder.send_unrecorded(
         DescribeProducersRequest(topics=[DescribeProducersTopic(name=SOLD, partition_indexes=[0])]), 0
     )
-    recorder.keep(
+    recorder.record(
         f"{name}: producers",
         [
             [each.producer_epoch, each.last_sequence, each.coordinator_epoch, each.current_txn_start_offset]

@@ -95,7 +95,7 @@ class Committer:
         topics = (OffsetFetchRequestTopic(name=self._topic, partition_indexes=(0,)),)
         observer = self._client.world.observer
         requested = self.coordinator
-        asks_the_true_one = requested is not None and coordinates(observer, requested.broker_id, self.group_id)
+        is_current_coordinator = requested is not None and coordinates(observer, requested.broker_id, self.group_id)
         response = await connection.call(
             OffsetFetchRequest(group_id=self.group_id, topics=topics), version_max=FETCH_VERSION_MAX
         )
@@ -106,12 +106,12 @@ class Committer:
         self.fetches += 1
         found = response.topics[0].partitions[0].committed_offset
         if found != self.acknowledged and found not in self._unknown:
-            if found < self.acknowledged and not asks_the_true_one:
+            if found < self.acknowledged and not is_current_coordinator:
                 observer.count(STALE_ANSWERS)
                 return
             raise Violation(
-                f"S19: {self.group_id} reads offset {found}, acknowledged is {self.acknowledged}, "
-                f"without an answer are {sorted(self._unknown)[-5:]}"
+                f"S19: {self.group_id} fetched offset {found}, but {self.acknowledged} was acknowledged; "
+                f"commits with an unknown outcome: {sorted(self._unknown)[-5:]}"
             )
 
     async def _connect(self) -> Connection:

@@ -129,7 +129,7 @@ class Inode:
 
 
 class _PowerCutEffect(Enum):
-    """What a power cut does to unsynced data."""
+    """The effect of a power cut on unsynced data."""
 
     LOST = auto()
     PREFIX = auto()

@@ -149,7 +149,7 @@ class Observer:
         return 0 if known is None else known.end
 
     def on_served(self, partition: TopicPartition, data: bytes) -> None:
-        """H1: what a consumer gets is a part of the committed log, byte for byte."""
+        """H1: consumed records match the committed log, byte for byte."""
         known = self._by_name.get(partition)
         if known is not None and data:
             first = known.index_of(int.from_bytes(data[:8], "big"))

@@ -386,8 +386,8 @@ def commands_are_carried_out_as_often_as_they_arrive(patch: Patch) -> None:
 def votes_are_forgotten_with_the_process(patch: Patch) -> None:
     right = Journal.set_meta
 
-    def set_meta(self: Journal, term: int, voted_for: int | None, standing: VoterMembership) -> None:
-        right(self, term, None, standing)
+    def set_meta(self: Journal, term: int, voted_for: int | None, membership: VoterMembership) -> None:
+        right(self, term, None, membership)
         self.voted_for = voted_for
 
     patch.setattr(Journal, "set_meta", set_meta)
@@ -679,7 +679,7 @@ MUTANTS: Final = (
     Mutant(a_stop_without_a_marker_counts_as_clean, test="tests/unit/controller/test_brokers.py"),
     Mutant(
         commands_are_carried_out_as_often_as_they_arrive,
-        test="tests/unit/controller/test_machine.py::test_a_repeated_command_is_applied_once_and_answered_alike",
+        test="tests/unit/controller/test_machine.py::test_a_repeated_command_is_applied_once_and_gets_the_same_result",
     ),
     Mutant(
         votes_are_forgotten_with_the_process,
@@ -720,7 +720,7 @@ MUTANTS: Final = (
     Mutant(offsets_count_before_their_transaction_is_committed, ("T1",), draw=draw_with_copiers),
     Mutant(
         unstable_offsets_are_told,
-        test="tests/unit/broker/coordinator/groups/test_offsets.py::test_what_an_open_transaction_may_change_is_not_stable",
+        test="tests/unit/broker/coordinator/groups/test_offsets.py::test_offsets_in_an_open_transaction_are_unstable",
     ),
     Mutant(transactions_may_stay_open_for_ever, ("T3",), draw=draw_with_copiers),
     Mutant(share_acknowledgements_are_confirmed_before_they_are_stored, ("Q2", "Q3"), draw=draw_with_share_group),

@@ -20,7 +20,7 @@ def test_no_acknowledged_record_is_lost_under_faults(seed: int) -> None:
     assert result.acknowledged > 0
 
 
-def test_a_sync_that_fails_at_a_start_loses_only_what_was_never_acknowledged() -> None:
+def test_a_failed_sync_at_startup_loses_only_unacknowledged_data() -> None:
     """Only some kills leave an unsynced tail, so the fault times are shifted until one does."""
 
     def loses_a_tail(slow_at_s: int) -> bool:

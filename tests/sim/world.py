@@ -164,7 +164,7 @@ class World:
             rng=rng,
             spawner=spawner,
             fail_stop=lambda reason: self._fail_stop(machine, process, reason),
-            await_room=lambda reason: self._fail_stop(machine, process, reason),
+            exit_disk_full=lambda reason: self._fail_stop(machine, process, reason),
             restart=lambda reason: self._fail_stop(machine, process, reason),
         )
         observer, medium = self.observer, machine.media["broker"]

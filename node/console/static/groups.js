@@ -151,7 +151,7 @@ export function groupPage({ show, guard, signal }, name) {
                   "No causes known",
                   isShare
                     ? "A share group does not stop to rebalance."
-                    : "Blumfeld's coordinators report those since their start. Apache Kafka reports none.",
+                    : "Blumfeld reports rebalances since the coordinator started. Apache Kafka reports none.",
                 ),
           ),
         ),

@@ -23,12 +23,14 @@ SALT = b"a salt for everybody"
 
 
 class ScramServer:
-    """The server side of RFC 5802. If `lie` is set, it is sent in place of the real server signature."""
+    """The server side of RFC 5802. If `forged_signature` is set, it is sent in place of the real server signature."""
 
-    def __init__(self, mechanism: ScramMechanism, passwords: dict[str, str], lie: bytes | None = None) -> None:
+    def __init__(
+        self, mechanism: ScramMechanism, passwords: dict[str, str], forged_signature: bytes | None = None
+    ) -> None:
         self._mechanism = mechanism
         self._passwords = passwords
-        self._lie = lie
+        self._forged_signature = forged_signature
         self._auth_message = b""
         self._kept: ScramCredential | None = None
 
@@ -53,7 +55,7 @@ class ScramServer:
         if hashlib.new(self._mechanism.hash_name, client_key).digest() != self._kept.stored_key:
             return None
         shown = hmac.digest(self._kept.server_key, self._auth_message, self._mechanism.hash_name)
-        return b"v=" + base64.b64encode(self._lie or shown)
+        return b"v=" + base64.b64encode(self._forged_signature or shown)
 
 
 @dataclass
@@ -64,7 +66,7 @@ class FakeLogins:
     mechanisms: tuple[str, ...] = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER")
     #: The session lifetime. 0 means unlimited.
     lifetime_ms: int = 0
-    lie: bytes | None = None
+    forged_signature: bytes | None = None
     #: The mechanism of each successful authentication.
     succeeded: list[str] = field(default_factory=list)
 
@@ -76,7 +78,7 @@ class FakeLogin:
         self._logins = logins
         self._mechanism = ""
         self._scram: ScramServer | None = None
-        self.is_in = False
+        self.is_authenticated = False
         #: Whether the session has expired.
         self.is_expired = False
 
@@ -84,7 +86,7 @@ class FakeLogin:
         """Return whether a request of `api` is allowed. Otherwise the broker closes the connection."""
         if self._mechanism:
             return api is SASL_AUTHENTICATE
-        if self.is_in and not self.is_expired:
+        if self.is_authenticated and not self.is_expired:
             return api is not SASL_AUTHENTICATE
         return api in (API_VERSIONS, SASL_HANDSHAKE)
 
@@ -97,7 +99,7 @@ class FakeLogin:
             self._mechanism, self._scram = request.mechanism, None
             if "SCRAM" in request.mechanism:
                 mechanism = ScramMechanism[request.mechanism.replace("-", "_")]
-                self._scram = ScramServer(mechanism, self._logins.passwords, self._logins.lie)
+                self._scram = ScramServer(mechanism, self._logins.passwords, self._logins.forged_signature)
             return SaslHandshakeResponse(mechanisms=self._logins.mechanisms)
         assert isinstance(request, SaslAuthenticateRequest)
         message = bytes(request.auth_bytes)
@@ -117,5 +119,5 @@ class FakeLogin:
             return SaslAuthenticateResponse(error_code=ErrorCode.SASL_AUTHENTICATION_FAILED)
         if is_done:
             self._logins.succeeded.append(self._mechanism)
-            self._mechanism, self.is_in, self.is_expired = "", True, False
+            self._mechanism, self.is_authenticated, self.is_expired = "", True, False
         return SaslAuthenticateResponse(auth_bytes=answer, session_lifetime_ms=self._logins.lifetime_ms * is_done)

@@ -227,7 +227,7 @@ def test_a_live_broker_must_apply_its_fencing_before_it_is_unfenced() -> None:
     assert [type(effect) for effect in case.heartbeat(1)] == [ProposeUnfence]
 
 
-def test_a_heartbeat_of_an_unknown_incarnation_is_told_to_register() -> None:
+def test_an_unknown_incarnation_must_register_after_its_heartbeat() -> None:
     case = Case()
     heartbeat = case.message(1)
     case.world.fence(1)

@@ -52,7 +52,7 @@ def test_commands_are_rejected_before_bootstrap() -> None:
     assert result.error_code is ErrorCode.NOT_CONTROLLER
 
 
-def test_a_repeated_command_is_applied_once_and_answered_alike() -> None:
+def test_a_repeated_command_is_applied_once_and_gets_the_same_result() -> None:
     world = World()
     world.start(1)
     envelope = _envelope(world, _topic("t"), 7)

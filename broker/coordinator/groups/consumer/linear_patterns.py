@@ -177,7 +177,7 @@ class _Parser:
             self._position += 1
 
     def _repetition(self) -> tuple[int, int | None] | None:
-        """Parse a repetition into (least, most), or return None. A brace that starts none is a literal."""
+        """Parse a repetition into (min, max), or return None. A brace without valid bounds is a literal."""
         simple = {"*": (0, None), "+": (1, None), "?": (0, 1)}.get(self._text[self._position])
         if simple is not None:
             self._position += 1
@@ -327,31 +327,31 @@ class _Program:
         self.instructions.append(_Instruction(condition, list(successors)))
         return len(self.instructions) - 1
 
-    def _compile(self, node: _Node, successors: int) -> int:
-        """Compile `node` to continue at `successors`, and return its first instruction."""
+    def _compile(self, node: _Node, successor: int) -> int:
+        """Compile `node` to continue at the instruction `successor`, and return its first instruction."""
         match node:
             case _CharSet():
-                return self._add(node.characters, [successors])
+                return self._add(node.characters, [successor])
             case _Assertion():
-                return self._add(node.kind, [successors])
+                return self._add(node.kind, [successor])
             case _Concatenation():
                 for part in reversed(node.parts):
-                    successors = self._compile(part, successors)
-                return successors
+                    successor = self._compile(part, successor)
+                return successor
             case _Alternation():
-                return self._add(None, [self._compile(option, successors) for option in node.options])
+                return self._add(None, [self._compile(option, successor) for option in node.options])
             case _Repeated():
                 if node.max_count is None:
-                    loop = self._add(None, [successors])
+                    loop = self._add(None, [successor])
                     self.instructions[loop].successors.append(self._compile(node.part, loop))
-                    successors = loop
+                    successor = loop
                 else:
-                    end = successors
+                    end = successor
                     for _ in range(node.max_count - node.min_count):
-                        successors = self._add(None, [end, self._compile(node.part, successors)])
+                        successor = self._add(None, [end, self._compile(node.part, successor)])
                 for _ in range(node.min_count):
-                    successors = self._compile(node.part, successors)
-                return successors
+                    successor = self._compile(node.part, successor)
+                return successor
 
 
 class LinearPattern:
@@ -434,7 +434,7 @@ def _epsilon_closure(
     for number in queue:
         condition = instructions[number].condition
         if condition is None or (isinstance(condition, str) and _assertion_holds(condition, before, after)):
-            new = [successors for successors in instructions[number].successors if successors not in seen]
+            new = [target for target in instructions[number].successors if target not in seen]
             seen.update(new)
             queue.extend(new)
     return seen

@@ -79,7 +79,7 @@ class ShareGroup:
     def __init__(self, group_id: str, context: GroupContext) -> None:
         self.group_id = group_id
         self._context = context
-        #: Also the state epoch of the partitions that are initialized now. It starts at 1, as in Kafka.
+        #: The group epoch, which starts at 1 as in Kafka. Newly initialized partitions get it as their state epoch.
         self.epoch = 1
         self.topics = GroupTopics()
         self._members: dict[str, _Member] = {}
@@ -156,7 +156,7 @@ class ShareGroup:
         records = []
         if is_changed:
             key = ShareGroupMemberMetadataKey(group_id=self.group_id, member_id=member_id)
-            records.append(self._limited(_record(key, metadata), "the subscription"))
+            records.append(self._check_record_size(_record(key, metadata), "the subscription"))
         names = set(metadata.subscribed_topic_names)
         is_resubscribed = is_new or names != set(member.metadata.subscribed_topic_names)
         for other in self._members.values():
@@ -238,7 +238,7 @@ class ShareGroup:
             ShareGroupStatePartitionMetadataKey(group_id=self.group_id), topics.to_record(self._context.image)
         )
         if topics.initializing - old.initializing:
-            self._limited(record, "the list of the group's partitions")
+            self._check_record_size(record, "the list of the group's partitions")
         effects.records.append(record)
         self.topics = topics
         # A subscribed topic whose deletion has finished must be initialized again.
@@ -246,7 +246,7 @@ class ShareGroup:
         if topics.initialized != old.initialized:
             self.bump_epoch(effects)
 
-    def _limited(self, record: Record, what: str) -> Record:
+    def _check_record_size(self, record: Record, what: str) -> Record:
         size_max = self._context.config.batch_bytes_max // _RECORD_SIZE_DIVISOR
         if size_bytes((record,)) > size_max:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"{what} is larger than {size_max} bytes")

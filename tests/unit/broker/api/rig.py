@@ -71,7 +71,7 @@ class Nobody:
     def submit(self, key: str, event: object, waiter: Waiter) -> None:
         waiter.fail(ErrorCode.NOT_COORDINATOR)
 
-    def query(self, key: str, question: object, waiter: Waiter) -> None:
+    def query(self, key: str, query: object, waiter: Waiter) -> None:
         waiter.fail(ErrorCode.NOT_COORDINATOR)
 
     def query_partition(self, partition: int, query: object, waiter: Waiter) -> None:

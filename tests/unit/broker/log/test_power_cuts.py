@@ -78,7 +78,7 @@ def append_followed(log: PartitionLog, epoch: int, batches: list[bytearray]) -> 
 
 
 @pytest.mark.parametrize("first_seed", [*range(0, 400, 50), 10_750])
-def test_what_was_cut_off_never_comes_back_among_what_was_written_since(first_seed: int) -> None:
+def test_truncated_records_never_reappear_among_later_writes(first_seed: int) -> None:
     for seed in range(first_seed, first_seed + 50):
         rng = random.Random(seed)
         medium = Medium(seed)

@@ -18,7 +18,7 @@ def test_the_high_watermark_never_falls_nor_passes_a_member_of_the_maximal_isr(
 
 
 def test_the_high_watermark_does_not_advance_below_min_insync_replicas() -> None:
-    """KIP-966: what a single survivor appended is not exposed."""
+    """KIP-966: records that only the last surviving replica has are not exposed."""
     assert advanced_high_watermark(5, [9], isr_size=1, min_isr=2) == 5
     assert advanced_high_watermark(5, [9, 8], isr_size=2, min_isr=2) == 8
 

@@ -108,7 +108,7 @@ class House:
             fail_stop=self.ends.append,
             on_disk_full=self.errors.append,
             on_damage=lambda error: None,
-            await_space=lambda reason: None,
+            exit_disk_full=lambda reason: None,
         )
         self.keeper = LogMaintenance(
             logs=self.logs, replicas=self.replicas, flusher=flusher, clock=clock, properties=properties

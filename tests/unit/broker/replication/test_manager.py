@@ -69,7 +69,7 @@ def manager(directory: Path, disk: HostDisk | None = None) -> tuple[ReplicaManag
         fail_stop=ends.append,
         on_disk_full=lambda error: None,
         on_damage=lambda error: None,
-        await_space=lambda reason: None,
+        exit_disk_full=lambda reason: None,
     )
     return replicas, logs, ends
 

@@ -1,4 +1,4 @@
-"""What a replica does as a leader and as a follower."""
+"""Tests for a replica in the leader and follower roles."""
 
 from collections.abc import Callable
 from dataclasses import replace

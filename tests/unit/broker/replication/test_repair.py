@@ -96,7 +96,7 @@ class Broker:
             fail_stop=pytest.fail,
             on_disk_full=pytest.fail,
             on_damage=lambda error: self.repair.on_unreadable(error),
-            await_space=pytest.fail,
+            exit_disk_full=pytest.fail,
         )
         self.repair = LogRepair(
             broker_id=self.broker_id,

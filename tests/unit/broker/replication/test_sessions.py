@@ -367,7 +367,7 @@ def test_a_follower_of_an_older_epoch_is_refused_and_tries_again(tmp_path: Path)
     assert content(leader) == content(follower)
 
 
-def test_what_was_sent_to_an_earlier_subscription_is_dropped(tmp_path: Path) -> None:
+def test_messages_for_an_earlier_subscription_are_dropped(tmp_path: Path) -> None:
     """A frame that was in flight while the follower changed its role must not modify its log."""
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()

@@ -1,4 +1,4 @@
-"""What topic configurations mean on a broker."""
+"""Tests for how a broker applies topic configs."""
 
 from broker.replication.leader_session import SUBSCRIPTIONS_MAX
 from broker.replication.topic_configs import TopicConfigs

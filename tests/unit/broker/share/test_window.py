@@ -91,7 +91,7 @@ def test_a_given_up_record_holds_the_start_offset_until_its_dead_letter_is_writt
 
 
 @pytest.mark.parametrize("kind", [RELEASE, REJECT])
-def test_a_dead_letter_tells_a_rejection_on_the_last_attempt_from_the_limit(kind):
+def test_a_dead_letter_distinguishes_a_rejection_on_the_last_attempt_from_the_delivery_limit(kind):
     window = window_of(dead_letter_topic="dlq.jobs", delivery_count_limit=2)
     for each in (RELEASE, kind):
         acquire(window, "a", 1)

@@ -65,7 +65,7 @@ def test_every_partition_ends_in_as_many_racks_as_possible_and_a_second_plan_is_
     assert plan_balance(result, racks) == []
 
 
-def test_growing_from_three_to_five_brokers_copies_only_what_the_new_ones_get():
+def test_growing_from_three_to_five_brokers_copies_replicas_only_to_the_new_brokers():
     placements = placed(*[(1, 2, 3)] * 1000)
     moves = plan_balance(placements, FIVE)
     assert sum(len(move.added) for move in moves) == 1200

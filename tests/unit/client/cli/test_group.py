@@ -140,7 +140,7 @@ def test_cat_has_the_flags_of_kcat(run: Run, orders: FakeCluster) -> None:
     assert run("cat", "-C").exit_code == 2
 
 
-def test_cat_sends_what_kcat_sends(run: Run, fake: FakeCluster, tmp_path: Path) -> None:
+def test_cat_sends_the_same_records_as_kcat(run: Run, fake: FakeCluster, tmp_path: Path) -> None:
     """The expected records are what kcat 1.7.1 sends for the same flags and input."""
 
     def sent(given: str, *flags: str) -> list[tuple[bytes | None, bytes | None]]:
@@ -165,7 +165,7 @@ def test_cat_sends_what_kcat_sends(run: Run, fake: FakeCluster, tmp_path: Path) 
     assert run("cat", "-P", "-t", "t", str(tmp_path / "none")).exit_code == 2
 
 
-def test_cat_prints_what_kcat_prints(run: Run, fake: FakeCluster) -> None:
+def test_cat_prints_the_same_output_as_kcat(run: Run, fake: FakeCluster) -> None:
     fake.add_topic("t")
     run("cat", "-P", "-t", "t", "-K:", "-H", "h=1", "-H", "n", given="k:v\nw\n")
 

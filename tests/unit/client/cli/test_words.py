@@ -143,7 +143,7 @@ def test_an_invalid_format_string_is_rejected_with_the_position(text: str, expec
         (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, 4),
     ],
 )
-def test_the_exit_code_says_what_kind_of_failure_it_was(code: ErrorCode, expected: int) -> None:
+def test_the_exit_code_identifies_the_kind_of_failure(code: ErrorCode, expected: int) -> None:
     assert exit_code_of(failure(code)) == expected
 
 

@@ -113,7 +113,7 @@ def test_records_are_taken_in_order_and_the_position_follows() -> None:
 def test_the_next_fetch_starts_after_the_prefetched_records() -> None:
     made = at(5)
     first = ask(made)
-    assert made.fetchable(0) == [], "one question at a time"
+    assert made.fetchable(0) == [], "only one fetch is in flight per partition"
     made.on_response(first, answer(A, batch(5, "a", "b", epoch=2)), 0)
     (query,) = ask(made).request.topics[0].partitions
     assert (query.fetch_offset, query.last_fetched_epoch, query.current_leader_epoch) == (7, 2, 3)

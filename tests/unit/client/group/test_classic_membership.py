@@ -109,7 +109,7 @@ def test_nothing_is_sent_before_the_user_polls() -> None:
     assert isinstance(fresh.next_request(0), JoinGroupRequest)
 
 
-def test_a_follower_gets_what_the_leader_assigned() -> None:
+def test_a_follower_gets_its_assignment_from_the_leader() -> None:
     member = Member()
     member.join(A0, A2)
     assert member.hear() == [Assigned(frozenset({A0, A2}))]
@@ -221,7 +221,7 @@ def test_assignors_are_cooperative_only_if_all_of_them_are() -> None:
     assert member.hear() == [Revoked(frozenset({A0}))]
 
 
-def test_the_sticky_assignor_remembers_what_was_revoked() -> None:
+def test_the_sticky_assignor_remembers_revoked_partitions() -> None:
     member = Member("sticky")
     member.join(A1, generation=5)
     member.hear()

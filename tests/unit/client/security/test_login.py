@@ -93,7 +93,7 @@ def test_a_wrong_password_is_not_retried_on_other_brokers(mechanism: str) -> Non
         (FakeLogins(PASSWORDS, mechanisms=("GSSAPI",)), {"sasl.mechanism": "PLAIN", **ALICE}, "enable a supported"),
         (None, {"sasl.mechanism": "PLAIN", **ALICE}, "this port does not use SASL -> set security.protocol=PLAINTEXT"),
         (
-            FakeLogins(PASSWORDS, lie=b"x" * 32),
+            FakeLogins(PASSWORDS, forged_signature=b"x" * 32),
             {"sasl.mechanism": "SCRAM-SHA-256", **ALICE},
             "could not prove that it knows the password",
         ),
@@ -181,7 +181,7 @@ def on_connection(
     return logins
 
 
-def question(name: str) -> MetadataRequest:
+def metadata_request(name: str) -> MetadataRequest:
     return MetadataRequest(topics=[MetadataRequestTopic(name=name)])
 
 
@@ -189,9 +189,9 @@ def test_reauthentication_happens_before_expiry_and_loses_no_requests() -> None:
     """KIP-368."""
 
     async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
-        before = [connection.start(question(f"before-{number}")) for number in range(3)]
+        before = [connection.start(metadata_request(f"before-{number}")) for number in range(3)]
         clock.time_ms += LIFETIME_MS + 1
-        after = [connection.start(question(f"after-{number}")) for number in range(5)]
+        after = [connection.start(metadata_request(f"after-{number}")) for number in range(5)]
         assert connection.in_flight == 8
         assert not connection.is_writable
         responses = [(await response).topics[0].name for response in (*before, *after)]
@@ -206,11 +206,11 @@ def test_reauthentication_happens_before_expiry_and_loses_no_requests() -> None:
 def test_reauthentication_starts_between_80_and_96_percent_of_the_session() -> None:
     async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
         clock.time_ms += int(LIFETIME_MS * 0.8)
-        await connection.call(question("early"))
+        await connection.call(metadata_request("early"))
         assert len(fake.requests_of(SASL_HANDSHAKE)) == 1
         clock.time_ms += int(LIFETIME_MS * 0.16)
-        await connection.call(question("in time"))
-        await connection.call(question("behind it"))
+        await connection.call(metadata_request("in time"))
+        await connection.call(metadata_request("behind it"))
         assert len(fake.requests_of(SASL_HANDSHAKE)) == 2
 
     on_connection(scenario)
@@ -220,7 +220,7 @@ def test_an_idle_connection_is_not_reauthenticated() -> None:
     async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
         clock.time_ms += 100 * LIFETIME_MS
         fake.brokers[1].logins[0].is_expired = True
-        assert (await connection.call(question("late"))).topics
+        assert (await connection.call(metadata_request("late"))).topics
         assert len(fake.requests_of(SASL_HANDSHAKE)) == 2
 
     on_connection(scenario)
@@ -232,7 +232,7 @@ def test_a_very_short_session_is_renewed_once_a_second_without_losing_requests(l
         for number in range(3):
             begun = clock.time_ms
             clock.time_ms += lifetime_ms
-            assert (await connection.call(question(str(number)))).topics
+            assert (await connection.call(metadata_request(str(number)))).topics
             # Kafka rejects a re-authentication within one second of the previous one.
             assert clock.time_ms - begun >= 1000
 
@@ -244,13 +244,13 @@ def test_a_failed_reauthentication_fails_all_pending_requests() -> None:
         assert fake.logins is not None
         fake.logins.passwords = {"alice": "changed"}
         clock.time_ms += LIFETIME_MS
-        responses = [connection.start(question("a")), connection.start(question("b"))]
+        responses = [connection.start(metadata_request("a")), connection.start(metadata_request("b"))]
         for response in responses:
             with pytest.raises(AuthenticationError, match="re-authentication failed: the broker did not accept"):
                 await response
         assert not connection.is_open
         with pytest.raises(AuthenticationError):
-            connection.start(question("c"))
+            connection.start(metadata_request("c"))
 
     on_connection(scenario)
 
@@ -260,7 +260,7 @@ def test_a_connection_lost_during_reauthentication_fails_like_any_other() -> Non
         fake.script(SASL_HANDSHAKE, InjectedFault.CLOSE)
         clock.time_ms += LIFETIME_MS
         with pytest.raises(ClientError, match=r"Metadata v\d+ got no response") as lost:
-            await connection.call(question("a"))
+            await connection.call(metadata_request("a"))
         assert lost.value.code is ErrorCode.NETWORK_EXCEPTION
 
     on_connection(scenario)
@@ -286,17 +286,17 @@ def test_fetching_a_token_is_retried_until_the_session_expires() -> None:
     async def scenario(fake: FakeCluster, connection: Connection, clock: ManualClock) -> None:
         credentials.failures = 1
         clock.time_ms += int(LIFETIME_MS * 0.96)
-        await connection.call(question("goes on"))
+        await connection.call(metadata_request("goes on"))
         await asyncio.sleep(0)
         assert credentials.failures == 0
         clock.time_ms += 1100
-        await connection.call(question("goes on"))
-        await connection.call(question("renewed"))
+        await connection.call(metadata_request("goes on"))
+        await connection.call(metadata_request("renewed"))
         assert len(fake.requests_of(SASL_HANDSHAKE)) == 2
         credentials.failures = 1
         clock.time_ms += LIFETIME_MS
         with pytest.raises(ClientError, match="re-authentication failed: no token server") as lost:
-            await connection.call(question("too late"))
+            await connection.call(metadata_request("too late"))
         # The error is retriable, because another connection or a later attempt may succeed.
         assert lost.value.code is ErrorCode.NETWORK_EXCEPTION
 
@@ -324,16 +324,20 @@ def test_records_fail_immediately_if_authentication_with_the_leader_fails() -> N
             fake.add_topic("orders", 2)
             async with Producer(quick(fake), linger_ms=0) as producer:
                 known = await producer.partitions_for("orders")
-                open_to = next(
-                    node_id for node_id, broker in fake.brokers.items() if any(login.is_in for login in broker.logins)
+                connected_id = next(
+                    node_id
+                    for node_id, broker in fake.brokers.items()
+                    if any(login.is_authenticated for login in broker.logins)
                 )
-                here, there = sorted(known.partitions, key=lambda number: known.partitions[number].leader_id != open_to)
+                connected, unconnected = sorted(
+                    known.partitions, key=lambda number: known.partitions[number].leader_id != connected_id
+                )
                 logins.passwords["alice"] = "changed"
-                assert (await producer.send_and_wait("orders", b"a", partition=here)).offset == 0
+                assert (await producer.send_and_wait("orders", b"a", partition=connected)).offset == 0
                 with pytest.raises(AuthenticationError, match="check user and password"):
-                    await producer.send_and_wait("orders", b"b", partition=there)
+                    await producer.send_and_wait("orders", b"b", partition=unconnected)
                 logins.passwords["alice"] = "s3cret"
-                assert (await producer.send_and_wait("orders", b"c", partition=there)).offset == 0
+                assert (await producer.send_and_wait("orders", b"c", partition=unconnected)).offset == 0
 
     asyncio.run(main())
 

@@ -125,8 +125,8 @@ async def main():
     server.serve_call("t.T/Think", think)
     endpoint = await server.start(Endpoint("127.0.0.1", 0))
     for _ in range(20):
-        question = asyncio.ensure_future(client.call(endpoint, "t.T/Think", b"x", 10_000))
-        question.add_done_callback(lambda done: done.cancelled() or done.exception())
+        pending_call = asyncio.ensure_future(client.call(endpoint, "t.T/Think", b"x", 10_000))
+        pending_call.add_done_callback(lambda done: done.cancelled() or done.exception())
         await asked.acquire()
     await server.stop()
 

@@ -33,7 +33,7 @@ class _Inode:
             self.content[offset : offset + len(data)] = data
 
     def power_loss(self, rng: random.Random, scatter: bool) -> None:
-        """Keep a prefix of what was not synced, or with `scatter` any sectors of it."""
+        """Keep a prefix of the unsynced data, or with `scatter` any sectors of it."""
         self.content = bytearray(self.durable)
         keep = rng.randint(0, len(self.pending))
         for number, (offset, data) in enumerate(self.pending):

@@ -1,4 +1,4 @@
-"""The journal either recovers what was synced or refuses to open. It never returns other data."""
+"""The journal either recovers the synced data or refuses to open. It never returns other data."""
 
 import random
 
@@ -198,7 +198,7 @@ def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(lo
 
 
 def test_adding_an_existing_entry_keeps_the_later_entries() -> None:
-    """Raft paper, AppendEntries step 3: delete only what conflicts."""
+    """Raft paper, AppendEntries step 3: delete only conflicting entries."""
     journal = new_journal(MemoryDisk())
     fill(journal, 6)
     before = state(journal)

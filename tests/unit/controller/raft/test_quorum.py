@@ -240,7 +240,7 @@ def test_empty_voters_beside_a_survivor_log_why_there_is_no_leader(caplog):
     assert all("no leader among the controllers" in text and "blumfeld salvage" in text for text in reported)
 
 
-def test_a_lone_voter_keeps_what_it_acknowledged() -> None:
+def test_a_single_voter_keeps_acknowledged_entries() -> None:
     async def story(cluster: Cluster) -> None:
         leader = await cluster.leader()
         results = await asyncio.gather(*(leader.propose(b"%d" % number, 1000) for number in range(120)))

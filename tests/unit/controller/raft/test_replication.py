@@ -147,7 +147,7 @@ def test_a_raising_state_machine_stops_the_voter() -> None:
         next(rig.voter(1).round())
 
 
-def test_a_lone_voter_acknowledges_only_what_is_on_its_disk() -> None:
+def test_a_single_voter_acknowledges_only_synced_entries() -> None:
     rig = Rig(1, 1)
     rig.elect()
     rig.sync_ms = (50, 50)
@@ -221,7 +221,7 @@ def test_a_heartbeat_commits_nothing_beyond_the_matched_index() -> None:
     assert rig.commands(old) == []
 
 
-def test_an_acknowledgement_does_not_rewind_what_was_sent_after_it() -> None:
+def test_an_acknowledgement_does_not_cause_later_entries_to_be_resent() -> None:
     rig = Rig(21)
     leader = rig.elect()
     rig.run(200)

@@ -76,7 +76,7 @@ def test_chunks_are_reassembled_into_the_file() -> None:
     assert whole == data
 
 
-def test_a_missing_repeated_or_foreign_chunk_drops_what_was_received() -> None:
+def test_a_missing_repeated_or_foreign_chunk_discards_the_received_chunks() -> None:
     data = encode_snapshot(snapshot())
     for source, offset in ((SOURCE, 100), (SOURCE, 25), ((2, 7, 30, 6), 50)):
         incoming = IncomingSnapshot(1000)

@@ -25,7 +25,7 @@ STATUS = StatusResponse(
 )
 
 
-def question(topic: str = "__cluster_metadata", *partitions: int) -> DescribeQuorumRequest:
+def quorum_request(topic: str = "__cluster_metadata", *partitions: int) -> DescribeQuorumRequest:
     return DescribeQuorumRequest(
         topics=[
             QuorumTopic(
@@ -39,7 +39,7 @@ def question(topic: str = "__cluster_metadata", *partitions: int) -> DescribeQuo
 async def test_the_quorum_is_described_as_its_leader_sees_it(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.controller.status = STATUS
-    response = await broker.await_answer(question(), 2)
+    response = await broker.await_answer(quorum_request(), 2)
     (partition,) = response.topics[0].partitions
     assert (response.error_code, partition.error_code) == (ErrorCode.NONE, ErrorCode.NONE)
     assert (partition.leader_id, partition.leader_epoch, partition.high_watermark) == (2, 7, 42)
@@ -59,7 +59,7 @@ async def test_the_quorum_is_described_as_its_leader_sees_it(tmp_path: Path) -> 
 async def test_only_the_metadata_partition_can_be_described(
     tmp_path: Path, topic: str, partitions: tuple[int, ...]
 ) -> None:
-    response = await Broker(tmp_path).await_answer(question(topic, *partitions), 2)
+    response = await Broker(tmp_path).await_answer(quorum_request(topic, *partitions), 2)
     assert response.error_code == ErrorCode.NONE
     assert [part.error_code for part in response.topics[0].partitions] == [
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for _ in partitions
@@ -68,6 +68,6 @@ async def test_only_the_metadata_partition_can_be_described(
 
 @on_loop
 async def test_no_active_controller_is_a_top_level_error(tmp_path: Path) -> None:
-    response = await Broker(tmp_path).await_answer(question(), 2)
+    response = await Broker(tmp_path).await_answer(quorum_request(), 2)
     assert (response.error_code, list(response.topics)) == (ErrorCode.REQUEST_TIMED_OUT, [])
     assert "active" in response.error_message

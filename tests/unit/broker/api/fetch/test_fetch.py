@@ -54,7 +54,7 @@ def put(broker: Broker, *values: str, partition: int = 0, committed: bool = True
         commit(found)
 
 
-def wanted(
+def fetch_request(
     *offsets: int,
     max_wait_ms: int = 0,
     min_bytes: int = 1,
@@ -93,7 +93,7 @@ def wanted(
     )
 
 
-def parts(response: FetchResponse) -> list[PartitionData]:
+def partitions_of(response: FetchResponse) -> list[PartitionData]:
     (topic,) = response.responses
     return list(topic.partitions)
 
@@ -114,7 +114,7 @@ def test_consumers_see_only_committed_records(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     put(broker, "a", "b")
     put(broker, "c", committed=False)
-    (data,) = parts(broker.ask(wanted(0), 12))
+    (data,) = partitions_of(broker.ask(fetch_request(0), 12))
     assert offsets(data) == [0, 1]
     assert (data.error_code, data.high_watermark, data.last_stable_offset, data.log_start_offset) == (0, 2, 2, 0)
 
@@ -124,7 +124,7 @@ def test_a_fetch_between_high_watermark_and_log_end_is_empty_without_error(tmp_p
     broker = broker_with(tmp_path)
     put(broker, "a", "b")
     put(broker, "c", committed=False)
-    (data,) = parts(broker.ask(wanted(offset), 12))
+    (data,) = partitions_of(broker.ask(fetch_request(offset), 12))
     assert (data.error_code, data.records) == (0, b"")
 
 
@@ -132,22 +132,22 @@ def test_a_fetch_between_high_watermark_and_log_end_is_empty_without_error(tmp_p
 def test_an_offset_outside_of_the_log_is_out_of_range(tmp_path: Path, offset: int) -> None:
     broker = broker_with(tmp_path)
     put(broker, "a", "b")
-    (data,) = parts(broker.ask(wanted(offset), 12))
+    (data,) = partitions_of(broker.ask(fetch_request(offset), 12))
     assert (data.error_code, data.high_watermark, data.partition_index) == (ErrorCode.OFFSET_OUT_OF_RANGE, -1, 0)
 
 
 def test_records_are_never_null(tmp_path: Path) -> None:
     """librdkafka treats null records as a malformed response, even if the partition has an error."""
     broker = broker_with(tmp_path)
-    for response in (broker.ask(wanted(0), 4), broker.ask(wanted(99), 4)):
-        (data,) = parts(response)
+    for response in (broker.ask(fetch_request(0), 4), broker.ask(fetch_request(99), 4)):
+        (data,) = partitions_of(response)
         assert data.records == b""
 
 
 def test_every_partition_asked_for_is_answered_in_order(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, partitions=3)
     put(broker, "a", partition=1)
-    responses = parts(broker.ask(wanted(0, 0, 9, 0), 12))
+    responses = partitions_of(broker.ask(fetch_request(0, 0, 9, 0), 12))
     assert [data.partition_index for data in responses] == [0, 1, 2, 3]
     assert [data.error_code for data in responses] == [0, 0, ErrorCode.OFFSET_OUT_OF_RANGE, 3]
 
@@ -160,7 +160,7 @@ def test_the_first_batch_is_whole_however_small_the_limits(tmp_path: Path) -> No
     broker = broker_with(tmp_path, partitions=2)
     put(broker, "a", "b")
     put(broker, "c", partition=1)
-    first, second = parts(broker.ask(wanted(0, 0, max_bytes=1, partition_max_bytes=1), 12))
+    first, second = partitions_of(broker.ask(fetch_request(0, 0, max_bytes=1, partition_max_bytes=1), 12))
     assert offsets(first) == [0]
     assert second.records == b""
 
@@ -169,9 +169,9 @@ def test_size_limits_apply_at_batch_boundaries(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, partitions=2)
     put(broker, "a", "b", "c")
     put(broker, "d", "e", partition=1)
-    first, second = parts(broker.ask(wanted(0, 0, partition_max_bytes=2 * SIZE + 1), 12))
+    first, second = partitions_of(broker.ask(fetch_request(0, 0, partition_max_bytes=2 * SIZE + 1), 12))
     assert (offsets(first), offsets(second)) == ([0, 1], [0, 1])
-    first, second = parts(broker.ask(wanted(0, 0, max_bytes=4 * SIZE), 12))
+    first, second = partitions_of(broker.ask(fetch_request(0, 0, max_bytes=4 * SIZE), 12))
     assert (offsets(first), offsets(second)) == ([0, 1, 2], [0])
 
 
@@ -179,18 +179,18 @@ def test_the_broker_limits_a_response_whatever_the_client_asks_for(tmp_path: Pat
     broker = Broker(tmp_path, cluster_image({"t": [partition_image()]}), {"fetch.max.bytes": "1024"})
     broker.replicas.add("t", 0)
     put(broker, *["x" * 400] * 5)
-    (data,) = parts(broker.ask(wanted(0), 12))
+    (data,) = partitions_of(broker.ask(fetch_request(0), 12))
     assert offsets(data) == [0, 1]
 
 
 def test_responses_are_small_while_much_output_is_buffered_for_slow_clients(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     put(broker, *["x" * 400_000] * 5)
-    request = wanted(0, max_bytes=1 << 24, partition_max_bytes=1 << 24)
+    request = fetch_request(0, max_bytes=1 << 24, partition_max_bytes=1 << 24)
     broker.unsent_bytes = UNSENT_BYTES_MAX - (1 << 24)
-    assert len(offsets(parts(broker.ask(request, 12))[0])) == 5
+    assert len(offsets(partitions_of(broker.ask(request, 12))[0])) == 5
     broker.unsent_bytes = 2 * UNSENT_BYTES_MAX
-    assert len(offsets(parts(broker.ask(request, 12))[0])) == SMALL_RESPONSE_BYTES // 400_000
+    assert len(offsets(partitions_of(broker.ask(request, 12))[0])) == SMALL_RESPONSE_BYTES // 400_000
 
 
 @on_loop
@@ -201,11 +201,11 @@ async def test_fetched_records_are_freed_without_the_garbage_collector(tmp_path:
     gc.collect()
     gc.disable()
     try:
-        broker.ask(wanted(0), 12)
-        waiting = broker.ask_later(wanted(0, max_wait_ms=500, min_bytes=2 * SIZE), 12)
+        broker.ask(fetch_request(0), 12)
+        waiting = broker.ask_later(fetch_request(0, max_wait_ms=500, min_bytes=2 * SIZE), 12)
         put(broker, "b")
         await turn()
-        assert offsets(parts(waiting.response)[0]) == [0, 1]
+        assert offsets(partitions_of(waiting.response)[0]) == [0, 1]
         del waiting
         broker.clock.advance(500)  # the clock keeps cancelled timers until they are due
         assert not any(isinstance(each, PartitionData) for each in gc.get_objects())
@@ -219,13 +219,13 @@ async def test_fetched_records_are_freed_without_the_garbage_collector(tmp_path:
 @on_loop
 async def test_an_empty_fetch_waits_for_the_high_watermark_not_for_the_append(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
-    waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
+    waiting = broker.ask_later(fetch_request(0, max_wait_ms=500), 12)
     put(broker, "a", committed=False)
     await turn()
     assert waiting.responses == []
     commit(broker.replicas.partition("t", 0))
     await turn()
-    (data,) = parts(waiting.response)
+    (data,) = partitions_of(waiting.response)
     assert (offsets(data), data.high_watermark) == ([0], 1)
     assert not broker.replicas.partition("t", 0).watchers
     assert broker.clock.pending == 0
@@ -234,11 +234,11 @@ async def test_an_empty_fetch_waits_for_the_high_watermark_not_for_the_append(tm
 @on_loop
 async def test_a_fetch_returns_empty_after_max_wait(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
-    waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
+    waiting = broker.ask_later(fetch_request(0, max_wait_ms=500), 12)
     broker.clock.advance(499)
     assert waiting.responses == []
     broker.clock.advance(1)
-    (data,) = parts(waiting.response)
+    (data,) = partitions_of(waiting.response)
     assert (data.error_code, data.records, data.high_watermark) == (0, b"", 0)
     assert not broker.replicas.partition("t", 0).watchers
 
@@ -247,30 +247,30 @@ async def test_a_fetch_returns_empty_after_max_wait(tmp_path: Path) -> None:
 async def test_a_fetch_waits_for_min_bytes_over_all_its_partitions(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, partitions=2)
     put(broker, "a")
-    waiting = broker.ask_later(wanted(0, 0, max_wait_ms=500, min_bytes=3 * SIZE), 12)
+    waiting = broker.ask_later(fetch_request(0, 0, max_wait_ms=500, min_bytes=3 * SIZE), 12)
     put(broker, "b", partition=1)
     await turn()
     assert waiting.responses == []
     put(broker, "c")
     await turn()
-    assert [offsets(data) for data in parts(waiting.response)] == [[0, 1], [0]]
+    assert [offsets(data) for data in partitions_of(waiting.response)] == [[0, 1], [0]]
 
 
 @on_loop
 async def test_available_records_are_returned_after_max_wait(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
-    waiting = broker.ask_later(wanted(0, max_wait_ms=500, min_bytes=1000), 12)
+    waiting = broker.ask_later(fetch_request(0, max_wait_ms=500, min_bytes=1000), 12)
     put(broker, "a")
     await turn()
     broker.clock.advance(500)
-    (data,) = parts(waiting.response)
+    (data,) = partitions_of(waiting.response)
     assert offsets(data) == [0]
 
 
 @on_loop
 async def test_commits_in_one_loop_iteration_cause_one_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     broker = broker_with(tmp_path)
-    waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
+    waiting = broker.ask_later(fetch_request(0, max_wait_ms=500), 12)
     reads, read = [], PartitionLog.read_to_send
     monkeypatch.setattr(
         PartitionLog, "read_to_send", lambda log, *what, **how: (reads.append(what), read(log, *what, **how))[1]
@@ -278,7 +278,7 @@ async def test_commits_in_one_loop_iteration_cause_one_read(tmp_path: Path, monk
     for value in "abcdef":
         put(broker, value)
     await turn()
-    (data,) = parts(waiting.response)
+    (data,) = partitions_of(waiting.response)
     assert offsets(data) == [0, 1, 2, 3, 4, 5]
     assert len(reads) == 1
 
@@ -287,13 +287,15 @@ async def test_commits_in_one_loop_iteration_cause_one_read(tmp_path: Path, monk
 def test_a_fetch_without_max_wait_or_min_bytes_returns_immediately(
     tmp_path: Path, max_wait_ms: int, min_bytes: int
 ) -> None:
-    (data,) = parts(broker_with(tmp_path).ask(wanted(0, max_wait_ms=max_wait_ms, min_bytes=min_bytes), 12))
+    (data,) = partitions_of(
+        broker_with(tmp_path).ask(fetch_request(0, max_wait_ms=max_wait_ms, min_bytes=min_bytes), 12)
+    )
     assert data.records == b""
 
 
 def test_an_error_in_one_partition_completes_the_fetch_immediately(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
-    codes = [data.error_code for data in parts(broker.ask(wanted(0, 0, max_wait_ms=500), 12))]
+    codes = [data.error_code for data in partitions_of(broker.ask(fetch_request(0, 0, max_wait_ms=500), 12))]
     assert codes == [0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
 
 
@@ -304,27 +306,27 @@ def test_a_fetch_without_partitions_returns_immediately(tmp_path: Path) -> None:
 @on_loop
 async def test_a_leader_change_completes_waiting_fetches(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
-    waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
+    waiting = broker.ask_later(fetch_request(0, max_wait_ms=500), 12)
     broker.replicas.partition("t", 0).on_image(partition_image(leader=2, epoch=6), 0)
     await turn()
-    (data,) = parts(waiting.response)
+    (data,) = partitions_of(waiting.response)
     assert data.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
 @on_loop
 async def test_a_log_failure_completes_waiting_fetches(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
-    waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
+    waiting = broker.ask_later(fetch_request(0, max_wait_ms=500), 12)
     broker.replicas.partition("t", 0).go_offline("the disk is gone")
     await turn()
-    (data,) = parts(waiting.response)
+    (data,) = partitions_of(waiting.response)
     assert data.error_code == ErrorCode.KAFKA_STORAGE_ERROR
 
 
 @on_loop
 async def test_a_client_disconnect_cancels_its_waiting_fetch(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
-    waiting = broker.ask_later(wanted(0, max_wait_ms=500), 12)
+    waiting = broker.ask_later(fetch_request(0, max_wait_ms=500), 12)
     put(broker, "a")
     waiting.later.abandon()
     await turn()
@@ -341,7 +343,7 @@ async def test_a_client_disconnect_cancels_its_waiting_fetch(tmp_path: Path) -> 
 )
 def test_a_mismatched_leader_epoch_is_rejected(tmp_path: Path, epoch: int, code: int) -> None:
     """KIP-320."""
-    (data,) = parts(broker_with(tmp_path).ask(wanted(0, current_leader_epoch=epoch), 12))
+    (data,) = partitions_of(broker_with(tmp_path).ask(fetch_request(0, current_leader_epoch=epoch), 12))
     assert data.error_code == code
 
 
@@ -352,9 +354,9 @@ def test_a_client_that_read_truncated_records_gets_the_diverging_epoch(tmp_path:
     partition = broker.replicas.partition("t", 0)
     partition.on_image(partition_image(epoch=8), 0)
     put(broker, "c")
-    (same,) = parts(broker.ask(wanted(2, last_fetched_epoch=5), 12))
+    (same,) = partitions_of(broker.ask(fetch_request(2, last_fetched_epoch=5), 12))
     assert (offsets(same), same.diverging_epoch) == ([2], None)
-    (other,) = parts(broker.ask(wanted(3, last_fetched_epoch=6, max_wait_ms=500), 12))
+    (other,) = partitions_of(broker.ask(fetch_request(3, last_fetched_epoch=6, max_wait_ms=500), 12))
     assert (other.error_code, other.records) == (0, b"")
     assert other.diverging_epoch is not None
     assert (other.diverging_epoch.epoch, other.diverging_epoch.end_offset) == (5, 2)
@@ -364,27 +366,27 @@ def test_topics_are_found_by_id(tmp_path: Path) -> None:
     """KIP-516: from version 13 on the name is not sent."""
     broker = broker_with(tmp_path)
     put(broker, "a")
-    request = wanted(0)
+    request = fetch_request(0)
     request.topics[0].topic = ""
     response = broker.ask(request, 13)
     assert response.responses[0].topic_id == topic_id("t")
-    assert offsets(parts(response)[0]) == [0]
+    assert offsets(partitions_of(response)[0]) == [0]
     request.topics[0].topic_id = ZERO_UUID
-    assert parts(broker.ask(request, 13))[0].error_code == ErrorCode.UNKNOWN_TOPIC_ID
+    assert partitions_of(broker.ask(request, 13))[0].error_code == ErrorCode.UNKNOWN_TOPIC_ID
 
 
 def test_sessions_are_declined(tmp_path: Path) -> None:
     """KIP-227: session id 0 makes a client send full requests. A session from another broker is not found."""
     broker = broker_with(tmp_path)
-    assert broker.ask(wanted(0, session_epoch=0), 12).session_id == 0
-    assert broker.ask(wanted(0, session_epoch=1), 12).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+    assert broker.ask(fetch_request(0, session_epoch=0), 12).session_id == 0
+    assert broker.ask(fetch_request(0, session_epoch=1), 12).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
 def test_zstd_is_not_sent_to_clients_that_cannot_read_it(tmp_path: Path) -> None:
     """KIP-110."""
     broker = broker_with(tmp_path, config=LogConfig(compression_type=CompressionType.ZSTD))
-    assert parts(broker.ask(wanted(0), 9))[0].error_code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE
-    assert parts(broker.ask(wanted(0), 10))[0].error_code == ErrorCode.NONE
+    assert partitions_of(broker.ask(fetch_request(0), 9))[0].error_code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE
+    assert partitions_of(broker.ask(fetch_request(0), 10))[0].error_code == ErrorCode.NONE
 
 
 def test_the_new_leader_is_named_from_version_16_on(tmp_path: Path) -> None:
@@ -392,15 +394,15 @@ def test_the_new_leader_is_named_from_version_16_on(tmp_path: Path) -> None:
     image = cluster_image({"t": [partition_image(leader=2, epoch=9)]}, brokers=[broker_image(1), broker_image(2)])
     broker = Broker(tmp_path, image)
     broker.replicas.add("t", 0)
-    request = wanted(0, current_leader_epoch=8)
+    request = fetch_request(0, current_leader_epoch=8)
     request.replica_state = ReplicaState()
     response = broker.ask(request, 16)
-    (data,) = parts(response)
+    (data,) = partitions_of(response)
     assert data.error_code == ErrorCode.FENCED_LEADER_EPOCH
     assert data.current_leader is not None
     assert (data.current_leader.leader_id, data.current_leader.leader_epoch) == (2, 9)
     assert [endpoint.host for endpoint in response.node_endpoints] == ["host-2"]
-    assert parts(broker.ask(wanted(0, current_leader_epoch=8), 15))[0].current_leader is None
+    assert partitions_of(broker.ask(fetch_request(0, current_leader_epoch=8), 15))[0].current_leader is None
 
 
 # Isolation.
@@ -426,14 +428,14 @@ def with_transactions(directory: Path) -> Broker:
 
 
 def test_read_uncommitted_returns_all_records_and_no_aborted_transactions(tmp_path: Path) -> None:
-    (data,) = parts(with_transactions(tmp_path).ask(wanted(0), 12))
+    (data,) = partitions_of(with_transactions(tmp_path).ask(fetch_request(0), 12))
     assert offsets(data) == [0, 1, 2, 3, 4]
     assert data.aborted_transactions is None
 
 
 def test_read_committed_stops_at_the_last_stable_offset_and_lists_aborted_transactions(tmp_path: Path) -> None:
     """KIP-98."""
-    (data,) = parts(with_transactions(tmp_path).ask(wanted(0, isolation_level=1), 12))
+    (data,) = partitions_of(with_transactions(tmp_path).ask(fetch_request(0, isolation_level=1), 12))
     assert offsets(data) == [0, 1, 2]
     assert (data.high_watermark, data.last_stable_offset) == (5, 3)
     assert data.aborted_transactions is not None
@@ -441,7 +443,7 @@ def test_read_committed_stops_at_the_last_stable_offset_and_lists_aborted_transa
 
 
 def test_read_committed_without_records_lists_nothing(tmp_path: Path) -> None:
-    (data,) = parts(with_transactions(tmp_path).ask(wanted(3, isolation_level=1), 12))
+    (data,) = partitions_of(with_transactions(tmp_path).ask(fetch_request(3, isolation_level=1), 12))
     assert (data.records, data.aborted_transactions) == (b"", ())
 
 
@@ -450,7 +452,7 @@ async def test_read_committed_waits_for_the_end_of_a_transaction(tmp_path: Path)
     """Neither more replicated records nor an unreplicated marker complete the fetch."""
     broker = with_transactions(tmp_path)
     partition = broker.replicas.partition("t", 0)
-    waiting = broker.ask_later(wanted(3, isolation_level=1, max_wait_ms=1000), 18)
+    waiting = broker.ask_later(fetch_request(3, isolation_level=1, max_wait_ms=1000), 18)
     put(broker, "more")
     await turn()
     marker = build_end_txn_marker(
@@ -461,7 +463,7 @@ async def test_read_committed_waits_for_the_end_of_a_transaction(tmp_path: Path)
     assert not waiting.responses
     commit(partition)
     await turn()
-    (data,) = parts(waiting.response)
+    (data,) = partitions_of(waiting.response)
     assert (offsets(data), data.last_stable_offset, data.aborted_transactions) == ([3, 4, 5, 6], 7, [])
 
 
@@ -473,9 +475,9 @@ def test_a_damaged_log_is_not_served_any_more(tmp_path: Path) -> None:
     put(broker, "a")
     (log_file,) = tmp_path.glob("t-0/*.log")
     log_file.write_bytes(log_file.read_bytes()[:20])
-    assert parts(broker.ask(wanted(0), 12))[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert partitions_of(broker.ask(fetch_request(0), 12))[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
     assert len(broker.replicas.storage_errors) == 1
-    assert parts(broker.ask(wanted(0), 12))[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert partitions_of(broker.ask(fetch_request(0), 12))[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
 
 
 # Fetching from the nearest replica (KIP-392).
@@ -512,21 +514,21 @@ def leader_in_racks(directory: Path, settings: dict[str, str] | None = None) -> 
 def test_a_leader_sends_consumers_to_the_replica_in_their_rack(
     tmp_path: Path, rack: str, offset: int, expected: int
 ) -> None:
-    (data,) = parts(leader_in_racks(tmp_path).ask(wanted(offset, rack=rack), 11))
+    (data,) = partitions_of(leader_in_racks(tmp_path).ask(fetch_request(offset, rack=rack), 11))
     assert (data.error_code, data.preferred_read_replica, data.high_watermark) == (0, expected, 1)
     assert offsets(data) == ([0] if expected < 0 and offset == 0 else [])
 
 
 def test_a_redirect_to_a_replica_is_returned_immediately(tmp_path: Path) -> None:
     broker = leader_in_racks(tmp_path)
-    (data,) = parts(broker.ask(wanted(1, rack="rack-2", max_wait_ms=1000), 11))
+    (data,) = partitions_of(broker.ask(fetch_request(1, rack="rack-2", max_wait_ms=1000), 11))
     assert data.preferred_read_replica == 2
 
 
 def test_the_leader_rejects_an_out_of_range_offset_without_redirecting(tmp_path: Path) -> None:
     broker = leader_in_racks(tmp_path)
     for offset in (-1, 2):
-        (data,) = parts(broker.ask(wanted(offset, rack="rack-2"), 11))
+        (data,) = partitions_of(broker.ask(fetch_request(offset, rack="rack-2"), 11))
         assert (data.error_code, data.preferred_read_replica) == (ErrorCode.OFFSET_OUT_OF_RANGE, -1)
 
 
@@ -539,7 +541,7 @@ def test_no_redirect_to_a_disconnected_or_fenced_follower_or_without_a_selector(
         brokers=[broker_image(1, rack="rack-1"), broker_image(2, rack="rack-2", fenced=True)],
     )
     for other in (broker, fenced, leader_in_racks(tmp_path / "3", {})):
-        (data,) = parts(other.ask(wanted(0, rack="rack-2"), 11))
+        (data,) = partitions_of(other.ask(fetch_request(0, rack="rack-2"), 11))
         assert (data.preferred_read_replica, offsets(data)) == (-1, [0])
 
 
@@ -556,14 +558,14 @@ def follower(directory: Path) -> Broker:
 
 def test_a_follower_serves_records_below_its_high_watermark(tmp_path: Path) -> None:
     broker = follower(tmp_path)
-    (data,) = parts(broker.ask(wanted(0), 11))
+    (data,) = partitions_of(broker.ask(fetch_request(0), 11))
     assert (data.error_code, data.high_watermark, offsets(data)) == (0, 2, [0, 1])
 
 
 @pytest.mark.parametrize(("offset", "code"), [(-1, 1), (2, 0), (3, 0), (4, 1)])
 def test_offsets_outside_a_followers_log_are_out_of_range(tmp_path: Path, offset: int, code: int) -> None:
     """Apache Kafka does the same. The client then fetches from the leader."""
-    (data,) = parts(follower(tmp_path).ask(wanted(offset), 12))
+    (data,) = partitions_of(follower(tmp_path).ask(fetch_request(offset), 12))
     assert (data.error_code, offsets(data)) == (code, [])
 
 
@@ -575,17 +577,17 @@ def test_a_follower_checks_epochs_and_refuses_old_clients(tmp_path: Path) -> Non
         (12, 5, ErrorCode.NONE),
         (12, 6, ErrorCode.UNKNOWN_LEADER_EPOCH),
     ):
-        (data,) = parts(broker.ask(wanted(0, current_leader_epoch=epoch), version))
+        (data,) = partitions_of(broker.ask(fetch_request(0, current_leader_epoch=epoch), version))
         assert data.error_code == code
 
 
 @on_loop
 async def test_a_fetch_at_a_follower_completes_when_its_high_watermark_advances(tmp_path: Path) -> None:
     broker = follower(tmp_path)
-    response = broker.ask_later(wanted(2, max_wait_ms=1000), 11)
+    response = broker.ask_later(fetch_request(2, max_wait_ms=1000), 11)
     broker.replicas.partition("t", 0).append_from_leader(memoryview(b""), 3, 0)
     await turn()
-    assert offsets(parts(response.response)[0]) == [2]
+    assert offsets(partitions_of(response.response)[0]) == [2]
 
 
 def test_a_follower_lists_aborted_transactions_and_stops_at_an_open_one(tmp_path: Path) -> None:
@@ -595,7 +597,7 @@ def test_a_follower_lists_aborted_transactions_and_stops_at_an_open_one(tmp_path
     broker = Broker(tmp_path / "follower", cluster_image({"t": [partition_image(leader=2)]}))
     partition = broker.replicas.add("t", 0)
     partition.append_from_leader(memoryview(source.read(0, 1 << 20).data), 5, 0)
-    (data,) = parts(broker.ask(wanted(0, isolation_level=1), 18))
+    (data,) = partitions_of(broker.ask(fetch_request(0, isolation_level=1), 18))
     assert (offsets(data), data.last_stable_offset) == ([0, 1, 2], 3)
     assert data.aborted_transactions is not None
     assert [(item.producer_id, item.first_offset) for item in data.aborted_transactions] == [(7, 1)]

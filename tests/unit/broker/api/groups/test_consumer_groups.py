@@ -56,8 +56,8 @@ class OneShard:
         for reply in effects.replies:
             reply.waiter.respond(reply.response)
 
-    def query(self, key: str, question: GroupQuery, waiter: Waiter) -> None:
-        self.submit(key, lambda shard, now: question(shard), waiter)
+    def query(self, key: str, query: GroupQuery, waiter: Waiter) -> None:
+        self.submit(key, lambda shard, now: query(shard), waiter)
 
     def query_partition(self, partition: int, query: GroupQuery, waiter: Waiter) -> None:
         self.query("", query, waiter)

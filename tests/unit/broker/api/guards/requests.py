@@ -178,7 +178,7 @@ class VerificationParams(NamedTuple):
     refused: Refused
 
 
-def questions(topic_id: Uuid) -> Iterator[VerificationParams]:
+def sample_requests(topic_id: Uuid) -> Iterator[VerificationParams]:
     """Yield new requests for every API. They refer to the topic with `topic_id` and to the resources named above."""
     yield VerificationParams(ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3, NOBODY)
     for tokens in (

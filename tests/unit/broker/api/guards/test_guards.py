@@ -51,7 +51,7 @@ from cluster.wire.messages.transactions import (
 )
 from cluster.wire.schema import Struct
 from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
-from tests.unit.broker.api.guards.requests import GROUP, NOTHING, REFUSALS, RIGHTS, SECRET, TOPIC, questions
+from tests.unit.broker.api.guards.requests import GROUP, NOTHING, REFUSALS, RIGHTS, SECRET, TOPIC, sample_requests
 from tests.unit.broker.api.rig import Awaited, topic_id, turn
 from tests.unit.broker.network.wire_rig import on_loop
 
@@ -72,7 +72,7 @@ def codes(response: Any) -> Iterator[ErrorCode]:
 
 def test_there_is_a_sample_request_for_every_api() -> None:
     # The two SASL APIs are handled before the client has a principal.
-    assert {query.request.api for query in questions(topic_id(TOPIC))} == GUARDS.keys() - {
+    assert {query.request.api for query in sample_requests(topic_id(TOPIC))} == GUARDS.keys() - {
         SASL_HANDSHAKE,
         SASL_AUTHENTICATE,
     }
@@ -85,7 +85,7 @@ async def test_every_api_denies_the_same_users_as_apache_kafka(tmp_path: Path, w
     await broker.start()
     broker.allow(*(entry(name, *right) for name, rights in RIGHTS.items() for right in rights))
     wrong = []
-    for query in questions(topic_id(TOPIC)):
+    for query in sample_requests(topic_id(TOPIC)):
         response = await broker.answer(who, query.request, query.version)
         expected = {query.refused[who]} if who in query.refused else set()
         if REFUSALS.intersection(codes(response)) != expected:
@@ -110,8 +110,8 @@ async def test_errors_do_not_reveal_which_resources_exist(tmp_path: Path) -> Non
     full, empty = await guarded(tmp_path / "full"), await guarded(tmp_path / "empty", topics=())
     await commit_offsets(full, GROUP, TOPIC)
     # Topic ids cannot be guessed, so their existence need not be hidden.
-    nobodys = Uuid(b"\7" * 16)
-    for one, other in zip(questions(nobodys), questions(nobodys), strict=True):
+    unknown_topic_id = Uuid(b"\7" * 16)
+    for one, other in zip(sample_requests(unknown_topic_id), sample_requests(unknown_topic_id), strict=True):
         received = await full.answer(NOTHING, one.request, one.version)
         assert received == await empty.answer(NOTHING, other.request, other.version)
 

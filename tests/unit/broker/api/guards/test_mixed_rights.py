@@ -26,7 +26,7 @@ from tests.unit.broker.api.guards.requests import (
     SECRET,
     TOPIC,
     TRANSACTION,
-    questions,
+    sample_requests,
 )
 from tests.unit.broker.api.guards.test_guards import codes, commit_offsets
 from tests.unit.broker.api.rig import topic_id
@@ -82,7 +82,7 @@ def mixtures(struct):
 
 def in_every_version(broker):
     """Yield each sample request in every supported version, as the broker would decode it."""
-    for query in questions(topic_id(TOPIC)):
+    for query in sample_requests(topic_id(TOPIC)):
         for version in broker.table[query.request.api.key].versions:
             if is_by_id_too_early(query.request, version):
                 continue
@@ -224,7 +224,7 @@ async def test_host_specific_acls_apply_only_to_that_host_in_every_api(tmp_path,
     broker.allow(*(entry(*right, host=allowed_from) for right in rights), *denied)
     for who in RIGHTS.keys() - {NOTHING}:
         judged_as = who if counts else NOTHING
-        for query in questions(topic_id(TOPIC)):
+        for query in sample_requests(topic_id(TOPIC)):
             response = await broker.answer(who, query.request, query.version)
             expected = {query.refused[judged_as]} if judged_as in query.refused else set()
             assert REFUSALS.intersection(codes(response)) == expected, (who, query)

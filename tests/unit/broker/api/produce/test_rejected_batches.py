@@ -22,7 +22,7 @@ def refused_at(sequence: int, code: ErrorCode = REFUSED) -> RejectedBatches:
 
 
 @pytest.mark.parametrize("next_sequence", [None, 7, 8], ids=["unknown here", "not written", "written elsewhere"])
-def test_what_follows_a_refused_batch_is_refused_for_the_same_reason(next_sequence: int | None) -> None:
+def test_batches_after_a_rejected_batch_get_the_same_error(next_sequence: int | None) -> None:
     refused = refused_at(7)
     with pytest.raises(KafkaError) as caught:
         refused.check(WAY, header(9), next_sequence)

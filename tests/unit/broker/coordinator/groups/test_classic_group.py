@@ -118,7 +118,7 @@ def test_a_member_without_heartbeats_is_removed_and_the_history_says_why() -> No
 
 
 @pytest.mark.parametrize(("request_of", "version"), [(commit, 8), (sync, 5)])
-def test_whatever_a_member_says_is_a_sign_of_life(request_of: Callable[..., Request[Any]], version: int) -> None:
+def test_any_request_from_a_member_renews_its_session(request_of: Callable[..., Request[Any]], version: int) -> None:
     """A member that sends SyncGroup may have spent most of its session waiting for the JoinGroup response."""
     client = ShardClient()
     prepared = stable(client, GROUP)

@@ -156,7 +156,7 @@ def test_a_lost_response_is_repeated() -> None:
     assert rig.beat("m1", 2).error_code == ErrorCode.FENCED_MEMBER_EPOCH
 
 
-def test_partitions_given_within_an_epoch_are_told_until_the_member_has_them() -> None:
+def test_partitions_assigned_within_an_epoch_are_resent_until_the_member_owns_them() -> None:
     """The first response with these partitions goes to a delayed request on a connection that the member has closed."""
     rig = one_member()
     epoch = rig.join("m2", "a").member_epoch
@@ -514,7 +514,7 @@ class TestLargeGroups:
         assert any("too large" in line for line in rig.consumer_group().explain())
 
 
-def test_explain_says_what_a_group_is_waiting_for() -> None:
+def test_explain_reports_why_a_group_is_waiting() -> None:
     rig = one_member()
     rig.join("m2", "a")
     rig.beat("m1", 2, owned=ALL)

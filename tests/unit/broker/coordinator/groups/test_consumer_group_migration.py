@@ -111,7 +111,7 @@ class TestUpgrade:
         client.beat()
         assert client.assigned_by_coordinator == ALL
 
-    def test_nobody_gets_what_a_cooperative_member_was_just_told_to_give_up(self) -> None:
+    def test_partitions_that_a_cooperative_member_is_still_revoking_are_not_reassigned(self) -> None:
         """The member keeps reading until it gets the revocation, and acknowledges it by rejoining (KIP-429)."""
         rig, member_id, _ = classic_group()
         joined = rig.join_classic(member_id, "a", owned=ALL)

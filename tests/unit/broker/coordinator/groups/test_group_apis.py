@@ -183,7 +183,7 @@ async def test_concurrent_requests_create_the_topic_once(tmp_path: Path) -> None
 
 
 @on_loop
-async def test_many_groups_are_fetched_at_once_each_with_its_own_answer(tmp_path: Path) -> None:
+async def test_one_offset_fetch_returns_a_separate_result_for_each_group(tmp_path: Path) -> None:
     """KIP-709."""
     rig = await single_replica_rig(tmp_path)
     rig.ask(commit_of(5), 7)

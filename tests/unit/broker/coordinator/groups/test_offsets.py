@@ -231,7 +231,7 @@ def test_pending_transactional_offsets_are_deleted_with_their_group():
     assert rig.shard.group_count == rig.shard.offset_count == 0
 
 
-def test_what_an_open_transaction_may_change_is_not_stable():
+def test_offsets_in_an_open_transaction_are_unstable():
     """KIP-447: a consumer that takes over a partition waits for the previous owner's transaction."""
     rig = OffsetsRig()
     rig.commit("readers", 5)

@@ -1,4 +1,4 @@
-"""What compaction keeps and what it drops. Sources: KIP-58, KIP-98, KIP-354, KIP-534."""
+"""Tests for which records compaction keeps and drops. Sources: KIP-58, KIP-98, KIP-354, KIP-534."""
 
 from pathlib import Path
 
