@@ -10,6 +10,8 @@ from functools import partial
 from types import CellType, FunctionType, MethodType
 from typing import Any, Final
 
+from controller import history
+
 #: Class -> counter name -> a function that returns the counter's error.
 LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     "ConnectionQuotas": {"_total": lambda it: it._total - sum(it._by_host.values())},
@@ -23,6 +25,11 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     },
     "Coordinator": {"_reply_count": lambda it: it._reply_count},
     "VerificationQueue": {"_waiting_bytes": lambda it: it._waiting_bytes},
+    "History": {
+        "_event_count": lambda it: it._event_count - sum(block.event_count for block in it._blocks),
+        "_size_bytes": lambda it: it._size_bytes - sum(map(history._size_bytes, it._blocks)),
+        "queued_records": lambda it: it.queued_records - sum(entry.record_count for entry in it._queue),
+    },
     "LeaderSession": {"_in_flight_bytes": lambda it: it._in_flight_bytes},
     "LogReader": {"_recent_size": lambda it: it._recent_size - sum(len(batches) for _, batches in it._recent)},
     "Members": {"_joining": lambda it: max(0, it._joining - len(it._by_id)) + min(0, it._joining)},

@@ -16,6 +16,7 @@ SHORT_LIVED = {
     "_missing",
     "_size",
     "_bytes_left",
+    "_remaining",
     "_unmerged_requests",
     "_quick_passes_left",
 }
