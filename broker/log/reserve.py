@@ -5,7 +5,7 @@ from typing import Final
 from cluster.seams import Disk
 from cluster.storage import FREE_BYTES_MIN, RESERVE_FILE
 
-#: The reserve takes at most this part of a small disk.
+#: The reserve is limited to the disk's size divided by this number.
 _DISK_FRACTION: Final = 8
 
 
@@ -35,5 +35,5 @@ class DiskReserve:
     def has_space_to_resume(self) -> bool:
         """Return whether a full disk has regained enough space for the reserve, and as much again for records."""
         needed = self._size_bytes + max(self._size_bytes, FREE_BYTES_MIN)
-        # Ask first, because a failing allocation briefly takes the space that the controller needs.
+        # Check the free bytes first: `has_capacity` allocates a file, which briefly takes space the controller needs.
         return self._disk.free_bytes() >= needed and self._disk.has_capacity(needed)

@@ -63,7 +63,7 @@ class FetchBudget:
     member_id: str
     records_left: int
     bytes_left: int
-    #: Fewer bytes than this at the end of a log are left for later.
+    #: A fetch without records so far acquires nothing if the rest of the log has fewer bytes than this.
     bytes_min: int
     #: Whether `records_left` may be exceeded to end at a batch boundary.
     is_batch_optimized: bool
@@ -85,7 +85,10 @@ class Delivery:
 
 
 class SharePartition:
-    """`on_closed` is called once, when this object stops serving. It watches `partition`, which must be led here."""
+    """Delivers the records of `partition`, which this broker must lead, to one share group.
+
+    `on_closed` is called once, when this object stops serving.
+    """
 
     def __init__(
         self,
@@ -115,7 +118,7 @@ class SharePartition:
         self._is_storing = self._is_dead_lettering = self._is_waking = False
         self._lock_timer: Timer | None = None
         self._lock_timer_ms = 0
-        #: The average of the last read, from which the size of the next read is estimated.
+        #: The average bytes per offset in the last read, used to estimate the size of the next read.
         self._bytes_per_offset = 0.0
         partition.watchers[self] = None
         services.spawner.spawn(self._load(), f"loading of {self}")
@@ -294,7 +297,7 @@ class SharePartition:
     # Acknowledging and releasing.
 
     def acknowledge(self, member_id: str, acknowledgements: Sequence[Acknowledgement]) -> None:
-        """Apply the acknowledgements. They count only after `when_stored`. Raises KafkaError."""
+        """Apply the acknowledgements. Use `when_stored` to wait until they are durable. Raises KafkaError."""
         window = self._current_window()
         if window is None:
             raise KafkaError(ErrorCode.INVALID_RECORD_STATE, "No record of this partition is acquired.")

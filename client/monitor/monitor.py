@@ -1,4 +1,4 @@
-"""Samples a cluster with ordinary client requests, and keeps the latest snapshot, curves and a timeline.
+"""Samples a cluster with ordinary client requests, and keeps the latest snapshot, time series and a timeline.
 
 A sample must finish while nodes are dead, frozen or partitioned. So every request has a short timeout, and the metadata
 comes from a broker that is in contact with the active controller, as a partitioned broker reports stale leaders.
@@ -26,7 +26,7 @@ from cluster.ids import Endpoint, TopicPartition
 
 T = TypeVar("T")
 
-#: The curves keep this many samples.
+#: The time series keep this many samples.
 POINTS_MAX: Final = 300
 _INTERVAL_S: Final = 1.0
 #: After `hurry` or a change, samples are taken at the short interval for a while.
@@ -37,13 +37,13 @@ _PARTITIONS_PER_INTERVAL: Final = 300
 #: Disks, configs and consumer groups are sampled once in this many normal intervals.
 _DETAILS_EVERY: Final = 5
 _TIMEOUT_MS: Final = 1500
-#: The lag curve covers at most this many groups.
+#: The lag time series covers at most this many groups.
 GROUPS_MAX: Final = 200
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Point:
-    """One sample of the curves. A value is None if it is unknown."""
+    """One sample of the time series. A value is None if it is unknown."""
 
     time_ms: int
     #: The growth of the high watermarks of all but the internal topics.

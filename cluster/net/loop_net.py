@@ -78,7 +78,7 @@ class _CloseWithWarning(asyncio.Protocol):
 
 
 class LoopNet:
-    """The `Net` of one process. `name` identifies it to its peers, and `calls` carries the grpcio traffic."""
+    """The `Net` of one process. `name` identifies it to its peers. `calls` is the `Net` used for grpcio traffic."""
 
     max_message_bytes = MAX_MESSAGE_BYTES
 

@@ -30,7 +30,7 @@ class ScramMechanism(IntEnum):
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ScramCredential:
-    """The data that a server stores to verify a password. It does not contain the password and cannot replace it."""
+    """The data that a server stores to verify a password. It omits the password, and is not enough to log in."""
 
     salt: bytes = field(repr=False)
     stored_key: bytes = field(repr=False)

@@ -62,7 +62,7 @@ class UnsupportedLibrary(ImportError):
 
 
 class ClockAndRng:
-    """Supplies one voter's clock and RNG to the library inside `with sources:`. The block must not await."""
+    """A context manager that supplies one voter's clock and RNG to the library. Its block must not await."""
 
     __slots__ = ("_clock", "_previous", "rng")
 

@@ -32,7 +32,7 @@ async def status(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def overview(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Return the nodes, one page of partitions, the curves, the timeline and the test load."""
+    """Return the nodes, one page of partitions, the chart data, the timeline and the test load."""
     view = {"status": await status(session, arguments)}
     monitor, processes = session.monitor, _process_states(session)
     snapshot = monitor.snapshot

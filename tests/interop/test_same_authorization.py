@@ -172,13 +172,13 @@ def test_the_same_acls_allow_the_same_operations(clusters: Clusters) -> None:
         authorizer = Authorizer(entries, AccessRules(allow_if_no_acl=True))
         for host, recorder in users.items():
             subject = authorizer.subject(ANONYMOUS, host)
-            for answered in recorder.send_unrecorded(wanted, 12).topics:
-                topic = AclResourceType.TOPIC, answered.name
-                may_describe_topic = answered.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            for described in recorder.send_unrecorded(wanted, 12).topics:
+                topic = AclResourceType.TOPIC, described.name
+                may_describe_topic = described.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED
                 assert may_describe_topic is subject.may(AclOperation.DESCRIBE, topic), (seed, host, topic)
                 if may_describe_topic:
                     allowed = subject.operations(topic) & TOPIC_OPERATIONS
-                    assert allowed == answered.topic_authorized_operations, (seed, host, topic)
+                    assert allowed == described.topic_authorized_operations, (seed, host, topic)
             producer = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1000)
             may_write = recorder.send_unrecorded(producer, 4).error_code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED
             assert may_write is subject.may_on_any_resource(AclOperation.WRITE, AclResourceType.TOPIC), (seed, host)

@@ -44,7 +44,7 @@ KNOWN_DIFFERENCES = {
     r"records_in_transactions: .* again .*/log_append_time_ms": "a duplicate batch reports no append time",
     r"streams_groups: the first member finds .*/heartbeat_interval_ms": "a waiting member is asked to return sooner",
     r"streams_groups: the first member finds .*/status_detail": "the missing topics are sorted",
-    r"streams_groups: not ready .*/partitions": "the counts of internal topics are shown before they are created",
+    r"streams_groups: not ready .*/partitions": "partition counts are shown for internal topics not yet created",
     r"classic_groups: listed: empty ": "a group whose first member was refused is not kept",
     r"/configs/errors.deadletterqueue": "Kafka has dead-letter topics from 4.4",
     r"share_sessions: .*/current_leader/": "without a leader hint both numbers are -1, as 0 is a valid broker id",

@@ -1,4 +1,4 @@
-"""The tables about brokers and replicas: DescribeCluster, ElectLeaders, partition reassignments.
+"""The schemas of DescribeCluster, UnregisterBroker, ElectLeaders and the partition reassignment APIs.
 
 Source: KIP-183 and KIP-460 (elections), KIP-455 (reassignments), KIP-700 (DescribeCluster), KIP-919 (endpoint types).
 """

@@ -1,4 +1,4 @@
-// The cluster page: nodes, the test load, curves, partitions and the timeline.
+// The cluster page: nodes, the test load, charts, partitions and the timeline.
 
 import { get, poll, post } from "./api.js";
 import { drawChart, releaseChart, WINDOW_MS } from "./charts.js";
@@ -40,7 +40,7 @@ const NODE_ACTIONS = {
 const LANE_MS = 30_000;
 /** After an action, the page updates quickly for this long. */
 const HURRY_MS = 6000;
-/** The curves are drawn once in this many updates, because that takes most of the page's CPU time. */
+/** The charts are drawn once in this many updates, because that takes most of the page's CPU time. */
 const UPDATES_PER_DRAWING = 3;
 
 export function clusterPage({ show, showStatus, guard, signal }) {

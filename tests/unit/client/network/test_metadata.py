@@ -15,7 +15,7 @@ ONE, OTHER = Uuid(b"1" * 16), Uuid(b"2" * 16)
 ORDERS = TopicPartition("orders", 0)
 
 
-def answer(
+def metadata_response(
     leader_id: int, leader_epoch: int, topic_id: Uuid = ONE, error_code: int = ErrorCode.NONE
 ) -> MetadataResponse:
     return MetadataResponse(
@@ -36,25 +36,25 @@ def answer(
 def test_a_leader_epoch_never_goes_back() -> None:
     """KIP-320: a response from a lagging broker does not overwrite newer metadata."""
     cache = MetadataCache()
-    cache.apply(answer(2, 5))
-    cache.apply(answer(1, 4))
+    cache.apply(metadata_response(2, 5))
+    cache.apply(metadata_response(1, 4))
     assert cache.leader(ORDERS) == Leader(2, 5)
-    cache.apply(answer(1, 6))
+    cache.apply(metadata_response(1, 6))
     assert cache.leader(ORDERS) == Leader(1, 6)
 
 
 def test_a_recreated_topic_starts_with_new_epochs() -> None:
     cache = MetadataCache()
-    cache.apply(answer(2, 5))
-    cache.apply(answer(1, 0, OTHER))
+    cache.apply(metadata_response(2, 5))
+    cache.apply(metadata_response(1, 0, OTHER))
     assert cache.leader(ORDERS) == Leader(1, 0)
     assert (cache.topic_name(ONE), cache.topic_name(OTHER)) == (None, "orders")
 
 
 def test_without_topic_ids_the_latest_response_wins() -> None:
     cache = MetadataCache()
-    cache.apply(answer(2, 5, ZERO_UUID))
-    cache.apply(answer(1, 0, ZERO_UUID))
+    cache.apply(metadata_response(2, 5, ZERO_UUID))
+    cache.apply(metadata_response(1, 0, ZERO_UUID))
     assert cache.leader(ORDERS) == Leader(1, 0)
 
 
@@ -62,24 +62,24 @@ def test_a_partition_with_an_unknown_leader_has_no_leader() -> None:
     cache = MetadataCache()
     assert cache.leader(ORDERS) is None
     for leader_id in (-1, 3):
-        cache.apply(answer(leader_id, 1, OTHER))
+        cache.apply(metadata_response(leader_id, 1, OTHER))
         assert cache.leader(ORDERS) is None
 
 
 def test_a_topic_with_an_error_is_forgotten_and_its_error_kept() -> None:
     cache = MetadataCache()
-    cache.apply(answer(1, 1))
-    cache.apply(answer(1, 1, error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+    cache.apply(metadata_response(1, 1))
+    cache.apply(metadata_response(1, 1, error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
     assert (cache.topics, cache.leader(ORDERS)) == ({}, None)
     assert cache.errors == {"orders": ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
-    cache.apply(answer(1, 1))
+    cache.apply(metadata_response(1, 1))
     assert cache.errors == {}
 
 
 def test_a_leader_hint_applies_only_with_a_newer_epoch() -> None:
     """KIP-951."""
     cache = MetadataCache()
-    cache.apply(answer(1, 3))
+    cache.apply(metadata_response(1, 3))
     node = NodeEndpoint(node_id=7, host="new", port=1)
     assert not cache.apply_hint(ORDERS, LeaderIdAndEpoch(leader_id=7, leader_epoch=3), [node])
     assert not cache.apply_hint(ORDERS, None, [])
@@ -90,6 +90,6 @@ def test_a_leader_hint_applies_only_with_a_newer_epoch() -> None:
 
 def test_untracked_topics_are_removed_from_the_cache() -> None:
     cache = MetadataCache()
-    cache.apply(answer(1, 3))
+    cache.apply(metadata_response(1, 3))
     cache.forget_topics([])
     assert (cache.topics, cache.topic_name(ONE)) == ({}, None)

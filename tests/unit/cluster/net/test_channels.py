@@ -15,7 +15,7 @@ def at(port: int) -> Endpoint:
 
 
 def test_only_idle_connections_over_the_limit_are_closed_oldest_first() -> None:
-    async def scene() -> None:
+    async def scenario() -> None:
         dialled: list[str] = []
 
         def dial(address: str) -> grpc.aio.Channel:
@@ -36,11 +36,11 @@ def test_only_idle_connections_over_the_limit_are_closed_oldest_first() -> None:
         assert len(channels) == 4
         await channels.close()
 
-    asyncio.run(scene())
+    asyncio.run(scenario())
 
 
 def test_a_connection_is_in_use_while_it_has_streams_or_calls() -> None:
-    async def scene() -> None:
+    async def scenario() -> None:
         server, client = GrpcNet("broker-1"), GrpcNet("broker-2")
 
         async def hold(peer: str, stream: Stream) -> None:
@@ -66,4 +66,4 @@ def test_a_connection_is_in_use_while_it_has_streams_or_calls() -> None:
         await client.stop()
         await server.stop()
 
-    asyncio.run(scene())
+    asyncio.run(scenario())

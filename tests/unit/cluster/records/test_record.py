@@ -114,7 +114,7 @@ def test_the_record_count_must_match_the_header(difference: int) -> None:
     assert caught.value.code is ErrorCode.INVALID_RECORD
 
 
-def test_shapes_report_deltas_and_key_presence() -> None:
+def test_iterate_shapes_yields_each_records_deltas_and_whether_it_has_a_key() -> None:
     data = build_batch([NewRecord(b"k", b"v", 50), NewRecord(None, b"v", 40, (("h", None),))])
     shapes = list(iterate_shapes(records_payload(data, batch.parse_header(data)), 2))
     assert [tuple(shape) for shape in shapes] == [(0, 0, True), (1, -10, False)]

@@ -48,7 +48,7 @@ def fields_left_at_their_default(struct):
 
 
 class Brokers:
-    """Broker 1, whose requests wait for the test's responses."""
+    """Broker 1's marker sender and verifier. The test plays the other brokers and responds to their requests."""
 
     def __init__(self):
         self.image, self.clock = image(), ManualClock()
@@ -213,7 +213,7 @@ async def test_markers_of_an_earlier_coordinator_epoch_are_not_retried(later):
 
 
 @on_loop
-async def test_a_verification_goes_to_the_coordinator_or_fails_later_without_one():
+async def test_a_verification_goes_to_the_coordinator_and_fails_asynchronously_if_there_is_none():
     brokers, codes = Brokers(), []
     producer = TransactionalProducer("copier", 7, 3)
     brokers.image = image(coordinator=-1)
