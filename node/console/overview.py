@@ -75,7 +75,7 @@ async def node_action(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Kill, stop, start, pause, resume, cut off or reconnect a node of a local cluster."""
     node_id, action = arguments.number("node"), arguments.text("action")
     if session.local_directory is None:
-        raise BadRequest("nodes can be controlled only in a cluster of `blumfeld up`: blumfeld console --dir DIR")
+        raise BadRequest("nodes can be controlled only if `blumfeld up` started them: blumfeld console --dir DIR")
     if action not in faults.ACTIONS:
         raise BadRequest(f"action must be one of {', '.join(faults.ACTIONS)}")
     time_ms = round(time.time() * 1000)

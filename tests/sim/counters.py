@@ -10,7 +10,7 @@ from functools import partial
 from types import CellType, FunctionType, MethodType
 from typing import Any, Final
 
-from controller import history
+from controller.history import store
 
 #: Class -> counter name -> a function that returns the counter's error.
 LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
@@ -27,7 +27,7 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     "VerificationQueue": {"_waiting_bytes": lambda it: it._waiting_bytes},
     "History": {
         "_event_count": lambda it: it._event_count - sum(block.event_count for block in it._blocks),
-        "_size_bytes": lambda it: it._size_bytes - sum(map(history._size_bytes, it._blocks)),
+        "_size_bytes": lambda it: it._size_bytes - sum(map(store._size_bytes, it._blocks)),
         "queued_records": lambda it: it.queued_records - sum(entry.record_count for entry in it._queue),
     },
     "LeaderSession": {"_in_flight_bytes": lambda it: it._in_flight_bytes},
