@@ -91,6 +91,7 @@ def make_report(writes: Sequence[Write], reads: Sequence[Operation], *, idempote
     losses = [anomaly for anomaly in anomalies if anomaly.value is not None]
     violations = [anomaly for anomaly in anomalies if anomaly.value is None and anomaly.name not in allowed]
     acknowledged = [write for write in writes if write.kind is Kind.OK]
+    losses += _losses_in_empty_partitions(acknowledged, final, set(lost_values(losses)))
     return Report(
         sent=len(writes),
         acknowledged=len(acknowledged),
@@ -99,7 +100,7 @@ def make_report(writes: Sequence[Write], reads: Sequence[Operation], *, idempote
         lost=len(lost_values(losses)),
         duplicated=len(final) - len(stored),
         reordered=_count_reordered(writes, final),
-        longest_stall_ms=round(1000 * _longest_stall_s(acknowledged), 1),
+        longest_stall_ms=round(1000 * _longest_stall_s(writes), 1),
         latency_ms=percentiles_ms([(write.ended_s or 0.0) - write.sent_s for write in acknowledged]),
         violations=(*violations, *_partial_transactions(writes, stored)),
         losses=tuple(losses[:EXAMPLES_MAX]),
@@ -122,13 +123,26 @@ def _count_reordered(writes: Sequence[Write], final: Sequence[tuple[str, int, in
     return sum(second < first for numbers in sequences.values() for first, second in pairwise(numbers))
 
 
-def _longest_stall_s(acknowledged: Sequence[Write]) -> float:
+def _losses_in_empty_partitions(
+    acknowledged: Sequence[Write], final: Sequence[tuple[str, int, int]], reported: set[int]
+) -> Iterator[Anomaly]:
+    """Yield the further losses of partitions that the final read found empty. `analyse` takes those for unread."""
+    filled = {partition for partition, _, _ in final}
+    for write in acknowledged:
+        if str(write.partition) not in filled and write.number not in reported:
+            text = f"{write.number} of {write.partition} was acknowledged and read, then disappeared"
+            yield Anomaly("lost-write", text, write.number)
+
+
+def _longest_stall_s(writes: Sequence[Write]) -> float:
+    """A stall ends with an acknowledgement, or when a write is given up with an unknown outcome."""
     longest_s = 0.0
     last_ack_s: dict[int, float] = {}
-    for write in sorted(acknowledged, key=lambda write: write.ended_s or 0.0):
+    for write in sorted((each for each in writes if each.kind is not Kind.FAIL), key=lambda each: each.ended_s or 0.0):
         ended_s = write.ended_s or 0.0
         longest_s = max(longest_s, ended_s - max(write.sent_s, last_ack_s.get(write.partition, 0.0)))
-        last_ack_s[write.partition] = ended_s
+        if write.kind is Kind.OK:
+            last_ack_s[write.partition] = ended_s
     return longest_s
 
 

@@ -54,3 +54,14 @@ def test_a_stall_counts_only_the_time_in_which_a_write_was_pending():
     writes = acknowledged(3)
     writes[1].ended_s = 1.7
     assert make_report(writes, stored(0, 1, 2), idempotent=True).longest_stall_ms == 700
+
+
+def test_records_that_were_read_are_lost_if_their_whole_partition_is_empty_in_the_end():
+    live = Operation(process="reader", kind=Kind.OK, reads=(("0", 0, 0), ("0", 1, 1)))
+    report = make_report(acknowledged(3), [live, *stored()], idempotent=True)
+    assert (report.lost, len(report.losses)) == (3, 3)
+
+
+def test_a_stall_that_no_acknowledgement_ends_counts_until_its_write_is_given_up():
+    writes = [*acknowledged(1), Write(1, 0, 0, 1.0, ended_s=26.0)]
+    assert make_report(writes, stored(0), idempotent=True).longest_stall_ms == 25_000
