@@ -37,7 +37,9 @@ class _WronglyPartitioned(Exception):
 
 
 def inputs_of(subtopology: Subtopology) -> list[str]:
-    return [*subtopology.source_topics, *(topic.name for topic in subtopology.repartition_source_topics)]
+    """Return the topics that the subtopology reads, each once."""
+    names = (*subtopology.source_topics, *(topic.name for topic in subtopology.repartition_source_topics))
+    return list(dict.fromkeys(names))
 
 
 def topics_of(subtopologies: Iterable[Subtopology | DescribedSubtopology]) -> list[str]:

@@ -143,6 +143,13 @@ def test_endpoints_are_sent_only_when_they_have_changed_also_after_a_failover():
     assert (entry.user_endpoint.host, entry.active_partitions[0].partitions) == ("a", [0, 1])
 
 
+def test_an_endpoint_lists_each_partition_once_if_the_topology_repeats_a_source_topic(monkeypatch):
+    monkeypatch.setattr(TOPOLOGY.subtopologies[0], "source_topics", ["in"] * 3)
+    member = Member(make_rig(partitions=2), "a", endpoint=UserEndpoint(host="a", port=1))
+    [entry] = member.heartbeat().partitions_by_user_endpoint
+    assert entry.active_partitions[0].partitions == [0, 1]
+
+
 def test_the_targets_of_a_large_group_are_written_in_several_batches():
     rig = make_rig(partitions=300, delay_ms=1, batch_bytes_max=2000)
     members = [Member(rig, f"member-{number}") for number in range(60)]
