@@ -17,7 +17,10 @@ _DECISIONS_SHOWN: Final = 50
 
 
 async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
-    snapshot = (await session.current_monitor()).snapshot
+    monitor = await session.current_monitor()
+    snapshot = monitor.snapshot
+    if snapshot is None and monitor.error is not None:
+        raise monitor.error
     topics = []
     for name, group in groupby(snapshot.partitions if snapshot else (), key=lambda row: row.topic):
         rows = list(group)
