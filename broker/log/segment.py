@@ -74,6 +74,8 @@ class Segment:
         self.damage: list[Damage] = []
         #: Incremented when the log file is replaced, which moves its batches.
         self.file_version = 0
+        #: Whether a task is writing a replacement for the log file.
+        self.is_being_replaced = False
         #: The size of the larger of the two indexes, while the segment is active.
         self.index_bytes = 0
         #: The file was truncated, possibly by the previous process, and must not be written before `sync_truncation`. A
@@ -462,13 +464,13 @@ class Segment:
             found = self.locate(start_offset)
             if found is None or found[1].last_offset != start_offset or found[1].latest_timestamp != indexed:
                 self.rebuild_indexes()
-                return self.batches_since(timestamp)
+                yield from self.batches_since(timestamp)
+                return
         start, expected_offset = self._start_for(start_offset)
-        return (
-            (position, header)
-            for position, header in self.walk(start, expected_offset)
-            if header.max_timestamp >= timestamp or header.max_timestamp != header.latest_timestamp
-        )
+        # Not a generator expression, which mypyc compiles into a list: that would read the rest of the segment.
+        for position, header in self.walk(start, expected_offset):
+            if header.max_timestamp >= timestamp or header.max_timestamp != header.latest_timestamp:
+                yield position, header
 
     def rebuild_indexes(self) -> int:
         """Rebuild both indexes from the batches around the known damage, and return the next offset.

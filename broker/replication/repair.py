@@ -261,6 +261,7 @@ class LogRepair:
         """Write `copy` in place of the damaged bytes. If it covers only their first offsets, the rest stays damaged."""
         name, segment, batches = access.name, access.segment, copy.batches
         is_complete, leaves_gaps = copy.next_offset >= damage.next_offset, has_gaps(copy, damage.first_offset)
+        may_be_compacted = stored.is_loaded and not segment.dense
         if leaves_gaps:
             self._logs.allow_gaps(name)
         is_prefix = not is_complete and len(batches) < damage.size and is_stored_alike(segment, damage, batches)
@@ -274,8 +275,15 @@ class LogRepair:
             if is_complete and leaves_gaps and damage.next_offset == stored.end_offset:
                 batches = _ending_at(stored, batches, damage.next_offset)
             end = damage.end if is_complete else damage.start
+            # Compaction removes aborted batches together with their entries in the transaction index. If the copy
+            # brings such batches back, they count as committed until that index is rebuilt.
+            must_rebuild = may_be_compacted and _has_transactional_records(batches)
+            if must_rebuild:
+                self._logs.force_full_recovery(segment.path(names.LOG_SUFFIX))
             if not await access.splice(damage.start, end, batches, self._flusher, self._clock):
                 return
+            if must_rebuild:
+                self._go_offline_and_restart(name, f"{name}: its transaction index must be rebuilt after a repair")
         self._damaged.get(name, {}).pop(damage.first_offset, None)
         if copy.batches:
             self.repaired_ranges += 1
@@ -325,6 +333,12 @@ class LogRepair:
         """Return whether this broker leads the partition, and `offset` is not committed yet."""
         return any(each.log.partition == name and offset >= each.high_watermark for each in self._replicas.leaders())
 
+    def _go_offline_and_restart(self, name: TopicPartition, reason: str) -> None:
+        for partition in self._replicas.partitions():
+            if partition.log.partition == name:
+                partition.go_offline(reason)
+        self._restart(reason)
+
     def _recover_at_restart(self, path: str, reason: str) -> None:
         """Rebuild everything that is derived from the batches of the log that contains `path`."""
         self._logs.force_full_recovery(path)
@@ -341,6 +355,13 @@ def _offsets(first_offset: int, next_offset: int) -> str:
 
 def _fits_exactly(copy: Copy, damage: Damage) -> bool:
     return copy.next_offset >= damage.next_offset and len(copy.batches) == damage.size
+
+
+def _has_transactional_records(batches: bytes) -> bool:
+    return any(
+        header.is_transactional and not header.is_control and header.record_count
+        for _, header in iterate_batches(batches)
+    )
 
 
 def _rank(copy: Copy, damage: Damage) -> tuple[bool, int, int]:

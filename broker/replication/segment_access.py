@@ -30,11 +30,17 @@ class SegmentAccess:
         return stored if (stored.generation, segment.file_version) == self._version else None
 
     async def splice(self, start: int, end: int, replacement: bytes, flusher: Flusher, clock: Clock) -> bool:
-        """Replace the bytes from `start` to `end`. Return False if the log changed meanwhile. Raises OSError."""
+        """Replace the bytes from `start` to `end`. Raises OSError.
+
+        Return False if the log changed meanwhile, or if another task is replacing the segment's file.
+        """
+        if self.segment.is_being_replaced:
+            return False
         log = self._logs.logs.get(self.name)
         if log is not None and self.segment.active:
             log.roll()
         splice = Splice(self._logs.files, self.segment, start, end, replacement)
+        self.segment.is_being_replaced = True
         try:
             for step in splice.steps():
                 if step is None:
@@ -48,4 +54,5 @@ class SegmentAccess:
             splice.install()
             return True
         finally:
+            self.segment.is_being_replaced = False
             splice.abandon()

@@ -33,6 +33,7 @@ async def reclaim_space(logs: LogDir, partition: Partition, flusher: Flusher, cl
     if position >= max(TRIM_BYTES_MIN, remaining) and remaining <= logs.disk.free_bytes() // 2:
         # An empty batch takes the place of the deleted ones, so that the segment keeps its name and has no gap.
         _, oldest = next(first.walk(0, first.base_offset))
-        filler = build_empty_batch(first.base_offset, kept.base_offset, oldest.leader_epoch)
+        # It must not cover the log start offset, whose leader epoch may be a later one.
+        filler = build_empty_batch(first.base_offset, min(kept.base_offset, log.log_start_offset), oldest.leader_epoch)
         logs.write_log_starts()
         await SegmentAccess(logs, log.partition, first).splice(0, position, filler, flusher, clock)

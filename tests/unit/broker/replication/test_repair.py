@@ -16,13 +16,14 @@ from broker.replication.group_commit import GroupCommit
 from broker.replication.manager import ReplicaManager
 from broker.replication.repair import DamagedRange, LogRepair
 from broker.replication.scrubber import Scrubber
+from broker.replication.segment_access import SegmentAccess
 from broker.replication.space_reclaimer import reclaim_space
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import iterate_batches, stamp
-from cluster.records.record import ControlType
+from cluster.records.record import ControlType, NewRecord, build_batch
 from cluster.seams import Unavailable
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
@@ -394,5 +395,75 @@ def test_deleted_records_free_their_space_although_their_segment_ends_in_unrepli
         broker.kill()
         broker.start()
         assert broker.offsets() == [end + 1]
+
+    run(scene)
+
+
+def test_a_log_that_starts_in_a_gap_is_not_taken_for_damaged_after_its_space_was_freed():
+    async def scene():
+        (broker, *_), _ = three_replicas("compact")
+        end = 2 * BATCHES
+        broker.log.update_config(LogConfig(retention_ms=-1))
+        broker.log.roll()
+        broker.append(stamped(plain(bytes(200_000)), end, 5))
+        broker.append(stamped(plain(b"deleted"), end + 1, 6))
+        broker.append(stamped(plain(b"kept"), end + 10, 6))
+        broker.log.increment_log_start_offset(end + 5)
+        await reclaim_space(broker.logs, broker.replicas.partition(*NAME), broker.flusher, LoopClock())
+        assert broker.log.size_bytes < 200
+        await settle([broker])
+        assert broker.repair.damaged_ranges() == []
+        assert broker.offsets() == [end + 10]
+
+    run(scene)
+
+
+def test_aborted_records_that_a_less_compacted_replica_brings_back_stay_aborted():
+    async def scene():
+        brokers, _ = three_replicas("compact")
+        first, end = brokers[0], 2 * BATCHES
+        record = NewRecord(b"k", b"aborted", NOW)
+        batches = (
+            plain(b"committed", key=b"k"),
+            build_batch([record], producer_id=7, producer_epoch=0, base_sequence=0, transactional=True),
+            plain(b"other", key=b"o"),
+            marker(7, ControlType.ABORT),
+            idempotent(7, 1, b"later", transactional=True),
+            marker(7, ControlType.COMMIT),
+        )
+        for broker in brokers:
+            broker.append(b"".join(stamped(batch, end + n, 5) for n, batch in enumerate(batches)))
+            broker.log.roll()
+            broker.append(stamped(plain(b"last", key=b"l"), end + 6, 5))
+        first.log.on_high_watermark(end + 7)
+        first.compact()
+        # The second compaction finds no batch of the aborted transaction, and drops its index entry.
+        first.append(stamped(plain(bytes(900), key=b"l"), end + 7, 5))
+        first.log.roll()
+        first.compact()
+        assert end + 1 not in first.offsets()
+        assert first.log.aborted_transactions(end, end + 4) == []
+        first.flip(end + 2, within=65)
+        await settle(brokers)
+        if first.restarts:
+            assert first.replicas.partition(*NAME).offline_reason
+            first.kill()
+            first.start()
+        assert end + 1 in first.offsets()
+        assert [each.first_offset for each in first.log.aborted_transactions(end, end + 4)] == [end + 1]
+
+    run(scene)
+
+
+def test_a_segment_is_not_rewritten_by_two_tasks_at_once():
+    async def scene():
+        (broker, *_), expected = three_replicas()
+        segment, size = broker.log.stored().segments.first, len(expected) // BATCHES
+        tasks = [
+            SegmentAccess(broker.logs, NAME, segment).splice(0, size, replacement, broker.flusher, LoopClock())
+            for replacement in (expected[:size], bytes(10))
+        ]
+        assert await asyncio.gather(*tasks) == [True, False]
+        assert read_bytes(broker.log) == expected
 
     run(scene)
