@@ -55,7 +55,7 @@ class Operation:
     reset: tuple[str, ...] = ()
     #: (partition, end offset) as reported to the process.
     latest: tuple[tuple[str, int], ...] = ()
-    #: True for a read of whole partitions after all writes have ended.
+    #: True for a read of all partitions, to their ends, after all writes have ended.
     final: bool = False
 
 
@@ -232,7 +232,7 @@ def _check_final_read(operations: Iterable[Operation], index: _Index, *, dense: 
     for (partition, value), offsets in index.offsets.items():
         writer = index.writers.get((partition, value))
         was_read = writer is not None and writer.kind is Kind.OK and (partition, value) in index.read
-        if was_read and partition in final and not any(final[partition].get(offset) == value for offset in offsets):
+        if was_read and not any(final[partition].get(offset) == value for offset in offsets):
             yield Anomaly("lost-write", f"{value} of {partition} was acknowledged and read, then disappeared", value)
 
 

@@ -91,7 +91,6 @@ def make_report(writes: Sequence[Write], reads: Sequence[Operation], *, idempote
     losses = [anomaly for anomaly in anomalies if anomaly.value is not None]
     violations = [anomaly for anomaly in anomalies if anomaly.value is None and anomaly.name not in allowed]
     acknowledged = [write for write in writes if write.kind is Kind.OK]
-    losses += _losses_in_empty_partitions(acknowledged, final, set(lost_values(losses)))
     return Report(
         sent=len(writes),
         acknowledged=len(acknowledged),
@@ -121,17 +120,6 @@ def _count_reordered(writes: Sequence[Write], final: Sequence[tuple[str, int, in
         if 0 <= number < len(writes):
             sequences[partition, writes[number].producer][number] = None
     return sum(second < first for numbers in sequences.values() for first, second in pairwise(numbers))
-
-
-def _losses_in_empty_partitions(
-    acknowledged: Sequence[Write], final: Sequence[tuple[str, int, int]], reported: set[int]
-) -> Iterator[Anomaly]:
-    """Yield the further losses of partitions that the final read found empty. `analyse` takes those for unread."""
-    filled = {partition for partition, _, _ in final}
-    for write in acknowledged:
-        if str(write.partition) not in filled and write.number not in reported:
-            text = f"{write.number} of {write.partition} was acknowledged and read, then disappeared"
-            yield Anomaly("lost-write", text, write.number)
 
 
 def _longest_stall_s(writes: Sequence[Write]) -> float:

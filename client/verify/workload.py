@@ -25,7 +25,7 @@ from client.offsets import LATEST
 from client.producer.producer import Producer, RecordMetadata
 from client.verify.history import Kind, Operation
 from client.verify.report import Report, Write, make_report
-from cluster.errors import KafkaError
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 
 #: A run ends after this many records, because checking them needs about a kilobyte of memory for each.
@@ -131,8 +131,8 @@ class Workload:
 
     @property
     def is_writing(self) -> bool:
-        """False once a producer has failed or reached RECORDS_MAX. Call `finish` then."""
-        return not any(task.done() for task in self._producers)
+        """False once a client has failed or RECORDS_MAX is reached. Call `finish` then."""
+        return not any(task.done() for task in (*self._producers, *self._readers))
 
     @property
     def read_back(self) -> int:
@@ -349,6 +349,8 @@ class Workload:
                 try:
                     reads = self._own_reads(await consumer.poll(1000))
                 except KafkaError as error:
+                    if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                        raise
                     self.last_error = error
                     reads = []
                 if reads:

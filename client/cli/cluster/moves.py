@@ -324,6 +324,8 @@ class _Mover:
         ]
         for resource in throttled:
             await self._admin.alter_configs(resource, [_change(name, None) for name in _THROTTLED_REPLICAS])
+        if throttled and not self._total:
+            echo(f"removed the replication throttles of {count(len(throttled), 'topic')}", err=True)
         if throttled or self._total:
             await self._set_rates(0)
 

@@ -195,7 +195,9 @@ export function clusterPage({ show, showStatus, guard, signal }) {
         "dl.stats",
         stat("Acknowledged", format.number(load.acknowledged)),
         stat("Read back", format.number(load.read_back)),
-        stat("Lost", format.number(load.lost), load.lost ? "bad" : "good"),
+        load.error && !load.lost
+          ? stat("Lost", "unknown", "warn")
+          : stat("Lost", format.number(load.lost), load.lost ? "bad" : "good"),
         stat("Longest stall", format.duration(load.longest_stall_ms)),
       ),
       lanes(load),
