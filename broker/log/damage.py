@@ -23,6 +23,9 @@ STEP_BATCHES: Final = 256
 COPY_BYTES: Final = 4 * 1024 * 1024
 _MAGIC_AT: Final = 16
 _FLIPPED_BITS_MAX: Final = 64
+#: Damaged bytes that differ from a sound batch in at most this many bits were that batch: with the checksum, batches
+#: with other records differ in more.
+_SAME_BATCH_BITS_MAX: Final = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -214,17 +217,25 @@ def read_copy(log: StoredLog, first_offset: int, next_offset: int) -> Copy:
     return Copy(bytes(batches), covered)
 
 
-def usable_part(log: StoredLog, damage: Damage, copy: Copy) -> Copy | None:
+def usable_part(log: StoredLog, segment: Segment, damage: Damage, copy: Copy) -> Copy | None:
     """Return the start of `copy` that holds the same records as the damaged range did, or None if there is none.
 
     Batches with equal offsets and leader epochs came from the same append. A replica whose log has diverged has others.
+    If this log has lost its leader epoch checkpoint, a batch must instead equal the damaged bytes but for a few bits.
     """
     end, offset = 0, damage.first_offset
     try:
         for position, header in iterate_batches(copy.batches):
+            epoch = log.epochs.epoch_of(header.last_offset)
+            is_same_append = (
+                _differing_bits(segment, damage.start + position, copy.batches[position : position + header.size])
+                <= _SAME_BATCH_BITS_MAX
+                if epoch == UNDEFINED_EPOCH
+                else epoch == header.leader_epoch
+            )
             if not (
                 offset <= header.base_offset <= header.last_offset < damage.next_offset
-                and log.epochs.epoch_of(header.last_offset) == header.leader_epoch
+                and is_same_append
                 and checksum_matches(copy.batches, header, position)
             ):
                 return Copy(copy.batches[:end], offset) if end else None
@@ -239,10 +250,12 @@ def is_stored_alike(segment: Segment, damage: Damage, batches: bytes) -> bool:
 
     That is certain without compaction. Otherwise the damaged bytes must still equal them but for a few bits.
     """
-    if segment.dense:
-        return True
-    stored = read_or_zeros(segment.file, len(batches), damage.start)
-    return (int.from_bytes(stored) ^ int.from_bytes(batches)).bit_count() <= _FLIPPED_BITS_MAX
+    return segment.dense or _differing_bits(segment, damage.start, batches) <= _FLIPPED_BITS_MAX
+
+
+def _differing_bits(segment: Segment, position: int, batches: bytes) -> int:
+    stored = read_or_zeros(segment.file, len(batches), position)
+    return (int.from_bytes(stored) ^ int.from_bytes(batches)).bit_count()
 
 
 def has_gaps(copy: Copy, first_offset: int) -> bool:

@@ -230,7 +230,9 @@ class LogRepair:
             if stored is None or damage not in access.segment.damage:
                 return
             copies = [copy for copy in responses.values() if copy is not None]
-            usable = [part for copy in copies if (part := usable_part(stored, damage, copy)) is not None]
+            usable = [
+                part for copy in copies if (part := usable_part(stored, access.segment, damage, copy)) is not None
+            ]
             if usable and damage.start < damage.end:
                 await self._replace(access, stored, damage, max(usable, key=lambda copy: _rank(copy, damage)))
                 return

@@ -175,7 +175,7 @@ def a_repair_writes_nothing(patch: Patch) -> None:
 
 
 def a_copy_from_a_diverged_replica_is_accepted(patch: Patch) -> None:
-    patch.setattr(repair, "usable_part", lambda _log, _damage, copy: copy if copy.batches else None)
+    patch.setattr(repair, "usable_part", lambda _log, _segment, _damage, copy: copy if copy.batches else None)
 
 
 def a_controller_does_not_verify_its_files(patch: Patch) -> None:
