@@ -22,6 +22,9 @@ from cluster.seams import Buffer, Payload
 
 #: From this size on, records are sent straight from the file rather than read into memory.
 SENDFILE_SIZE_MIN: Final = 64 * 1024
+#: A large read is verified in chunks of this size. The allocator reuses their memory, whereas each page of a larger
+#: buffer would cost a page fault.
+VERIFY_SIZE_MAX: Final = 2**20
 #: A leader keeps up to this many bytes of its latest appends in memory until they are replicated.
 RECENT_SIZE_MAX: Final = 16 * 1024
 #: The number of read positions that are remembered.
@@ -161,11 +164,36 @@ class LogReader:
             if first_batch is not None:
                 found = self._range_in_tail(active, first_batch, max_bytes, limit_offset, log_end_offset, min_one_batch)
                 return RecordsToSend(b"", offset) if found is None else self._send_unverified(found)
-        chunk = self._read(offset, max_bytes, limit_offset, log_end_offset, min_one_batch)
-        if chunk.size < SENDFILE_SIZE_MIN:
-            return RecordsToSend(chunk.data[: chunk.size], chunk.next_offset)
+        is_large = max_bytes > VERIFY_SIZE_MAX
+        chunk = self._read(
+            offset, min(max_bytes, VERIFY_SIZE_MAX), limit_offset, log_end_offset, min_one_batch or is_large
+        )
+        size, next_offset = chunk.size, chunk.next_offset
+        if size > max_bytes and not min_one_batch:
+            return RecordsToSend(b"", offset)
+        if is_large and size:
+            size, next_offset = self._verify_after(chunk, max_bytes, limit_offset, log_end_offset)
+        if size == chunk.size and size < SENDFILE_SIZE_MIN:
+            return RecordsToSend(chunk.data[:size], next_offset)
         # Drop the verified copy, so that a slow consumer holds no memory.
-        return RecordsToSend(chunk.segment.file.file_range(chunk.size, chunk.position), chunk.next_offset)
+        return RecordsToSend(chunk.segment.file.file_range(size, chunk.position), next_offset)
+
+    def _verify_after(self, first: _Chunk, max_bytes: int, limit_offset: int, log_end_offset: int) -> tuple[int, int]:
+        """Return the size and the next offset of `first` together with the sound batches that follow and fit."""
+        size, next_offset = first.size, first.next_offset
+        while size < max_bytes and next_offset < limit_offset and first.position + size < first.segment.size:
+            try:
+                chunk = self._read(next_offset, VERIFY_SIZE_MAX, limit_offset, log_end_offset, True)
+                if size + chunk.size > max_bytes:
+                    chunk = self._read(next_offset, max_bytes - size, limit_offset, log_end_offset, False)
+            except LogCorrupt:
+                # The next read starts at the damage and reports it.
+                break
+            if not chunk.size or chunk.segment is not first.segment or chunk.position != first.position + size:
+                break
+            self._hints.pop(next_offset, None)
+            size, next_offset = size + chunk.size, chunk.next_offset
+        return size, next_offset
 
     def _empty_chunk(self, offset: int) -> _Chunk:
         segment = self._segments.floor(offset)

@@ -1,6 +1,7 @@
 """Cached batch positions are invalidated when batches move or are removed."""
 
 import random
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -114,6 +115,24 @@ def test_large_reads_are_sent_directly_from_the_file(tmp_path: Path) -> None:
     broker.stop()
     broker.start()
     assert stays(0)
+
+
+@pytest.mark.skipif(not reader.__file__.endswith(".py"), reason="a compiled module has its constants built in")
+@pytest.mark.parametrize("chunk_size", [50, 200, 333])
+def test_a_read_that_is_verified_in_chunks_returns_the_same_batches(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, chunk_size: int
+) -> None:
+    monkeypatch.setattr(reader, "VERIFY_SIZE_MAX", chunk_size)
+    broker = Broker(tmp_path)
+    for number in range(40):
+        broker.log.append_as_leader(plain(b"x" * (number * 37 % 150)), 0, NOW)
+    broker.stop()
+    broker.start()
+    end_offset = broker.log.log_end_offset
+    for offset, max_bytes, min_one_batch in product(range(end_offset), (1, 100, 400, 700, 10**6), (False, True)):
+        expected = broker.log.read(offset, max_bytes, min_one_batch=min_one_batch)
+        sent = broker.log.read_to_send(offset, max_bytes, end_offset, min_one_batch=min_one_batch)
+        assert (len(sent.data), sent.next_offset) == (len(expected.data), expected.next_offset)
 
 
 def test_truncation_removes_a_batch_from_the_leaders_tail_cache(tmp_path: Path) -> None:
