@@ -336,6 +336,7 @@ class BrokerServer:
             identity=identity,
             settings=self._link_settings,
             on_image=lambda new, old: self._on_image(new, logs, replicas, coordinators, failover, identity),
+            logs=replicas.leaderless,
         )
         failover = FailoverTracker(clock, link, lambda ms: link.wait_offset(link.image.offset + 1, ms))
         followers.watch(failover)

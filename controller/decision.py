@@ -95,13 +95,12 @@ def min_insync_replicas(context: Context, topic: str) -> int:
     return fallback if text is None else _parse_int(MIN_INSYNC_REPLICAS, text, fallback)
 
 
-def unclean_election_allowed(context: Context, topic: str) -> bool:
-    image = context.image
+def unclean_election_allowed(image: MetadataImage, topic: str, static_default: bool) -> bool:
     for values in (image.topic_config(topic), image.configs.get((ResourceType.BROKER, ""), {})):
         text = values.get(UNCLEAN_ELECTION)
         if text is not None:
             return text.strip().lower() == "true"
-    return context.stamp.unclean_leader_election_enable
+    return static_default
 
 
 def _parse_int(key: str, text: str, fallback: int) -> int:

@@ -22,6 +22,7 @@ from controller.raft.settings import RaftSettings
 from controller.rebalancer import Rebalancer, RebalanceSettings
 from controller.service import ControllerService, MetadataFanOut
 from controller.sessions import Sessions
+from controller.unclean_elections import UncleanElections
 
 log = logging.getLogger(__name__)
 
@@ -66,11 +67,17 @@ class ControllerServer:
             )
         else:
             self._quorum = quorum(machine)
-        proposer = Proposer(self._quorum, clock, rng, stamp_defaults(config))
+        defaults = stamp_defaults(config)
+        proposer = Proposer(self._quorum, clock, rng, defaults)
         self._sessions = Sessions(net, clock, spawner, proposer, liveness_settings(config))
         self._rebalancer = Rebalancer(clock, proposer, rebalance_settings(config))
         self._history = HistoryService(machine.history, net, clock)
-        fan_out.attach(self._sessions, self._rebalancer)
+        self._unclean_elections = UncleanElections(
+            clock, proposer, allowed_by_default=defaults.unclean_leader_election_enable
+        )
+        self._sessions.heartbeat_listeners.append(self._unclean_elections.on_heartbeat)
+        tasks = (self._rebalancer, self._unclean_elections)
+        fan_out.attach(self._sessions, tasks)
         self._service = ControllerService(
             net=net,
             clock=clock,
@@ -78,7 +85,8 @@ class ControllerServer:
             proposer=proposer,
             metadata_log=self._metadata_log,
             sessions=self._sessions,
-            rebalancer=self._rebalancer,
+            unclean_elections=self._unclean_elections,
+            tasks=tasks,
             bootstrap=bootstrap_command(config, rng),
         )
         self._metrics = ControllerMetrics(self._quorum, lambda: self._service.is_active)
@@ -109,6 +117,7 @@ class ControllerServer:
         self._spawner.spawn(self._service.run(), "controller-role")
         self._spawner.spawn(self._sessions.run(), "controller-leases")
         self._spawner.spawn(self._rebalancer.run(), "controller-balance")
+        self._spawner.spawn(self._unclean_elections.run(), "controller-unclean-elections")
         self._spawner.spawn(self._history.run(), "controller-history")
         log.info("controller %d listens on %s", self._quorum.node_id, bound)
 

@@ -7,7 +7,9 @@ watchers. The first active controller bootstraps the cluster.
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Protocol
 
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import (
@@ -17,6 +19,8 @@ from cluster.metadata.commands import (
     AnnounceController,
     BeginControlledShutdown,
     Bootstrap,
+    ElectionType,
+    ElectLeaders,
     RegisterBroker,
 )
 from cluster.metadata.image import MetadataImage
@@ -40,8 +44,8 @@ from cluster.metadata.serde import codec
 from cluster.seams import Clock, Net, NotLeader, Quorum, UnknownOutcome, VoterState
 from controller.metadata_log import MetadataLog
 from controller.proposals import Proposer, TooManyInFlight
-from controller.rebalancer import Rebalancer
 from controller.sessions import Sessions
+from controller.unclean_elections import UncleanElections
 
 log = logging.getLogger(__name__)
 
@@ -58,19 +62,29 @@ _REQUEST = codec(SubmitRequest)
 _RESPONSE = codec(SubmitResponse)
 
 
+class ActiveTask(Protocol):
+    """Background work that follows the metadata, and proposes commands only while this controller is active."""
+
+    def activate(self, image: MetadataImage) -> None: ...
+
+    def deactivate(self) -> None: ...
+
+    def on_image(self, image: MetadataImage) -> None: ...
+
+
 class MetadataFanOut:
-    """Forwards metadata changes to the log, the sessions, the rebalancer and any entry listeners, in that order."""
+    """Forwards metadata changes to the log, the sessions, the tasks and any entry listeners, in that order."""
 
     def __init__(self, metadata_log: MetadataLog) -> None:
         self._log = metadata_log
         self._sessions: Sessions | None = None
-        self._rebalancer: Rebalancer | None = None
+        self._tasks: Sequence[ActiveTask] = ()
         self.entry_listeners: list[Callable[[MetadataEntry], None]] = []
 
-    def attach(self, sessions: Sessions, rebalancer: Rebalancer) -> None:
+    def attach(self, sessions: Sessions, tasks: Sequence[ActiveTask]) -> None:
         """Add the remaining observers. They depend on the quorum, which is constructed after this object."""
         self._sessions = sessions
-        self._rebalancer = rebalancer
+        self._tasks = tasks
 
     def on_entry(self, entry: MetadataEntry, image: MetadataImage) -> None:
         self._log.on_entry(entry, image)
@@ -85,8 +99,8 @@ class MetadataFanOut:
     def _notify(self, image: MetadataImage) -> None:
         if self._sessions is not None:
             self._sessions.on_image(image)
-        if self._rebalancer is not None:
-            self._rebalancer.on_image(image)
+        for task in self._tasks:
+            task.on_image(image)
 
 
 class ControllerService:
@@ -101,7 +115,8 @@ class ControllerService:
         proposer: Proposer,
         metadata_log: MetadataLog,
         sessions: Sessions,
-        rebalancer: Rebalancer,
+        unclean_elections: UncleanElections,
+        tasks: Sequence[ActiveTask],
         bootstrap: Bootstrap,
     ) -> None:
         """Register the handlers. `bootstrap` is proposed if the cluster does not exist yet."""
@@ -110,7 +125,8 @@ class ControllerService:
         self._proposer = proposer
         self._log = metadata_log
         self._sessions = sessions
-        self._rebalancer = rebalancer
+        self._unclean_elections = unclean_elections
+        self._tasks = tasks
         self._bootstrap = bootstrap
         self._active_term: int | None = None
         #: The last leader of the quorum that was not this controller.
@@ -160,7 +176,8 @@ class ControllerService:
             return False
         self._active_term = term
         self._sessions.activate(self._log.image, self._former_leader)
-        self._rebalancer.activate(self._log.image)
+        for task in self._tasks:
+            task.activate(self._log.image)
         log.info("controller %d is now active, as the leader of term %d", self._quorum.node_id, term)
         await self._announce()
         return True
@@ -178,7 +195,8 @@ class ControllerService:
             log.info("controller %d is no longer active: it lost the leadership", self._quorum.node_id)
             self._active_term = None
             self._sessions.deactivate()
-            self._rebalancer.deactivate()
+            for task in self._tasks:
+                task.deactivate()
 
     async def _submit(self, peer: str, data: bytes) -> bytes:
         try:
@@ -194,6 +212,10 @@ class ControllerService:
             return _RESPONSE.encode(SubmitResponse(outcome=NotController(leader_id=self._other_leader())))
         if isinstance(request.command, RegisterBroker):
             self._sessions.on_competing_registration(request.command.broker_id, request.command.incarnation_id)
+        if isinstance(request.command, ElectLeaders) and request.command.election is ElectionType.UNCLEAN:
+            request = replace(request, command=await self._unclean_elections.with_logs(request.command))
+            if len(_REQUEST.encode(request)) > COMMAND_SIZE_BYTES_MAX:
+                return self._rejection("too many unclean elections in one request: name fewer partitions")
         return _RESPONSE.encode(await self._propose(request))
 
     async def _propose(self, request: SubmitRequest) -> SubmitResponse:

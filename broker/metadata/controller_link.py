@@ -10,7 +10,7 @@ from typing import TypeVar
 from broker.metadata.link.context import BrokerIdentity, LinkContext, LinkSettings
 from broker.metadata.link.discovery import ControllerDiscovery
 from broker.metadata.link.history import query_history
-from broker.metadata.link.session import BrokerSession
+from broker.metadata.link.session import BrokerSession, LogReports
 from broker.metadata.link.submitter import CommandSubmitter
 from broker.metadata.link.watch import MetadataWatch
 from cluster.ids import Endpoint
@@ -43,6 +43,7 @@ class ControllerLink:
         identity: BrokerIdentity,
         settings: LinkSettings,
         on_image: Callable[[MetadataImage, MetadataImage], None],
+        logs: LogReports,
     ) -> None:
         self._spawner = spawner
         self._context = context = LinkContext(
@@ -51,7 +52,7 @@ class ControllerLink:
         self._discovery = ControllerDiscovery(context)
         self._watch = MetadataWatch(context, self._discovery, on_image)
         self._submitter = CommandSubmitter(context, self._discovery, self._watch)
-        self._session = BrokerSession(context, self._discovery, self._watch, self._submitter)
+        self._session = BrokerSession(context, self._discovery, self._watch, self._submitter, logs)
         self._tasks: list[Task] = []
 
     @property

@@ -4,7 +4,7 @@ Source: KIP-113 and KIP-827 (log dirs), KIP-183 and KIP-460 (elections), KIP-455
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import IntEnum
 
 from client.admin.calls import AdminCalls, error_or_none
@@ -14,6 +14,7 @@ from client.network.metadata import ClusterDescription as ClusterDescription
 from client.offsets import LATEST
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from cluster.metadata.log_ends import LogEnd
 from cluster.wire.messages.cluster_admin import (
     AlterPartitionReassignmentsRequest,
     ElectLeadersRequest,
@@ -84,6 +85,8 @@ class LogDir:
     strays: tuple[str, ...] = ()
     #: Only Blumfeld reports damage.
     damage: tuple[DamagedOffsets, ...] = ()
+    #: The logs of partitions without a leader. Only clusters whose unclean elections compare logs report these.
+    leaderless: Mapping[TopicPartition, LogEnd] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -310,6 +313,12 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int) -> list[LogDir]:
                 )
                 for each in result.damage
             ),
+            leaderless={
+                TopicPartition(each.topic, each.partition_index): LogEnd(
+                    last_epoch=each.last_epoch, end_offset=each.end_offset
+                )
+                for each in result.leaderless
+            },
         )
         for result in response.results
     ]

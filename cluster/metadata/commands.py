@@ -10,6 +10,7 @@ from enum import IntEnum
 from typing import Final, Generic, TypeVar, get_args
 
 from cluster.ids import ZERO_UUID, Endpoint, TopicPartition, Uuid
+from cluster.metadata.log_ends import BrokerLogs
 from cluster.metadata.records import Listener, RecoveryState, ResourceType
 from cluster.metadata.results import (
     AclsDeleted,
@@ -291,6 +292,10 @@ class ElectLeaders(CommandOf[LeadersElected]):
     all_partitions: bool = False
     #: Used as `Cause.event` of the resulting records.
     reason: str = ""
+    #: The logs among which an unclean election chooses. The active controller adds them.
+    logs: tuple[BrokerLogs, ...] = ()
+    #: Whether an unclean election needs the topic's `unclean.leader.election.enable`.
+    only_where_allowed: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -15,6 +15,8 @@ NODE_KEY_MIN_LEVEL: Final = 5
 SHARE_GROUPS_MIN_LEVEL: Final = 6
 #: The lowest `feature_level_max` of a broker that sends copies of its batches for the repair of another replica.
 REPLICA_COPIES_MIN_LEVEL: Final = 6
+#: The lowest `feature_level_max` of a broker that reports the logs of leaderless partitions for unclean elections.
+LOG_REPORTS_MIN_LEVEL: Final = 7
 
 #: Level 1 enables share groups (KIP-932).
 SHARE_VERSION: Final = "share.version"

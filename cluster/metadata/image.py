@@ -163,6 +163,10 @@ class MetadataImage:
         """Whether the image has ACLs, SCRAM credentials or quotas, which earlier releases cannot read."""
         return bool(self.acls or self.scram_credentials or self.client_quotas)
 
+    def supports(self, level: int) -> bool:
+        """Return whether every registered broker has at least this `feature_level_max`."""
+        return all(broker.feature_level_max >= level for broker in self.brokers.values())
+
     def topic(self, name: str) -> TopicImage | None:
         topic_id = self.topic_ids.get(name)
         return None if topic_id is None else self.topics[topic_id]

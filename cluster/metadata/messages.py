@@ -6,6 +6,7 @@ same name and fields in `controller.proto`.
 
 from cluster.ids import Uuid
 from cluster.metadata.commands import Command
+from cluster.metadata.log_ends import LogReport
 from cluster.metadata.results import AppliedCommand
 from cluster.value_class import value_class
 
@@ -91,6 +92,8 @@ class Heartbeat:
     #: Offset of the last entry that has taken effect on this broker, or -1 if there is none.
     applied_offset: int
     wants_shutdown: bool = False
+    #: The logs of leaderless partitions that the broker has not reported in this session yet.
+    logs: tuple[LogReport, ...] = ()
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -768,16 +768,50 @@ class ReplaceConfigs(_message.Message):
     def __init__(self, resources: _Optional[_Iterable[_Union[ConfigReplacement, _Mapping]]] = ..., validate_only: bool = ...) -> None: ...
 
 class ElectLeaders(_message.Message):
-    __slots__ = ("election", "partitions", "all_partitions", "reason")
+    __slots__ = ("election", "partitions", "all_partitions", "reason", "logs", "only_where_allowed")
     ELECTION_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     ALL_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    LOGS_FIELD_NUMBER: _ClassVar[int]
+    ONLY_WHERE_ALLOWED_FIELD_NUMBER: _ClassVar[int]
     election: int
     partitions: _containers.RepeatedCompositeFieldContainer[TopicPartition]
     all_partitions: bool
     reason: str
-    def __init__(self, election: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[TopicPartition, _Mapping]]] = ..., all_partitions: bool = ..., reason: _Optional[str] = ...) -> None: ...
+    logs: _containers.RepeatedCompositeFieldContainer[BrokerLogs]
+    only_where_allowed: bool
+    def __init__(self, election: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[TopicPartition, _Mapping]]] = ..., all_partitions: bool = ..., reason: _Optional[str] = ..., logs: _Optional[_Iterable[_Union[BrokerLogs, _Mapping]]] = ..., only_where_allowed: bool = ...) -> None: ...
+
+class LogEnd(_message.Message):
+    __slots__ = ("last_epoch", "end_offset")
+    LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    last_epoch: int
+    end_offset: int
+    def __init__(self, last_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
+
+class LogReport(_message.Message):
+    __slots__ = ("topic_id", "partition", "leader_epoch", "end")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    leader_epoch: int
+    end: LogEnd
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end: _Optional[_Union[LogEnd, _Mapping]] = ...) -> None: ...
+
+class BrokerLogs(_message.Message):
+    __slots__ = ("broker_id", "broker_epoch", "reports")
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    broker_epoch: int
+    reports: _containers.RepeatedCompositeFieldContainer[LogReport]
+    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., reports: _Optional[_Iterable[_Union[LogReport, _Mapping]]] = ...) -> None: ...
 
 class PartitionReassignment(_message.Message):
     __slots__ = ("topic", "partition", "replicas")
@@ -1260,18 +1294,20 @@ class WatchChunk(_message.Message):
     def __init__(self, data: _Optional[bytes] = ..., last: bool = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "applied_offset", "wants_shutdown")
+    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "applied_offset", "wants_shutdown", "logs")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     APPLIED_OFFSET_FIELD_NUMBER: _ClassVar[int]
     WANTS_SHUTDOWN_FIELD_NUMBER: _ClassVar[int]
+    LOGS_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     incarnation_id: bytes
     broker_epoch: int
     applied_offset: int
     wants_shutdown: bool
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: bool = ...) -> None: ...
+    logs: _containers.RepeatedCompositeFieldContainer[LogReport]
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: bool = ..., logs: _Optional[_Iterable[_Union[LogReport, _Mapping]]] = ...) -> None: ...
 
 class HeartbeatAnswer(_message.Message):
     __slots__ = ("registered", "fenced", "shutdown_allowed")

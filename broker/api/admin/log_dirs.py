@@ -7,18 +7,21 @@ unknown partition.
 
 DescribeLogDirs, versions 1-5. Version 3 adds a top-level error (KIP-784), version 4 the size of the disk (KIP-827),
 version 5 whether a directory is cordoned (KIP-1066), which it never is. From version 2, a client can request the stray
-logs and the damaged offsets with a tagged field of ours. A broker whose disk is full reports no usable bytes, because
-its reserve is not for records.
+logs, the damaged offsets and the log ends of leaderless partitions with a tagged field of ours. A broker whose disk is
+full reports no usable bytes, because its reserve is not for records.
 """
 
 from collections.abc import Iterable
 from typing import Protocol
 
+from broker.replication.leaderless import LeaderlessLogs
 from broker.replication.partition import Partition
 from broker.replication.repair import LogRepair
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
+from cluster.metadata.image import MetadataImage
 from cluster.wire.messages.log_dirs import (
     ALTER_REPLICA_LOG_DIRS,
     DESCRIBE_LOG_DIRS,
@@ -27,6 +30,7 @@ from cluster.wire.messages.log_dirs import (
     AlterReplicaLogDirsResponse,
     AlterReplicaLogDirTopicResult,
     DescribeLogDirsDamage,
+    DescribeLogDirsLeaderless,
     DescribeLogDirsPartition,
     DescribeLogDirsRequest,
     DescribeLogDirsResponse,
@@ -39,6 +43,10 @@ class Replicas(Protocol):
     """The part of the replica manager that these APIs use."""
 
     is_disk_full: bool
+    leaderless: LeaderlessLogs
+
+    @property
+    def image(self) -> MetadataImage: ...
 
     def partition(self, topic: str, number: int) -> Partition:
         """Return the local replica. Raises KafkaError if it is unknown, on another broker, or offline."""
@@ -126,6 +134,7 @@ class LogDirsApi:
                 )
                 for each in (self._repair.damaged_ranges() if self._repair is not None else ())
             ]
+            result.leaderless = self._leaderless()
         try:
             result.usable_bytes = 0 if self._replicas.is_disk_full else self._disk.free_bytes()
             result.total_bytes = self._disk.size_bytes()
@@ -133,6 +142,20 @@ class LogDirsApi:
             self._replicas.on_storage_error(error)
             result.error_code = ErrorCode.KAFKA_STORAGE_ERROR
         return DescribeLogDirsResponse(results=[result])
+
+    def _leaderless(self) -> list[DescribeLogDirsLeaderless]:
+        image = self._replicas.image
+        if not image.supports(LOG_REPORTS_MIN_LEVEL):
+            return []
+        return [
+            DescribeLogDirsLeaderless(
+                topic=image.topics[key.topic_id].name,
+                partition_index=key.partition,
+                last_epoch=end.last_epoch,
+                end_offset=end.end_offset,
+            )
+            for key, end in self._replicas.leaderless.ends().items()
+        ]
 
 
 def _describe_partition(partition: Partition) -> DescribeLogDirsPartition:

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 
 from cluster.ids import Endpoint, Uuid
-from cluster.metadata.features import SHARE_GROUPS_MIN_LEVEL
+from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.records import Listener
 from cluster.seams import Clock, Net, Rng
 from cluster.value_class import value_class
@@ -21,7 +21,7 @@ class BrokerIdentity:
     node_endpoint: Endpoint
     rack: str | None = None
     #: The highest feature level that this release supports. It also selects the rules in `controller.machine`.
-    feature_level_max: int = SHARE_GROUPS_MIN_LEVEL
+    feature_level_max: int = LOG_REPORTS_MIN_LEVEL
     previous_broker_epoch: int = -1
     directory_id: Uuid | None = None
     founding_id: Uuid | None = None

@@ -2,6 +2,8 @@
 
 import asyncio
 import logging
+from dataclasses import replace
+from typing import Protocol
 
 from broker.metadata.link.context import LinkContext
 from broker.metadata.link.discovery import ControllerDiscovery
@@ -9,6 +11,7 @@ from broker.metadata.link.submitter import CommandSubmitter
 from broker.metadata.link.watch import MetadataWatch
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import RegisterBroker
+from cluster.metadata.log_ends import LogReport
 from cluster.metadata.messages import (
     PROBE,
     SESSION,
@@ -30,12 +33,29 @@ class RegistrationRefused(KafkaError, ExpectedFatalError):
     """The controller will never accept this broker's registration."""
 
 
+class LogReports(Protocol):
+    """What heartbeats tell the active controller about this broker's logs."""
+
+    @property
+    def has_reports(self) -> bool: ...
+
+    def take_reports(self) -> tuple[LogReport, ...]: ...
+
+    def on_new_session(self) -> None: ...
+
+
 class BrokerSession:
     """The broker's registration and its heartbeat session. Construct it before the Net is started."""
 
     def __init__(
-        self, context: LinkContext, discovery: ControllerDiscovery, watch: MetadataWatch, submitter: CommandSubmitter
+        self,
+        context: LinkContext,
+        discovery: ControllerDiscovery,
+        watch: MetadataWatch,
+        submitter: CommandSubmitter,
+        logs: LogReports,
     ) -> None:
+        self._logs = logs
         self._context = context
         self._clock = context.clock
         self._settings = context.settings
@@ -92,13 +112,14 @@ class BrokerSession:
 
     async def _exchange_heartbeats(self, stream: Stream) -> None:
         """Exchange heartbeats until the stream breaks or the broker must register again."""
+        self._logs.on_new_session()
         incoming = self._start_receiving(stream)
         try:
             while True:
                 heartbeat = self._heartbeat()
                 timer = self._clock.call_later_ms(self._settings.heartbeat_timeout_ms, stream.abort)
                 try:
-                    await stream.send(codec(Heartbeat).encode(heartbeat))
+                    await stream.send(codec(Heartbeat).encode(replace(heartbeat, logs=self._logs.take_reports())))
                     response = codec(HeartbeatAnswer).decode(await incoming)
                 finally:
                     timer.cancel()
@@ -140,7 +161,8 @@ class BrokerSession:
         is_shutting_down = self._wants_shutdown and not self._shutdown_allowed
         interval_ms = self._settings.heartbeat_interval_ms
         await self._context.wait_until(
-            lambda: incoming.done() or self._heartbeat() != sent, interval_ms // 5 if is_shutting_down else interval_ms
+            lambda: incoming.done() or self._logs.has_reports or self._heartbeat() != sent,
+            interval_ms // 5 if is_shutting_down else interval_ms,
         )
         if incoming.done():
             incoming.result()

@@ -294,17 +294,21 @@ def reassign(name: str | None, partitions: tuple[int, ...], replicas: str | None
 @click.option(
     "--unclean", is_flag=True, help="If no replica with all acknowledged records is left, elect the most complete one."
 )
+@click.option("--dry-run", is_flag=True, help="With --unclean: only show the candidates, and what would be lost.")
 @target_options
-def elect(name: str, partitions: tuple[int, ...], unclean: bool, target: Target) -> None:
+def elect(name: str, partitions: tuple[int, ...], unclean: bool, dry_run: bool, target: Target) -> None:
     """Elect the preferred leaders of partitions, or a leader for partitions that have none.
 
     An unclean election can lose acknowledged records: those that only the missing replicas have.
 
     \b
       blumfeld topic elect orders
+      blumfeld topic elect orders --unclean --dry-run
       blumfeld topic elect orders -p 0 --unclean
     """
     from client.cli import failures
     from client.cli.topic import run
 
-    failures.run(run.elect(target, name, partitions, unclean=unclean))
+    if dry_run and not unclean:
+        raise click.UsageError("--dry-run needs --unclean: an election of preferred leaders loses nothing")
+    failures.run(run.elect(target, name, partitions, unclean=unclean, dry_run=dry_run))

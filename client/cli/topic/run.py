@@ -27,6 +27,7 @@ from client.cli.position import Position
 from client.cli.terminal import echo
 from client.cli.topic import view as topic_view
 from client.cli.topic.guarantee import Controllers
+from client.cli.topic.unclean import format_outlook, read_outlooks
 from client.cli.topic.view import TopicView
 from client.errors import ClientError, failure
 from client.network.metadata import ClusterDescription, TopicMetadata
@@ -264,12 +265,21 @@ async def reassign(target: Target, name: str, partitions: Sequence[int], replica
     fail_on_errors([error for error in results.values() if error is not None])
 
 
-async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean: bool) -> None:
-    """Elect the preferred leaders or, with `unclean`, any replica of a leaderless partition."""
+async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean: bool, dry_run: bool = False) -> None:
+    """Elect the preferred leaders or, with `unclean`, a live replica of each leaderless partition."""
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         topic = await require_topic(admin, name, partitions)
         selected = [TopicPartition(name, number) for number in partitions or topic.partitions]
+        if unclean:
+            for outlook in await read_outlooks(admin, topic, selected):
+                echo(format_outlook(outlook))
+        if dry_run:
+            for each in selected:
+                if topic.partitions[each.partition].leader_id >= 0:
+                    echo(f"{name}/{each.partition} needs no election")
+            echo("nothing was changed (--dry-run)", err=True)
+            return
         results = await admin.elect_leaders(ElectionType.UNCLEAN if unclean else ElectionType.PREFERRED, selected)
     errors = []
     for partition, error in sorted(results.items()):

@@ -72,6 +72,16 @@ class DescribeLogDirsResult(Struct):
     strays: Array[str] = field("2+", tag=PRIVATE_TAG)
     #: Sent, like `strays`, to clients that set `include_strays`.
     damage: Array[DescribeLogDirsDamage] = field("2+", tag=PRIVATE_TAG + 1)
+    #: Sent to the same clients, and only if the controllers compare logs in an unclean election.
+    leaderless: Array[DescribeLogDirsLeaderless] = field("2+", tag=PRIVATE_TAG + 2)
+
+
+class DescribeLogDirsLeaderless(Struct):
+    topic: str = field("2+")
+    partition_index: int32 = field("2+")
+    #: The fields of `LogEnd`.
+    last_epoch: int32 = field("2+")
+    end_offset: int64 = field("2+")
 
 
 class DescribeLogDirsDamage(Struct):

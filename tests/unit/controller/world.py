@@ -42,6 +42,7 @@ def registration(
     rack: str | None = None,
     cluster_id: str = "",
     directory: int = 0,
+    level: int = SHARE_GROUPS_MIN_LEVEL,
 ) -> RegisterBroker:
     return RegisterBroker(
         broker_id=broker_id,
@@ -52,7 +53,7 @@ def registration(
         rack=rack,
         previous_broker_epoch=previous_epoch,
         directory_id=Uuid(bytes([directory]) * 16),
-        feature_level_max=SHARE_GROUPS_MIN_LEVEL,
+        feature_level_max=level,
     )
 
 
@@ -79,6 +80,8 @@ class World:
         self.index = 0
         #: The value of `Stamp.rules` for new commands.
         self.rules = int(stamp.get("rules", RULES))
+        #: The `feature_level_max` of new registrations.
+        self.level = int(stamp.get("level", SHARE_GROUPS_MIN_LEVEL))
         self._min_insync = int(stamp.get("min_insync_replicas", 1))
         self._unclean = bool(stamp.get("unclean_leader_election_enable", False))
         assert not isinstance(self.run(Bootstrap(cluster_id=CLUSTER_ID)), CommandFailed)
@@ -131,7 +134,7 @@ class World:
     def start(self, *broker_ids: int, racks: dict[int, str] | None = None) -> None:
         """Register and unfence brokers."""
         for broker_id in broker_ids:
-            self.do(registration(broker_id, rack=(racks or {}).get(broker_id)))
+            self.do(registration(broker_id, rack=(racks or {}).get(broker_id), level=self.level))
             self.unfence(broker_id)
 
     def restart(self, broker_id: int, life: int, *, clean: bool, directory: int = 0) -> None:
@@ -139,7 +142,7 @@ class World:
         disk.
         """
         previous = self.epoch(broker_id) if clean else -1
-        self.do(registration(broker_id, life, previous_epoch=previous, directory=directory))
+        self.do(registration(broker_id, life, previous_epoch=previous, directory=directory, level=self.level))
 
     def unfence(self, broker_id: int) -> CommandResult:
         return self.do(UnfenceBroker(broker_id=broker_id, broker_epoch=self.epoch(broker_id)))

@@ -8,6 +8,7 @@ import pytest
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.link import watch
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
+from broker.replication.leaderless import LeaderlessLogs
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import CreateTopics, NewTopic, UnregisterBroker
@@ -36,6 +37,7 @@ class Broker:
         self.images: list[tuple[MetadataImage, MetadataImage]] = []
         self._hub = controllers.hub
         self.link = ControllerLink(
+            logs=LeaderlessLogs(lambda _: None),
             net=self.net,
             clock=controllers.clock,
             rng=SimRng(1000 + broker_id),

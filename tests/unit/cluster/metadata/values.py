@@ -9,11 +9,11 @@ from google.protobuf.descriptor import FieldDescriptor
 from hypothesis import strategies as st
 
 from cluster.ids import Endpoint, TopicPartition, Uuid
-from cluster.metadata import commands, history, image, messages, records, results, snapshot
+from cluster.metadata import commands, history, image, log_ends, messages, records, results, snapshot
 from cluster.rpc import controller_pb2
 from cluster.security import acls, quotas, scram
 
-_MODULES = (records, history, image, snapshot, commands, results, messages, acls, quotas, scram)
+_MODULES = (records, history, image, snapshot, commands, results, messages, log_ends, acls, quotas, scram)
 
 
 def value_classes() -> list[type]:

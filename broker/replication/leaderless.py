@@ -1,0 +1,62 @@
+"""Reports where this broker's logs of leaderless partitions end, so that an unclean election can compare them.
+
+The reports go to the active controller in heartbeats, each once per session. No I/O.
+"""
+
+from collections.abc import Callable
+from itertools import islice
+from typing import Final
+
+from broker.replication.partition import Partition
+from cluster.ids import TopicIdPartition
+from cluster.metadata.image import PartitionImage
+from cluster.metadata.log_ends import OFFLINE_LOG, LogEnd, LogReport
+from cluster.metadata.records import NO_LEADER
+
+REPORTS_PER_HEARTBEAT_MAX: Final = 1000
+
+
+class LeaderlessLogs:
+    """`find` returns a replica, or None if its log cannot be opened."""
+
+    def __init__(self, find: Callable[[TopicIdPartition], Partition | None]) -> None:
+        self._find = find
+        self._leader_epochs: dict[TopicIdPartition, int] = {}
+        self._unreported: dict[TopicIdPartition, int] = {}
+
+    def on_change(self, key: TopicIdPartition, state: PartitionImage | None) -> None:
+        """Handle a change of a partition or of its log. `state` is None if this broker is no longer a replica."""
+        if state is not None and state.leader == NO_LEADER:
+            self._leader_epochs[key] = self._unreported[key] = state.leader_epoch
+        elif self._leader_epochs.pop(key, None) is not None:
+            self._unreported.pop(key, None)
+
+    def ends(self) -> dict[TopicIdPartition, LogEnd]:
+        return {key: _log_end(self._find(key)) for key in tuple(self._leader_epochs)}
+
+    def on_new_session(self) -> None:
+        self._unreported = dict(self._leader_epochs)
+
+    @property
+    def has_reports(self) -> bool:
+        return bool(self._unreported)
+
+    def take_reports(self) -> tuple[LogReport, ...]:
+        reports = []
+        for key, leader_epoch in tuple(islice(self._unreported.items(), REPORTS_PER_HEARTBEAT_MAX)):
+            end = _log_end(self._find(key))
+            reports.append(
+                LogReport(topic_id=key.topic_id, partition=key.partition, leader_epoch=leader_epoch, end=end)
+            )
+            del self._unreported[key]
+        return tuple(reports)
+
+
+def _log_end(partition: Partition | None) -> LogEnd:
+    if partition is None or partition.offline_reason is not None:
+        return OFFLINE_LOG
+    log = partition.log
+    # Not the latest epoch: a leader that wrote nothing has an epoch of its own, but no more records.
+    last_offset = max(log.log_end_offset - 1, log.log_start_offset)
+    last_epoch = log.epochs.epoch_of(last_offset) if log.log_end_offset else -1
+    return LogEnd(last_epoch=last_epoch, end_offset=log.log_end_offset)

@@ -1,0 +1,115 @@
+"""An unclean election takes the most complete log, and uses only reports that are still true."""
+
+from dataclasses import replace
+
+import pytest
+
+from cluster.errors import ErrorCode
+from cluster.ids import TopicPartition
+from cluster.metadata.commands import ElectionType, ElectLeaders
+from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
+from cluster.metadata.log_ends import BrokerLogs, LogEnd, LogReport
+from cluster.metadata.records import NO_LEADER
+from tests.unit.controller.world import World, registration
+
+
+def leaderless_world(**configs):
+    """Broker 1 was the only in-sync replica of t/0, and is down."""
+    world = World(level=LOG_REPORTS_MIN_LEVEL)
+    world.start(1, 2, 3)
+    world.create("t", (1, 2, 3), **configs)
+    world.alter("t", (1,))
+    world.fence(1)
+    return world
+
+
+def election(world, ends):
+    report = {"topic_id": world.image.topic("t").topic_id, "partition": 0}
+    report["leader_epoch"] = world.partition("t").leader_epoch
+    logs = tuple(
+        BrokerLogs(
+            broker_id=broker,
+            broker_epoch=world.epoch(broker),
+            reports=(LogReport(**report, end=LogEnd(last_epoch=epoch, end_offset=offset)),),
+        )
+        for broker, (epoch, offset) in ends.items()
+    )
+    return ElectLeaders(election=ElectionType.UNCLEAN, partitions=(TopicPartition("t", 0),), logs=logs)
+
+
+@pytest.mark.parametrize(
+    ("ends", "winner"),
+    [
+        ({2: (3, 10), 3: (3, 11)}, 3),
+        ({2: (2, 99), 3: (3, 11)}, 3),
+        ({2: (3, 11), 3: (3, 11)}, 2),
+        ({2: (-1, -1), 3: (-1, 0)}, 3),
+        ({1: (9, 99), 2: (3, 11), 3: (3, 10)}, 2),
+    ],
+)
+def test_the_highest_last_epoch_wins_and_then_the_longest_log(ends, winner):
+    world = leaderless_world()
+    world.do(election(world, ends))
+    assert world.partition("t").isr == (winner,)
+
+
+def test_the_cause_says_where_each_log_ends():
+    world = leaderless_world()
+    world.do(election(world, {2: (0, 10), 3: (0, 11)}))
+    cause = world.last_change().cause
+    assert cause.event.endswith("broker 3: its log ends at offset 11 in leader epoch 0")
+    assert [each.reason for each in cause.rejected] == ["fenced", "its log ends at offset 10 in leader epoch 0"]
+
+
+def assert_refused(world, command):
+    (result,) = world.do(command).partitions
+    assert result.error_code is ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE
+    assert world.partition("t").leader == NO_LEADER
+
+
+def test_no_candidate_is_passed_over_for_lack_of_a_report():
+    world = leaderless_world()
+    assert_refused(world, election(world, {2: (0, 10)}))
+
+
+def test_a_report_is_void_after_a_restart_of_its_broker():
+    world = leaderless_world()
+    command = election(world, {2: (0, 10), 3: (0, 11)})
+    world.fence(3)
+    world.restart(3, 2, clean=False)
+    world.unfence(3)
+    assert_refused(world, command)
+
+
+def test_a_report_is_void_after_the_partition_had_another_leader():
+    world = leaderless_world()
+    command = election(world, {2: (0, 10), 3: (0, 11)})
+    world.unfence(1)
+    world.fence(1)
+    assert_refused(world, command)
+
+
+def test_a_single_candidate_needs_no_report():
+    world = leaderless_world()
+    world.fence(2)
+    world.do(election(world, {}))
+    assert world.partition("t").leader == 3
+
+
+def test_a_topic_that_allows_unclean_elections_waits_for_the_reports():
+    world = leaderless_world(unclean_leader_election_enable="true")
+    assert world.partition("t").leader == NO_LEADER
+    world.do(replace(election(world, {2: (0, 10), 3: (0, 11)}), only_where_allowed=True))
+    assert world.partition("t").leader == 3
+
+
+def test_the_controllers_own_election_needs_the_topics_permission_when_it_is_applied():
+    world = leaderless_world()
+    assert_refused(world, replace(election(world, {2: (0, 10), 3: (0, 11)}), only_where_allowed=True))
+
+
+def test_logs_are_not_compared_while_an_earlier_release_is_registered():
+    world = leaderless_world()
+    world.do(registration(4, level=LOG_REPORTS_MIN_LEVEL - 1))
+    world.do(election(world, {2: (0, 10), 3: (0, 11)}))
+    assert world.partition("t").leader == 2
