@@ -51,6 +51,7 @@ REQUIRED: Final = (
     "produce REQUEST_TIMED_OUT",
     "recoveries",
     "recoveries with a torn tail",
+    "share dead letters",
     "shrinks",
     "snapshots restored",
     "truncations",

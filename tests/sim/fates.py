@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -14,7 +15,7 @@ _APART_S: Final = (0.5, 6.0)
 _DEPARTURE_S: Final = 4.0
 
 
-class MemberFates:
+class MemberFates(ABC):
     """The base of a simulated group. A member has `process`, `run`, `depart` and `is_gone`.
 
     `watch` runs a coroutine in a process.
@@ -58,8 +59,9 @@ class MemberFates:
         for slot in tuple(self._members):
             self._kill(slot)
 
+    @abstractmethod
     def _new_member(self, slot: int, process: Process) -> Any:
-        raise NotImplementedError
+        """Return the next incarnation of the member in `slot`."""
 
     def _enter(self, slot: int) -> None:
         self._lives += 1

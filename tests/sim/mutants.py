@@ -45,6 +45,7 @@ from broker.replication.isr import CommittedIsr, PendingExpand
 from broker.replication.leader_session import LeaderSession
 from broker.replication.partition import LeaderRole, Partition
 from broker.replication.scrubber import Scrubber
+from broker.share.dead_letters import DeadLetterWriter
 from broker.share.partition import SharePartition
 from broker.share.settings import DeliveryDefaults
 from broker.share.window import DeliveryWindow
@@ -608,6 +609,38 @@ def a_release_resets_the_delivery_count(patch: Patch) -> None:
     patch.setattr(DeliveryWindow, "_release", release)
 
 
+def a_failed_dead_letter_is_not_retried(patch: Patch) -> None:
+    write = DeadLetterWriter.write
+
+    async def write_once(self, group_id, source, settings, pending):
+        return await write(self, group_id, source, settings, pending) or [each.offset for each in pending]
+
+    patch.setattr(DeadLetterWriter, "write", write_once)
+
+
+def a_new_leader_forgets_unwritten_dead_letters(patch: Patch) -> None:
+    unstored_batches = DeliveryWindow.unstored_batches
+
+    def as_archived(self):
+        batches = unstored_batches(self)
+        for batch in batches:
+            if batch.delivery_state == DeliveryState.ARCHIVING:
+                batch.delivery_state = DeliveryState.ARCHIVED
+        return batches
+
+    patch.setattr(DeliveryWindow, "unstored_batches", as_archived)
+
+
+def a_dead_letter_copies_the_first_record_of_its_batch(patch: Patch) -> None:
+    read_batch = DeadLetterWriter._read_batch
+
+    def first_for_all(self, source, offset):
+        records = read_batch(self, source, offset)
+        return dict.fromkeys(records, next(iter(records.values()), None))
+
+    patch.setattr(DeadLetterWriter, "_read_batch", first_for_all)
+
+
 MUTANTS: Final = (
     Mutant(a_burst_counts_batches_for_records, ("inconsistent-offsets",)),
     Mutant(a_controller_without_a_vote_says_that_it_has_joined, test="tests/sim/test_start.py"),
@@ -733,6 +766,9 @@ MUTANTS: Final = (
     Mutant(the_delivery_limit_is_one_too_high, ("Q3",), draw=draw_with_share_group),
     Mutant(released_records_are_archived, ("Q4",), draw=draw_with_share_group),
     Mutant(a_release_resets_the_delivery_count, ("Q1", "Q3"), draw=draw_with_share_group),
+    Mutant(a_failed_dead_letter_is_not_retried, ("Q5",), draw=draw_with_share_group),
+    Mutant(a_new_leader_forgets_unwritten_dead_letters, ("Q5",), draw=draw_with_share_group),
+    Mutant(a_dead_letter_copies_the_first_record_of_its_batch, ("Q5",), draw=draw_with_share_group),
     Mutant(
         sessions_end_while_an_assignment_waits,
         test="tests/unit/broker/coordinator/test_runtime.py::test_sessions_stand_still_while_an_assignment_is_not_replicated",

@@ -125,6 +125,8 @@ class SharePlan:
     #: Until something happens to a worker.
     stay_s: tuple[float, float]
     strikes: tuple[Strike, ...]
+    has_dead_letters: bool
+    copies_dead_letters: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -237,6 +239,8 @@ def _with_share_group(drawn: Scenario, rng: random.Random) -> Scenario:
         members=rng.choice((2, 3, 4)),
         stay_s=rng.choice(((0.5, 3.0), (2.0, 8.0), (4.0, 15.0))),
         strikes=tuple(_strike(rng, ("fetch", "acknowledge")) for _ in range(rng.choice((0, 2, 4)))),
+        has_dead_letters=rng.random() < 2 / 3,
+        copies_dead_letters=rng.random() < 2 / 3,
     )
     return replace(drawn, properties=drawn.properties | SHARE_PROPERTIES, sharing=sharing)
 

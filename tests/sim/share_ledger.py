@@ -48,6 +48,8 @@ class ShareLedger:
         self._released = {}
         #: The records that a worker has tried to accept, whatever the outcome.
         self._maybe_accepted = set()
+        #: Record -> the workers that have tried to reject it, whatever the outcome.
+        self._rejecters = defaultdict(set)
 
     def on_response(self, session: Session, sent_s: float) -> None:
         """The session was alive when a request was sent."""
@@ -80,6 +82,8 @@ class ShareLedger:
                     hold.until_s = 0.0
         if kind is AcknowledgeType.ACCEPT:
             self._maybe_accepted.add(record)
+        elif kind is AcknowledgeType.REJECT:
+            self._rejecters[record].add(session.worker)
 
     def on_confirmed(self, session: Session, record, kind: AcknowledgeType, sent_s: float, now_s: float) -> None:
         hold = session.holds[record]
@@ -92,8 +96,15 @@ class ShareLedger:
         else:
             self._done_s.setdefault(record, now_s)
 
+    def rejected_counts(self, record) -> set[int]:
+        """Return the delivery counts at which the record may have been rejected."""
+        return {hold.delivery_count for hold in self._holds[record] if hold.session.worker in self._rejecters[record]}
+
+    def never_accepted(self, partition: TopicPartition, offsets) -> list[int]:
+        return [offset for offset in offsets if (partition, offset) not in self._maybe_accepted]
+
     def check_complete(self, partition: TopicPartition, offsets, given_up: int) -> None:
         """The group is past all of `offsets`, so each must be accepted or counted as given up."""
-        missing = [offset for offset in offsets if (partition, offset) not in self._maybe_accepted]
+        missing = self.never_accepted(partition, offsets)
         if len(missing) > given_up:
             raise Violation(f"Q4: nobody accepted {missing[:20]} of {partition}, but only {given_up} were given up")

@@ -5,18 +5,20 @@ import random
 from contextlib import suppress
 from functools import partial
 
-from client.admin.admin import Admin
+from client.admin.admin import Admin, ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.config import client_config, share_consumer_config
 from client.network.client import Channel, Cluster
 from client.share.consumer import ShareConsumer
-from cluster.errors import KafkaError
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
 from cluster.topic_names import SHARE_GROUP_STATE
 from cluster.wire.messages.share_fetch import OPEN_EPOCH, AcknowledgeType, ShareFetchRequest
+from tests.sim.clients import creatable
 from tests.sim.fates import MemberFates
 from tests.sim.host import SimClock, SimRng
 from tests.sim.loop import Violation
 from tests.sim.scenario import SHARE_DELIVERY_LIMIT, SHARE_LOCK_MS
+from tests.sim.share_dead_letters import DEAD_LETTER_TOPIC, DeadLetters
 from tests.sim.share_ledger import Session, ShareLedger
 from tests.sim.strikes import Strikes
 from tests.sim.world import bootstrap
@@ -158,12 +160,14 @@ class ShareGroupLife(MemberFates):
         self._is_finishing = False
 
     async def prepare(self, timeout_s):
-        """Make the group start at the beginning of its topic."""
+        """Make the group start at the beginning of its topic, and give it a dead-letter topic if the plan has one."""
 
         async def seek(admin):
             results = await admin.alter_share_group_offsets(self.plan.group_id, dict.fromkeys(self._partitions, 0))
             return not any(results.values())
 
+        if self.plan.has_dead_letters and not await self._until(self._set_up_dead_letters, timeout_s):
+            raise Violation(f"L0: the dead-letter topic cannot be set up within {timeout_s} s")
         if not await self._until(seek, timeout_s):
             raise Violation(f"L0: the start offsets of the share group cannot be set within {timeout_s} s")
         key = f"{self.plan.group_id}:{format_uuid(self._world.observer.image.topic_ids[self.plan.topic])}:0"
@@ -171,8 +175,29 @@ class ShareGroupLife(MemberFates):
             self._world, self.plan.strikes, SHARE_GROUP_STATE, key, self._random, self._strike, self._count
         )
 
+    async def _set_up_dead_letters(self, admin):
+        plan = DEAD_LETTER_TOPIC
+        configs = {each.name: each.value for each in creatable(plan).configs}
+        topic = NewTopic(
+            name=plan.name,
+            partitions=plan.partitions,
+            replication_factor=plan.replication_factor,
+            configs=configs | {"errors.deadletterqueue.group.enable": "true"},
+        )
+        try:
+            await admin.create_topic(topic)
+        except KafkaError as error:
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+                raise
+        changes = (
+            ConfigChange("errors.deadletterqueue.topic.name", plan.name),
+            ConfigChange("errors.deadletterqueue.copy.record.enable", str(self.plan.copies_dead_letters).lower()),
+        )
+        await admin.alter_configs(ConfigResource(ResourceType.GROUP, self.plan.group_id), changes)
+        return True
+
     async def finish(self, offsets_of, timeout_s):
-        """Q4, after the last write. `offsets_of` returns the offsets of a partition's records."""
+        """Q4 and Q5, after the last write. `offsets_of` returns the offsets of a partition's records."""
         self._is_finishing = True
         progress = {}
 
@@ -189,6 +214,10 @@ class ShareGroupLife(MemberFates):
             earlier_starts = starts
         for key in self._partitions:
             self._ledger.check_complete(key, offsets_of(key), progress[key].given_up)
+        if self.plan.has_dead_letters:
+            dead_letters = DeadLetters(self._world.observer, self.plan, self._ledger)
+            for key in self._partitions:
+                dead_letters.check_complete(key, offsets_of(key), progress[key].given_up)
 
     async def _until(self, attempt, timeout_s):
         """Call `attempt` with an admin client until it returns True, and return whether that happened in time."""

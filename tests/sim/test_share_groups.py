@@ -1,4 +1,4 @@
-"""Share groups under the faults of a few seeds (Q1 to Q4)."""
+"""Share groups under the faults of a few seeds (Q1 to Q5)."""
 
 import pytest
 
@@ -10,6 +10,8 @@ DURATION_S = 12.0
 
 @pytest.mark.parametrize("seed", range(301, 304))
 def test_every_record_is_accepted_or_given_up_whatever_happens(seed):
-    result = run(draw_with_share_group(seed, DURATION_S))
+    scenario = draw_with_share_group(seed, DURATION_S)
+    result = run(scenario)
     assert result.violation is None
     assert result.coverage["share accept"]
+    assert ("share dead letters" in result.coverage) == scenario.sharing.has_dead_letters
