@@ -34,6 +34,7 @@ from cluster.ids import TopicPartition
 
 InnerT = TypeVar("InnerT")
 Inner_co = TypeVar("Inner_co", covariant=True)
+Consumer_co = TypeVar("Consumer_co", bound=consumer.Consumer | share_consumer.ShareConsumer, covariant=True)
 ResultT = TypeVar("ResultT")
 P = ParamSpec("P")
 
@@ -257,11 +258,8 @@ class Producer(_Facade[producer.Producer]):
         self._wait(transaction.__aexit__(None, None, None))
 
 
-class ShareConsumer(_Facade[share_consumer.ShareConsumer]):
-    """See `blumfeld.ShareConsumer`. Iteration waits for records indefinitely."""
-
-    def __init__(self, config: Mapping[str, Setting] | None = None, /, **settings: Setting) -> None:
-        super().__init__(lambda: share_consumer.ShareConsumer({**(config or {}), **settings}), "share consumer client")
+class _ConsumerFacade(_Facade[Consumer_co]):
+    """What both kinds of consumers have in common."""
 
     def __enter__(self) -> Self:
         return self
@@ -272,12 +270,19 @@ class ShareConsumer(_Facade[share_consumer.ShareConsumer]):
         self.close()
 
     def close(self, *, timeout_ms: int = 30_000) -> None:
-        """See `blumfeld.ShareConsumer.close`."""
+        """Close the consumer as its asyncio class does, and stop its thread. Idempotent."""
         if not self._loop.is_closed():
             try:
                 self._wait(self._inner.close(timeout_ms=timeout_ms))
             finally:
                 self._stop()
+
+
+class ShareConsumer(_ConsumerFacade[share_consumer.ShareConsumer]):
+    """See `blumfeld.ShareConsumer`. Iteration waits for records indefinitely."""
+
+    def __init__(self, config: Mapping[str, Setting] | None = None, /, **settings: Setting) -> None:
+        super().__init__(lambda: share_consumer.ShareConsumer({**(config or {}), **settings}), "share consumer client")
 
     def __iter__(self) -> Iterator[ShareRecord]:
         while not self._loop.is_closed() and (record := self._wait(self._inner.next_record())) is not None:
@@ -289,27 +294,11 @@ class ShareConsumer(_Facade[share_consumer.ShareConsumer]):
     commit = _blocking(share_consumer.ShareConsumer.commit)
 
 
-class Consumer(_Facade[consumer.Consumer]):
+class Consumer(_ConsumerFacade[consumer.Consumer]):
     """See `blumfeld.Consumer`. Iteration waits for records indefinitely."""
 
     def __init__(self, config: Mapping[str, Setting] | None = None, /, **settings: Setting) -> None:
         super().__init__(lambda: consumer.Consumer({**(config or {}), **settings}), "consumer client")
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
-    ) -> None:
-        self.close()
-
-    def close(self, *, timeout_ms: int = 30_000) -> None:
-        """See `blumfeld.Consumer.close`."""
-        if not self._loop.is_closed():
-            try:
-                self._wait(self._inner.close(timeout_ms=timeout_ms))
-            finally:
-                self._stop()
 
     def wakeup(self) -> None:
         """See `blumfeld.Consumer.wakeup`. Safe to call from any thread."""

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Final, Protocol
 
-from broker.api.groups.group_description import with_requested_fields
+from broker.api.groups.group_description import describe_each, with_requested_fields
 from broker.api.pending_response import PartCollector, PendingResponse, caller_of
 from broker.coordinator.effects import Effects, Now, Waiter
 from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
@@ -143,19 +143,9 @@ class GroupsApi:
                 for group in groups:
                     if group.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
                         group.error_code = ErrorCode.NONE
-            return DescribeGroupsResponse(
-                groups=with_requested_fields(
-                    groups,
-                    include_authorized_operations=request.include_authorized_operations,
-                    include_history=request.include_history,
-                )
-            )
+            return DescribeGroupsResponse(groups=with_requested_fields(groups, request))
 
-        pending = PendingResponse[DescribeGroupsResponse]()
-        collector = PartCollector[DescribedGroup, DescribeGroupsResponse](len(request.groups), pending, assemble)
-        for index, group_id in enumerate(request.groups):
-            self._describe(group_id, collector.part(index, partial(_describe_error, group_id)))
-        return pending.result
+        return describe_each(request.groups, self._describe, _describe_error, assemble)
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
         self._groups.query(group_id, lambda shard: shard.classic.describe_group(group_id, waiter), waiter)

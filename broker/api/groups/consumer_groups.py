@@ -10,12 +10,11 @@ An invalid request is rejected before its group is looked up, as in Kafka and wi
 """
 
 from collections.abc import Sequence
-from functools import partial
 from typing import Final
 
 from broker.api.groups.classic_groups import Groups
-from broker.api.groups.group_description import with_requested_fields
-from broker.api.pending_response import PartCollector, PendingResponse, caller_of
+from broker.api.groups.group_description import describe_each, with_requested_fields
+from broker.api.pending_response import PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
@@ -67,21 +66,9 @@ class ConsumerGroupsApi:
         self, request: ConsumerGroupDescribeRequest, context: RequestContext
     ) -> HandlerResult[ConsumerGroupDescribeResponse]:
         def assemble(groups: Sequence[DescribedConsumerGroup]) -> ConsumerGroupDescribeResponse:
-            return ConsumerGroupDescribeResponse(
-                groups=with_requested_fields(
-                    groups,
-                    include_authorized_operations=request.include_authorized_operations,
-                    include_history=request.include_history,
-                )
-            )
+            return ConsumerGroupDescribeResponse(groups=with_requested_fields(groups, request))
 
-        pending = PendingResponse[ConsumerGroupDescribeResponse]()
-        collector = PartCollector[DescribedConsumerGroup, ConsumerGroupDescribeResponse](
-            len(request.group_ids), pending, assemble
-        )
-        for index, group_id in enumerate(request.group_ids):
-            self._describe(group_id, collector.part(index, partial(_describe_error, group_id)))
-        return pending.result
+        return describe_each(request.group_ids, self._describe, _describe_error, assemble)
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
         if group_id:

@@ -7,12 +7,11 @@ An invalid request is rejected before its group is looked up, with Kafka's messa
 """
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import Any, Final
 
 from broker.api.groups.classic_groups import Groups
-from broker.api.groups.group_description import with_requested_fields
-from broker.api.pending_response import PartCollector, PendingResponse, caller_of
+from broker.api.groups.group_description import describe_each, with_requested_fields
+from broker.api.pending_response import PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.streams.group import WAITING_INTERVAL_MS, HeartbeatResult
 from broker.coordinator.groups.streams.topology import check_topology
@@ -100,21 +99,9 @@ class StreamsGroupsApi:
         self, request: StreamsGroupDescribeRequest, context: RequestContext
     ) -> HandlerResult[StreamsGroupDescribeResponse]:
         def assemble(groups: Sequence[DescribedStreamsGroup]) -> StreamsGroupDescribeResponse:
-            return StreamsGroupDescribeResponse(
-                groups=with_requested_fields(
-                    groups,
-                    include_authorized_operations=request.include_authorized_operations,
-                    include_history=request.include_history,
-                )
-            )
+            return StreamsGroupDescribeResponse(groups=with_requested_fields(groups, request))
 
-        pending = PendingResponse[StreamsGroupDescribeResponse]()
-        collector = PartCollector[DescribedStreamsGroup, StreamsGroupDescribeResponse](
-            len(request.group_ids), pending, assemble
-        )
-        for index, group_id in enumerate(request.group_ids):
-            self._describe(group_id, collector.part(index, partial(_describe_error, group_id)))
-        return pending.result
+        return describe_each(request.group_ids, self._describe, _describe_error, assemble)
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
         if not self._is_enabled:

@@ -6,12 +6,12 @@ them. The member then gets them at once, and not a heartbeat interval later.
 
 from collections.abc import Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 from broker.api.groups.classic_groups import Groups
+from broker.api.groups.group_description import describe_each
 from broker.api.operations import GROUP_OPERATIONS
-from broker.api.pending_response import PartCollector, PendingResponse, caller_of
+from broker.api.pending_response import caller_of
 from broker.api.share.feature import check_enabled
 from broker.api.share.state_sync import ShareStateSync
 from broker.coordinator.effects import Waiter
@@ -77,13 +77,7 @@ class ShareGroupsApi:
                     group.authorized_operations = GROUP_OPERATIONS
             return ShareGroupDescribeResponse(groups=groups)
 
-        pending = PendingResponse[ShareGroupDescribeResponse]()
-        collector = PartCollector[DescribedShareGroup, ShareGroupDescribeResponse](
-            len(request.group_ids), pending, assemble
-        )
-        for index, group_id in enumerate(request.group_ids):
-            self._describe(group_id, collector.part(index, partial(_describe_error, group_id)))
-        return pending.result
+        return describe_each(request.group_ids, self._describe, _describe_error, assemble)
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
         try:
