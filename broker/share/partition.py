@@ -71,7 +71,7 @@ class FetchBudget:
 
     @property
     def is_spent(self) -> bool:
-        return self.records_left <= 0 or (self.has_records and self.bytes_left <= 0)
+        return self.records_left <= 0 or self.bytes_left <= 0
 
 
 @dataclass(slots=True)

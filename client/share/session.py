@@ -80,7 +80,8 @@ class ShareSession:
             share_session_epoch=self._take_epoch(),
             max_wait_ms=self._config.fetch_max_wait_ms,
             min_bytes=1,
-            max_bytes=self._config.fetch_max_bytes,
+            # A limit of 0 would acquire nothing, where any other limit allows one batch.
+            max_bytes=max(self._config.fetch_max_bytes, 1),
             max_records=max_records,
             batch_size=max_records,
             share_acquire_mode=AcquireMode[self._config.share_acquire_mode.upper()],

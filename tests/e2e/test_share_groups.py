@@ -19,6 +19,7 @@ SETTINGS = {
     "share.coordinator.state.topic.num.partitions": "3",
     "offsets.topic.num.partitions": "3",
     "group.share.min.record.lock.duration.ms": "1000",
+    "log.cleaner.backoff.ms": "200",
 }
 
 
@@ -112,6 +113,41 @@ def test_aborted_and_deleted_records_are_skipped(cluster):
     assert counts(cluster, "skips") == (0, 0, 0)
 
 
+def test_records_that_compaction_removed_are_skipped(cluster):
+    configs = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
+    make_queue(cluster, "compacted", 0, **configs)
+    with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        for number, key in enumerate((b"a", b"b", b"b", b"b", b"c")):
+            producer.send_and_wait("compacted", b"%d" % number, key=key, timestamp_ms=1000 * (number + 1))
+    read, left = ("consume", "compacted", "-e"), ["0", "3", "4"]
+    wait_for(lambda: command(cluster, *read, "--from", "beginning").split() == left or None, "compaction")
+    assert command(cluster, *read, "--share", "compacted").split() == left
+    assert counts(cluster, "compacted") == (0, 0, 0)
+
+
+def test_a_worker_follows_a_reassigned_partition_and_a_recreated_topic(cluster):
+    make_queue(cluster, "moved", 2, "share.auto.offset.reset=earliest", replicas=1)
+    with worker(cluster, "moved") as consumer, Admin(bootstrap_servers=cluster.bootstrap) as admin:
+        take(consumer).accept()
+        consumer.commit()
+        target = cluster.leader("moved") % 3 + 1
+        admin.alter_partition_reassignments({TopicPartition("moved", 0): [target]})
+        wait_for(lambda: cluster.leader("moved") == target or None, "the new leader")
+        assert take(consumer).value == b"1"
+        admin.delete_topics(["moved"])
+        cluster.create_topic("moved")
+        with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+            producer.send("moved", b"new")
+        wait_for(lambda: take(consumer).value == b"new" or None, "the record of the new topic")
+
+
+def test_a_worker_gets_a_batch_that_exceeds_its_fetch_size(cluster):
+    make_queue(cluster, "small", 1)
+    with ShareConsumer(bootstrap_servers=cluster.bootstrap, group_id="small", fetch_max_bytes=0) as consumer:
+        consumer.subscribe("small")
+        assert take(consumer).value == b"0"
+
+
 def test_an_acknowledgement_after_the_lock_expired_fails(cluster):
     make_queue(cluster, "late", 1, "share.record.lock.duration.ms=1000", "share.renew.acknowledge.enable=false")
     with worker(cluster, "late") as first, worker(cluster, "late") as second:
@@ -145,6 +181,30 @@ def test_rejected_records_reach_a_dead_letter_topic_on_another_broker(cluster):
         ["1", "offset=0", "rejected"],
         ["-1", "offset=1", "rejected"],
     ]
+
+
+def test_dead_letters_go_only_to_a_topic_that_allows_them_or_is_created_for_them(cluster):
+    make_queue(cluster, "refused", 4)
+    cluster.create_topic("dlq.closed")
+    cluster.create_topic("unprefixed", **{"errors.deadletterqueue.group.enable": "true"})
+    with worker(cluster, "refused") as consumer, Admin(bootstrap_servers=cluster.bootstrap) as admin:
+
+        def reject_into(topic):
+            command(cluster, "group", "config", "refused", f"--set=errors.deadletterqueue.topic.name={topic}")
+            record = take(consumer)
+            record.reject()
+            wait_for(
+                lambda: admin.list_share_group_offsets("refused")[0].start_offset > record.offset or None,
+                "an archived record",
+            )
+
+        for topic in ("dlq.closed", "unprefixed", "dlq.new"):
+            reject_into(topic)
+        command(cluster, "cluster", "config", "--set=errors.deadletterqueue.auto.create.topics.enable=true")
+        reject_into("dlq.new")
+    for topic, offsets in {"dlq.closed": [], "unprefixed": [], "dlq.new": ["3"]}.items():
+        headers = command(cluster, "consume", topic, "--from", "beginning", "-e", "-f", "%h\\n")
+        assert re.findall(r"offset=(\d)", headers) == offsets
 
 
 def test_a_new_leader_delivers_only_unaccepted_records(cluster):

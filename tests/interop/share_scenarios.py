@@ -217,6 +217,7 @@ def share_sessions(recorder):
         "the released record": bob.fetch(1, share_acquire_mode=1),
         "closes": bob.acknowledge((1, 1, ACCEPT), (5, 7, ACCEPT), epoch=-1),
         "after closing": bob.fetch(1),
+        "no bytes": alice.fetch(100, max_bytes=0, max_wait_ms=100),
         "the rest": alice.fetch(100),
         "acknowledges in a fetch": alice.fetch(100, (8, 19, ACCEPT), max_wait_ms=100),
         "no lag": _offsets(group),

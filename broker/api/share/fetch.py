@@ -5,6 +5,7 @@ Versions 1-2. Version 2 adds the acquire mode (KIP-1206) and the renewal of lock
   not at all.
 - A fetch waits until it has acquired a record, a partition has a new error, or `max_wait_ms` has passed. Waiting
   fetches get records in the order of their arrival. `min_bytes` applies to each partition, and `batch_size` is ignored.
+- The first batch may exceed `max_bytes`, unless that is 0: as in Kafka, such a fetch acquires nothing.
 """
 
 from collections.abc import Callable, Iterable
