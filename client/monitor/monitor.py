@@ -256,6 +256,10 @@ class Monitor:
             self._min_insync = await min_insync_replicas(self._admin, topics, timeout_ms)
             lags = []
             for group in (await self._admin.list_groups(timeout_ms=timeout_ms))[:GROUPS_MAX]:
+                if group.type == "share":
+                    progress = await self._admin.list_share_group_offsets(group.group_id, timeout_ms=timeout_ms)
+                    lags += [each.lag for each in progress if each.lag is not None]
+                    continue
                 committed = await self._admin.list_group_offsets(group.group_id, timeout_ms=timeout_ms)
                 lags += [max(0, high_watermarks.get(key, 0) - each.offset) for key, each in committed.items()]
             self._group_lag = sum(lags) if lags else None

@@ -1,10 +1,11 @@
-"""The API of the pages for consumer groups and transactions."""
+"""The API of the pages for groups and transactions."""
 
 import asyncio
 import time
 from dataclasses import asdict
 from typing import Any, Final
 
+from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.admin.group_offsets import group_offsets, set_group_offsets
 from client.admin.groups import GroupListing
 from client.admin.transactions import OPEN_STATES
@@ -55,9 +56,17 @@ async def describe_group(session: Session, arguments: Arguments) -> dict[str, An
     if isinstance(group, KafkaError):
         raise group
     if group.type == "share":
-        return share_group_json(group, await admin.list_share_group_offsets(name))
+        progress = await admin.list_share_group_offsets(name)
+        return share_group_json(group, progress) | {"config": await _group_config(admin, name)}
     lags = await admin.group_lag(name)
     return group_json(group, lags) | {"partitions": lag_json(LagView(group, tuple(lags), {}))["partitions"]}
+
+
+async def _group_config(admin: Admin, name: str) -> dict[str, str | None] | None:
+    """Return the group's config, or None if the user may not read it."""
+    resource = ConfigResource(ResourceType.GROUP, name)
+    entries = (await admin.describe_configs([resource]))[resource]
+    return None if isinstance(entries, KafkaError) else {entry.name: entry.value for entry in entries}
 
 
 async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:

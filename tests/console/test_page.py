@@ -6,8 +6,9 @@ import shutil
 
 import pytest
 
+from blumfeld.sync import ShareConsumer
 from tests.e2e.consoles import cluster_with_console, standalone_console
-from tests.e2e.harness import blumfeld
+from tests.e2e.harness import blumfeld, wait_for
 
 playwright = pytest.importorskip("playwright.sync_api", reason="run: make console")
 expect = playwright.expect
@@ -136,6 +137,33 @@ def test_the_offsets_of_a_group_with_an_awkward_name_are_previewed_and_moved(lab
     expect(stat(page, "Lag")).to_have_text("1")
     page.get_by_role("link", name="Transactions").click()
     expect(page.get_by_text("No transaction is open")).to_be_visible()
+
+
+def test_a_share_group_shows_its_waiting_held_and_given_up_records(lab, page):
+    cluster, console = lab
+    cluster.create_topic("jobs")
+    cluster.create_topic("dlq.jobs", **{"errors.deadletterqueue.group.enable": "true"})
+    for number in range(7):
+        console.post("records/send", topic="jobs", value=str(number))
+    blumfeld("group", "config", "workers", "--set=errors.deadletterqueue.topic.name=dlq.jobs", "-b", cluster.bootstrap)
+    blumfeld("group", "seek", "workers", "--share", "--to", "beginning", "-t", "jobs", "-b", cluster.bootstrap)
+    with ShareConsumer(bootstrap_servers=cluster.bootstrap, group_id="workers", max_poll_records=1) as worker:
+        worker.subscribe("jobs")
+        for _ in range(2):
+            wait_for(lambda: worker.poll(0) or None, "a record")[0].reject()
+        wait_for(lambda: worker.poll(0) or None, "a record")
+        page.goto(f"{console.url}#/groups")
+        expect(page.get_by_role("row", name="workers Stable share jobs 5")).to_be_visible()
+        page.get_by_role("link", name="workers").click()
+        for label, count in {"Waiting": "4", "Held": "1", "Given up": "2", "Members": "1"}.items():
+            expect(stat(page, label)).to_have_text(count)
+        expect(page.get_by_role("row", name="jobs/0 2 5 4 1 2")).to_be_visible()
+    expect(stat(page, "Waiting")).to_have_text("5")
+    expect(stat(page, "Held")).to_have_text("0")
+    wait_for(lambda: (console.get("overview")["points"][-1]["group_lag"] or 0) >= 5 or None, "its lag in the chart")
+    expect(page.get_by_role("row", name="Delivery limit 5")).to_be_visible()
+    page.get_by_role("link", name="dlq.jobs").click()
+    expect(page.locator(".record")).to_have_count(2)
 
 
 def test_a_thousand_partitions_fit_a_phone_in_the_dark(lab, page):

@@ -1,4 +1,4 @@
-// The pages of consumer groups and open transactions.
+// The pages of groups and open transactions.
 
 import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
@@ -67,6 +67,28 @@ export function groupsPage({ show, guard, signal }) {
   );
 }
 
+function rebalancesCard(causes) {
+  const events = causes
+    .toReversed()
+    .map((each) => ({ time_ms: each.timestamp, source: `generation ${each.generation}`, title: each.text }));
+  const none = "Blumfeld reports rebalances since the coordinator started. Apache Kafka reports none.";
+  return card("Why it rebalanced", null, events.length ? timeline(events) : empty("No causes known", none));
+}
+
+/** The settings that decide when a share group gives a record up, and where the record goes then. */
+function deliveryCard(config) {
+  if (!config) return card("Delivery", null, empty("Settings unknown", "They need DESCRIBE_CONFIGS on the group."));
+  const deadLetters = config["errors.deadletterqueue.topic.name"];
+  const settings = {
+    "Lock duration": format.duration(Number(config["share.record.lock.duration.ms"])),
+    "Delivery limit": config["share.delivery.count.limit"] ?? "–",
+    "Dead-letter topic": deadLetters ? link("topics", deadLetters) : "none",
+    "Start in a new partition": config["share.auto.offset.reset"],
+  };
+  const rows = Object.entries(settings).map(([label, value]) => [label, label, value]);
+  return card("Delivery", null, table(["Setting", "Value"], rows));
+}
+
 export function groupPage({ show, guard, signal }, name) {
   let page = 0;
   const refresh = poll(signal, 2000, () => guard(async () => render(await get("group", { name }))));
@@ -91,9 +113,6 @@ export function groupPage({ show, guard, signal }, name) {
       ...Object.values(numbers).map((key) => format.number(each[key])),
       ...(isShare ? [] : [each.member ?? "–"]),
     ];
-    const events = group.why
-      .toReversed()
-      .map((each) => ({ time_ms: each.timestamp, source: `generation ${each.generation}`, title: each.text }));
     const goTo = (number) => {
       page = number;
       render(group);
@@ -119,7 +138,9 @@ export function groupPage({ show, guard, signal }, name) {
             pill(group.state),
             h(
               "dl.stats",
-              stat("Lag", format.number(group.total_lag)),
+              group.total_waiting == null
+                ? stat("Lag", format.number(group.total_lag))
+                : stat("Waiting", format.number(group.total_waiting)),
               isShare && stat("Held", format.number(group.total_held)),
               isShare && stat("Given up", format.number(group.total_given_up)),
               stat("Members", group.members.length),
@@ -140,21 +161,7 @@ export function groupPage({ show, guard, signal }, name) {
             group.partitions.length ? offsets : empty("No offsets", "The group has committed nothing yet."),
           ),
         ),
-        h(
-          "aside",
-          card(
-            "Why it rebalanced",
-            null,
-            events.length
-              ? timeline(events)
-              : empty(
-                  "No causes known",
-                  isShare
-                    ? "A share group does not stop to rebalance."
-                    : "Blumfeld reports rebalances since the coordinator started. Apache Kafka reports none.",
-                ),
-          ),
-        ),
+        h("aside", isShare ? deliveryCard(group.config) : rebalancesCard(group.why)),
       ),
     );
   }
