@@ -9,7 +9,7 @@ import shutil
 import signal
 import subprocess
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
@@ -409,19 +409,29 @@ def test_a_vanished_data_directory_stops_its_node_and_nothing_is_lost(cluster: C
     wait_equal(cluster, "gone")
 
 
+@contextmanager
+def small_disk(directory: Path, size: int) -> Iterator[None]:
+    """Mount a file system of `size` bytes over `directory`, with a copy of its files. Skip the test if that fails."""
+    saved = shutil.copytree(directory, directory.with_name("saved"))
+    mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "none", directory], capture_output=True)
+    if mounted.returncode:
+        pytest.skip(f"cannot mount a small file system: {mounted.stderr.decode().strip()}")
+    try:
+        shutil.copytree(saved, directory, dirs_exist_ok=True)
+        yield
+    finally:
+        subprocess.run(["umount", "--lazy", directory], check=True)
+
+
 def test_a_full_disk_takes_one_broker_out_until_there_is_space_and_nothing_is_lost(cluster: Cluster) -> None:
     create_led_by_victim(cluster, "full")
     stop(cluster, VICTIM)
     own = data(cluster, VICTIM)
-    saved = own.with_name("saved")
-    shutil.copytree(own, saved)
     size = sum(path.stat().st_size for path in own.rglob("*") if path.is_file()) + (32 << 20)
-    mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "none", str(own)], capture_output=True)
-    if mounted.returncode != 0:
-        cluster.start(VICTIM)
-        pytest.skip(f"no disk can be made that is small enough: {mounted.stderr.decode().strip()}")
-    try:
-        shutil.copytree(saved, own, dirs_exist_ok=True)
+    with ExitStack() as stack:
+        stack.callback(cluster.start, VICTIM)
+        stack.enter_context(small_disk(own, size))
+        stack.callback(lambda: cluster.node(VICTIM).pid is None or cluster.kill(VICTIM))
         cluster.start(VICTIM)
         cluster.wait_full_isr("full")
         wait_for(lambda: cluster.leader("full") == VICTIM or None, "the preferred leader")
@@ -438,11 +448,6 @@ def test_a_full_disk_takes_one_broker_out_until_there_is_space_and_nothing_is_lo
             (own / "ballast").unlink()
             cluster.wait_full_isr("full")
         load.check()
-    finally:
-        if cluster.node(VICTIM).pid is not None:
-            cluster.kill(VICTIM)
-        subprocess.run(["umount", str(own)], check=True)
-    cluster.start(VICTIM)
     cluster.wait_full_isr("full")
     wait_equal(cluster, "full")
 
@@ -453,13 +458,9 @@ def test_disks_that_one_topic_has_filled_are_emptied_by_a_command(tmp_path: Path
         with running_cluster(tmp_path / "lab") as cluster:
             cluster.create_topic("orders")
             cluster.create_topic("big")
-        for disk in (data(cluster, node_id) for node_id in NODES):
-            saved = disk.rename(disk.with_name("saved"))
-            disk.mkdir()
-            if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=24m", "none", str(disk)], check=False).returncode:
-                pytest.skip("no disk can be made that is small enough")
-            stack.callback(subprocess.run, ["umount", "-l", str(disk)], check=True)
-            shutil.copytree(saved, disk, dirs_exist_ok=True, ignore=shutil.ignore_patterns(RESERVE_FILE))
+        for node_id in NODES:
+            (data(cluster, node_id) / RESERVE_FILE).unlink(missing_ok=True)
+            stack.enter_context(small_disk(data(cluster, node_id), 24 << 20))
         stack.callback(blumfeld, "down", "--dir", str(tmp_path / "lab"))
         cluster.start(*NODES)
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "message.timeout.ms": 3000, "log_level": 0})
