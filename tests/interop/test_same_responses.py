@@ -50,7 +50,7 @@ KNOWN_DIFFERENCES = {
     r"share_sessions: .*/current_leader/": "without a leader hint both numbers are -1, as 0 is a valid broker id",
     r"share_sessions: (no )?lag .*/start_offset": "Kafka stores a new start offset only with the following write",
     r"share_sessions: the rest .*/acquired_records": "adjacent ranges with the same delivery count are merged",
-    r"share_sessions: closes in a fetch .*/responses": "every partition of a request is in its response",
+    r"share_sessions: (closes in a fetch|no bytes) .*/responses": "every partition of a request is in its response",
     r"share_sessions: fetches (an unknown topic|for an unknown group) ": "Kafka fails with an unknown error",
     r"share_coordinator: an unknown (partition|topic) ": "the error is retriable, as the metadata may lag",
 }
