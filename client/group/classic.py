@@ -452,7 +452,8 @@ class ClassicMembership:
 
 
 _ERROR_DETAILS: Final = {
-    ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "no assignor of this consumer is known to all members of the group",
+    ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "no assignor of this consumer is known to all members of the group, "
+    "or it is a group of another type, such as a share group",
     ErrorCode.INVALID_SESSION_TIMEOUT: "session.timeout.ms is not between the broker's group.min.session.timeout.ms "
     "and group.max.session.timeout.ms",
 }

@@ -190,18 +190,22 @@ def test_dead_letters_go_only_to_a_topic_that_allows_them_or_is_created_for_them
     with worker(cluster, "refused") as consumer, Admin(bootstrap_servers=cluster.bootstrap) as admin:
 
         def reject_into(topic):
-            command(cluster, "group", "config", "refused", f"--set=errors.deadletterqueue.topic.name={topic}")
+            """Return the warning of the command that names the topic."""
+            setting = f"--set=errors.deadletterqueue.topic.name={topic}"
+            warning = blumfeld("group", "config", "refused", setting, "-b", cluster.bootstrap).stderr
             record = take(consumer)
             record.reject()
             wait_for(
                 lambda: admin.list_share_group_offsets("refused")[0].start_offset > record.offset or None,
                 "an archived record",
             )
+            return warning
 
-        for topic in ("dlq.closed", "unprefixed", "dlq.new"):
-            reject_into(topic)
+        assert "does not allow them" in reject_into("dlq.closed")
+        assert "does not start with 'dlq.'" in reject_into("unprefixed")
+        assert "does not exist" in reject_into("dlq.new")
         command(cluster, "cluster", "config", "--set=errors.deadletterqueue.auto.create.topics.enable=true")
-        reject_into("dlq.new")
+        assert not reject_into("dlq.new")
     for topic, offsets in {"dlq.closed": [], "unprefixed": [], "dlq.new": ["3"]}.items():
         headers = command(cluster, "consume", topic, "--from", "beginning", "-e", "-f", "%h\\n")
         assert re.findall(r"offset=(\d)", headers) == offsets

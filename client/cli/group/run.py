@@ -7,6 +7,7 @@ from client.admin.group_offsets import group_offsets, set_group_offsets
 from client.admin.groups import GroupDescription, PartitionLag
 from client.cli.failures import CommandFailed, exit_code_of, fail_on_errors
 from client.cli.group import view as group_view
+from client.cli.group.dead_letters import TOPIC_KEY, dead_letter_obstacle
 from client.cli.group.share_view import format_share_group, share_group_json
 from client.cli.offset_search import offsets_at
 from client.cli.options import Target
@@ -101,6 +102,8 @@ async def config(target: Target, name: str, changes: Mapping[str, str], resets: 
             alterations += [ConfigChange(key, None, AlterOperation.DELETE) for key in resets]
             await admin.alter_configs(resource, alterations)
             echo(one_line(f"changed {name}: {', '.join([*changes, *resets])}"))
+            if (topic := changes.get(TOPIC_KEY)) and (obstacle := await dead_letter_obstacle(admin, topic)):
+                echo(one_line(f"warning: {topic} will get no dead letters: {obstacle}"), err=True)
             return
         entries = (await admin.describe_configs([resource]))[resource]
     if isinstance(entries, KafkaError):
