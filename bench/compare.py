@@ -1,7 +1,8 @@
 """Compares Blumfeld with Apache Kafka: the same clients on the same machine, one cluster at a time.
 
-    make bench                                    everything, about 25 minutes
+    make bench                                    everything, about 40 minutes
     make bench PICK=app                           the application workloads, also with TLS, about 12 minutes
+    make bench PICK=share ROUNDS=1                share groups, about 7 minutes
     make bench QUICK=1                            one short round of those
     make bench PICK=app-2,latency ROUNDS=1        the workloads with these name prefixes, one round of each
     make bench ONLY=blumfeld                      one of the two clusters
@@ -24,6 +25,7 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from statistics import mean
+from typing import NamedTuple
 
 import clusters
 import confluent_kafka
@@ -37,7 +39,7 @@ from disturbance import STOLEN, STOLEN_MAX, least_disturbed
 from local import BLUMFELD
 from results import Figures, Results
 from run_order import turns
-from workloads import COMPILING, ORDINARY, OTHERS, START, WITH_TLS, Application, Workload
+from workloads import COMPILING, ORDINARY, OTHERS, SHARE_GROUPS, START, WITH_TLS, Application, ShareWorkers, Workload
 
 OURS, THEIRS = OPENERS
 FOLDER = tools.ROOT / "build" / "bench"
@@ -47,18 +49,30 @@ RESULTS = FOLDER / "results.json"
 FULL_S, QUICK_S = 2.5, 1.5
 ROUNDS = 3
 _ORDINARY = tuple(workload.name for workload in (*ORDINARY, *WITH_TLS))
+_SHARE_GROUPS = tuple(workload.name for workload in SHARE_GROUPS)
 
-#: Workloads that warm up the JIT compiler. Small requests do that fastest, because they make the most calls.
-_WARM_UPS = (
-    Application("small requests", "", ("-callers=50", f"-seconds={4 * FULL_S}")),
-    Application("single requests", "", ("-callers=1", f"-seconds={2 * FULL_S}")),
-    Application("batches", ""),
-    Application("zstd", "", ("-codec=zstd",)),
+
+class WarmUp(NamedTuple):
+    """Workloads that warm up the JIT compiler."""
+
+    workloads: Sequence[Workload]
+    #: The time limit, as a multiple of the run duration.
+    runs_max: int
+
+
+#: Small requests warm up fastest, because they make the most calls.
+_WRITE_WARM_UP = WarmUp(
+    (
+        Application("small requests", "", ("-callers=50", f"-seconds={4 * FULL_S}")),
+        Application("single requests", "", ("-callers=1", f"-seconds={2 * FULL_S}")),
+        Application("batches", ""),
+        Application("zstd", "", ("-codec=zstd",)),
+    ),
+    runs_max=72,
 )
+_SHARE_WARM_UP = WarmUp((ShareWorkers(10, 6),), runs_max=36)
 #: A cluster is warm when JIT compilation takes less than this fraction of its CPU time.
 _COMPILING_MAX = 0.1
-#: The time limit for warming up, as a multiple of the run duration.
-_WARM_UP_RUNS_MAX = 72
 
 
 class ClusterSet:
@@ -87,14 +101,14 @@ class ClusterSet:
         clusters.wait_in_sync(cluster)
         return cluster
 
-    def warm_up(self, seconds: float) -> None:
+    def warm_up(self, warm_up: WarmUp, seconds: float) -> None:
         """Run every warm-up workload on each cluster, and repeat while JIT compilation still uses much CPU."""
         for name in self._clusters:
             cluster = self.switch_to(name)
-            deadline = time.monotonic() + _WARM_UP_RUNS_MAX * seconds
+            deadline = time.monotonic() + warm_up.runs_max * seconds
             compiling = 1.0
             while compiling > _COMPILING_MAX and time.monotonic() < deadline:
-                compiling = mean(workload.run(cluster, seconds)[COMPILING] for workload in _WARM_UPS)
+                compiling = mean(workload.run(cluster, seconds)[COMPILING] for workload in warm_up.workloads)
                 progress(f"{name}: warming up, compiling took {compiling:.0%} of the nodes' processor time")
 
 
@@ -108,18 +122,22 @@ class Session:
         self.found = Results((OURS, THEIRS))
 
     def run(self, picked: Sequence[str]) -> None:
-        self._compare(TLS_OPENERS, [workload for workload in WITH_TLS if workload.name in picked])
-        self._compare(OPENERS, [workload for workload in (*ORDINARY, *OTHERS) if workload.name in picked])
+        for openers, warm_up, workloads in (
+            (TLS_OPENERS, _WRITE_WARM_UP, WITH_TLS),
+            (OPENERS, _WRITE_WARM_UP, (*ORDINARY, *OTHERS)),
+            (OPENERS, _SHARE_WARM_UP, SHARE_GROUPS),
+        ):
+            self._compare(openers, warm_up, [workload for workload in workloads if workload.name in picked])
         if START.name in picked:
             self._measure(START.name, lambda name: START.run(OPENERS[name]))
 
-    def _compare(self, openers: Mapping[str, Opener], workloads: Sequence[Workload]) -> None:
+    def _compare(self, openers: Mapping[str, Opener], warm_up: WarmUp, workloads: Sequence[Workload]) -> None:
         """Measure `workloads` on one pair of clusters."""
         if not workloads:
             return
         with ExitStack() as stack:
             cluster_set = ClusterSet({name: openers[name] for name in self._names}, stack)
-            cluster_set.warm_up(self._seconds)
+            cluster_set.warm_up(warm_up, self._seconds)
             for workload in workloads:
                 self._measure(workload.name, partial(self._run, workload, cluster_set), cluster_set.unpaused)
 
@@ -200,13 +218,13 @@ def load_earlier() -> Results:
 
 
 def main() -> None:
-    workloads = {workload.name: workload.about for workload in (*ORDINARY, *WITH_TLS, *OTHERS, START)}
+    workloads = {workload.name: workload.about for workload in (*ORDINARY, *WITH_TLS, *OTHERS, *SHARE_GROUPS, START)}
     options = parse(workloads)
     if options.list:
         print("\n".join(f"{name:18} {about}" for name, about in workloads.items()))
         return
     if options.page:
-        for page in pages.update(load_earlier(), _ORDINARY, tools.ROOT):
+        for page in pages.update(load_earlier(), _ORDINARY, _SHARE_GROUPS, tools.ROOT):
             print(f"wrote {page}")
         return
     before = load_earlier() if options.add else Results((OURS, THEIRS))

@@ -7,19 +7,36 @@ from statistics import median
 from results import SECTIONS, Results, Row, heads, number, rows
 
 BEGIN = "<!-- `make bench PAGE=1` writes from here -->"
+BEGIN_SHARE_GROUPS = "<!-- `make bench PAGE=1` writes share groups from here -->"
 END = "<!-- to here -->"
 
 
-def update(results: Results, ordinary: Collection[str], root: Path) -> list[Path]:
-    """Replace the text between the markers in both pages and return their paths. `ordinary` workloads come first."""
-    contents = {root / "docs" / "performance.md": full(results, ordinary), root / "README.md": short(results, ordinary)}
-    for page, content in contents.items():
-        before, _, rest = page.read_text().partition(BEGIN)
+def update(results: Results, ordinary: Collection[str], share_groups: Collection[str], root: Path) -> list[Path]:
+    """Replace the text between the markers in both pages, and return the paths that were written.
+
+    `ordinary` workloads come first. `share_groups` have a table of their own. A part without results is kept.
+    """
+    performance = root / "docs" / "performance.md"
+    shared, others = results.only(share_groups), results.only(results.rounds.keys() - set(share_groups))
+    parts = []
+    if others.rounds:
+        parts += [(performance, BEGIN, full(others, ordinary)), (root / "README.md", BEGIN, short(others, ordinary))]
+    if shared.rounds:
+        parts.append((performance, BEGIN_SHARE_GROUPS, one_table(shared)))
+    for page, begin, content in parts:
+        before, _, rest = page.read_text().partition(begin)
         _, end, behind = rest.partition(END)
         if not end:
-            raise ValueError(f"{page} lacks the marks {BEGIN} and {END}")
-        page.write_text(f"{before}{BEGIN}\n{content}\n{END}{behind}")
-    return list(contents)
+            raise ValueError(f"{page} lacks the marks {begin} and {END}")
+        page.write_text(f"{before}{begin}\n{content}\n{END}{behind}")
+    return list(dict.fromkeys(page for page, _, _ in parts))
+
+
+def one_table(results: Results) -> str:
+    """Return the setup, and a table with all figures of each workload together."""
+    order = list({**results.about, **results.rounds})
+    found = [row for section in SECTIONS for row in rows(results, section)]
+    return f"{results.made}\n\n{_details(results, sorted(found, key=lambda row: order.index(row.workload)))}"
 
 
 def full(results: Results, ordinary: Collection[str]) -> str:

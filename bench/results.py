@@ -1,8 +1,8 @@
 """Benchmark results: medians, ranges and ratios, as a terminal table and as JSON."""
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from statistics import median
 
@@ -23,6 +23,8 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "first_record_s": "s to the first acknowledged record",
         "idle_mb": "MB a node, idle",
         "loaded_mb": "MB a node, after 1.5 million records",
+        "before_mb": "MB a node, before",
+        "after_mb": "MB a node, after a million records",
         "silence_s": "s without an acknowledgement",
     },
 }
@@ -52,6 +54,9 @@ class Results:
     def values(self, workload: str, cluster: str, figure: str) -> list[float]:
         """Return the figure's value from each round that has it."""
         return [each[figure] for each in self.rounds[workload].get(cluster, []) if figure in each]
+
+    def only(self, workloads: Collection[str]) -> "Results":
+        return replace(self, rounds={name: rounds for name, rounds in self.rounds.items() if name in workloads})
 
     def replaced_by(self, newer: "Results") -> "Results":
         """Return these results, with the workloads in `newer` replacing the old ones."""

@@ -26,6 +26,7 @@ var (
 	workers = flag.Int("workers", 1, "members of the group")
 	seconds = flag.Float64("seconds", 3, "the limit of each measurement")
 	backlog = flag.Int64("backlog", 1_000_000, "records for the measurement of the rate")
+	finish  = flag.Bool("finish", false, "after that measurement, wait until the whole backlog is delivered")
 
 	started   = time.Now()
 	delivered atomic.Int64
@@ -40,6 +41,8 @@ const (
 	valueSize = 100
 	// Apache Kafka assigns partitions with the second heartbeat, and moves them with the third.
 	settle = 11 * time.Second
+	// The time that -finish may take.
+	finishLimit = 2 * time.Minute
 )
 
 func connect(options ...kgo.Opt) *kgo.Client {
@@ -111,10 +114,18 @@ func drain(limit time.Duration) float64 {
 	delivered.Store(0)
 	began := time.Now()
 	gate.Unlock()
-	for delivered.Load() < *backlog && time.Since(began) < limit {
-		time.Sleep(time.Millisecond)
-	}
+	awaitBacklog(limit)
 	return float64(delivered.Load()) / time.Since(began).Seconds()
+}
+
+// awaitBacklog returns whether the whole backlog is delivered within the limit.
+func awaitBacklog(limit time.Duration) bool {
+	for began := time.Now(); delivered.Load() < *backlog; time.Sleep(time.Millisecond) {
+		if time.Since(began) > limit {
+			return false
+		}
+	}
+	return true
 }
 
 func main() {
@@ -129,6 +140,9 @@ func main() {
 	trickle(settle, false)
 	trickle(limit, true)
 	rate := drain(limit)
+	if *finish && !awaitBacklog(finishLimit) {
+		log.Fatalf("only %d of %d records were delivered in %v", delivered.Load(), *backlog, finishLimit)
+	}
 	for _, client := range clients {
 		running.Go(client.Close)
 	}

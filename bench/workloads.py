@@ -285,6 +285,8 @@ class ShareWorkers:
 
     workers: int
     partitions: int
+    #: Whether the whole backlog of a million records is delivered, with a node's memory measured before and after.
+    measures_memory: bool = False
 
     @property
     def name(self) -> str:
@@ -298,11 +300,13 @@ class ShareWorkers:
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         with new_topic(cluster, self.partitions) as topic:
             options = (f"-brokers={cluster.bootstrap}", f"-topic={topic}", f"-workers={self.workers}")
-            command = [str(tools.WORKERS), *options, f"-seconds={seconds}"]
+            command = [str(tools.WORKERS), *options, f"-seconds={seconds}", f"-finish={self.measures_memory}"]
+            before_mb, used = _memory_of_a_node(cluster), CpuUsage(cluster)
             done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
             if done.returncode:
                 raise RuntimeError(f"the workers say: {done.stderr[-1000:]}")
-            return json.loads(done.stdout)
+            memory = {"before_mb": before_mb, "after_mb": _memory_of_a_node(cluster)} if self.measures_memory else {}
+            return {**json.loads(done.stdout), **memory, COMPILING: used.compiling_share()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -360,6 +364,12 @@ ORDINARY = (
 )
 #: These run on separate clusters.
 WITH_TLS = (Application("app-tls", "about 200 B, TLS for clients and between nodes"),)
+#: So do these, because they need another warm-up.
+SHARE_GROUPS = tuple(
+    ShareWorkers(workers, partitions, measures_memory=(workers, partitions) == (10, 6))
+    for partitions in (1, 6)
+    for workers in (100, 10, 1)
+)
 #: In run order. The kill comes late, because a restarted JVM is cold.
 OTHERS: tuple[Workload, ...] = (
     Application("large-records", "about 64 KB, franz-go", ("-size=64000",)),
@@ -374,7 +384,6 @@ OTHERS: tuple[Workload, ...] = (
     # Many producers warm a cluster up faster than one.
     Transactions(50),
     Transactions(1),
-    *(ShareWorkers(workers, partitions) for partitions in (1, 6) for workers in (100, 10, 1)),
     Application("partitions-1000", "about 200 B, 1,000 partitions, franz-go", partitions=1000),
     Kill(),
 )
@@ -415,16 +424,23 @@ class CpuUsage:
     def per(self, records: Records) -> dict[str, float]:
         """Return the CPU time in seconds per gigabyte of values and in microseconds per record."""
         time.sleep(_REST_S)
-        compiling_s = max(usage.compiling_s(self._pids) - self._compiling_s, 0)
-        nodes_s = usage.cpu_s(self._pids) - self._nodes_s - compiling_s
+        nodes_s, _ = self._nodes_and_compiling_s()
         clients_s = _clients_s() - self._clients_s
         return {
-            COMPILING: compiling_s / (nodes_s + compiling_s) if compiling_s else 0,
+            COMPILING: self.compiling_share(),
             "nodes_cpu_s_gb": nodes_s / records.megabytes * 1e3,
             "clients_cpu_s_gb": clients_s / records.megabytes * 1e3,
             "nodes_cpu_us_record": nodes_s / records.count * 1e6,
             "clients_cpu_us_record": clients_s / records.count * 1e6,
         }
+
+    def compiling_share(self) -> float:
+        nodes_s, compiling_s = self._nodes_and_compiling_s()
+        return compiling_s / (nodes_s + compiling_s) if compiling_s else 0
+
+    def _nodes_and_compiling_s(self) -> tuple[float, float]:
+        compiling_s = max(usage.compiling_s(self._pids) - self._compiling_s, 0)
+        return usage.cpu_s(self._pids) - self._nodes_s - compiling_s, compiling_s
 
 
 def _throughput(records: Records, took_s: float, used: CpuUsage) -> Figures:

@@ -62,12 +62,32 @@ def test_results_replace_only_the_text_between_the_markers(tmp_path: Path) -> No
     (tmp_path / "docs").mkdir()
     for name in ("README.md", "docs/performance.md"):
         (tmp_path / name).write_text(f"before\n{pages.BEGIN}\nold\n{pages.END}\nbehind\n")
-    for page in pages.update(measured(), ["write-1k"], tmp_path):
+    for page in pages.update(measured(), ["write-1k"], [], tmp_path):
         text = page.read_text()
         assert text.startswith(f"before\n{pages.BEGIN}\n")
         assert text.endswith(f"|\n{pages.END}\nbehind\n")
         assert "old" not in text
     assert "| 1 KiB | 400 | 5.0 x | 0.25 x |" in (tmp_path / "README.md").read_text()
+
+
+def test_results_of_share_groups_alone_keep_the_other_tables(tmp_path: Path) -> None:
+    page = tmp_path / "docs" / "performance.md"
+    page.parent.mkdir()
+    others = f"{pages.BEGIN}\nkept\n{pages.END}\n{pages.BEGIN_SHARE_GROUPS}\n"
+    page.write_text(f"{others}old\n{pages.END}\n")
+    found = Results(("Ours", "Theirs"), made="Later.")
+    for name in ("share-1", "share-10"):
+        found.add(name, "Ours", {"records_s": 7, "read_p50_ms": 2})
+    assert pages.update(found, ["write-1k"], ["share-1", "share-10"], tmp_path) == [page]
+    assert page.read_text() == (
+        f"{others}Later.\n\n"
+        "|  |  | Ours | Theirs |\n"
+        "| --- | --- | --- | --- |\n"
+        "| share-1 | records/s | 7.00 | - |\n"
+        "|  | ms read, p50 | 2.00 | - |\n"
+        "| share-10 | records/s | 7.00 | - |\n"
+        f"|  | ms read, p50 | 2.00 | - |\n{pages.END}\n"
+    )
 
 
 def test_saved_results_are_read_back(tmp_path: Path) -> None:
