@@ -23,6 +23,7 @@ from cluster.metadata.records import ResourceType
 #: - 4: the features `share.version` and `streams.version`, the keys of their groups, of monitoring and of repair.
 RULES: Final = 4
 SECURITY_RULES: Final = 3
+RESTORE_RULES: Final = 4
 _SHARE_RULES: Final = 4
 #: Broker keys that were not dynamic under rules version 0.
 _STATIC_UNDER_RULES_0: Final = frozenset(

@@ -1,9 +1,10 @@
 """Allocate producer ids to brokers in blocks, so that brokers need not request each id (KIP-730). No I/O."""
 
 from cluster.errors import ErrorCode
-from cluster.metadata.commands import AllocateProducerIds
+from cluster.metadata.commands import AllocateProducerIds, ReserveProducerIds
 from cluster.metadata.records import ProducerIdsRecord
 from cluster.metadata.results import ProducerIdBlock
+from controller.config_rules import RESTORE_RULES
 from controller.decision import Context, Decision, current_broker, reject, with_cause
 
 BLOCK_SIZE = 1000
@@ -23,3 +24,17 @@ def decide_allocate_producer_ids(context: Context, command: AllocateProducerIds)
         result=ProducerIdBlock(first_producer_id=first, count=BLOCK_SIZE),
         records=(with_cause(record, f"broker {broker.broker_id} requested a block of producer ids"),),
     )
+
+
+def decide_reserve_producer_ids(context: Context, command: ReserveProducerIds) -> Decision:
+    """Skip the ids below `next_producer_id`. This is rejected once a broker has a block, which it would go on using."""
+    if context.stamp.rules < RESTORE_RULES:
+        return reject(ErrorCode.UNSUPPORTED_VERSION, "a node runs an earlier release, which cannot restore a backup")
+    if not 0 < command.next_producer_id <= PRODUCER_ID_MAX - BLOCK_SIZE:
+        return reject(ErrorCode.INVALID_REQUEST, f"{command.next_producer_id} cannot be the next producer id")
+    if context.image.next_producer_id == command.next_producer_id:
+        return Decision()
+    if context.image.next_producer_id:
+        return reject(ErrorCode.POLICY_VIOLATION, "the cluster is not new: it has handed out producer ids")
+    record = ProducerIdsRecord(next_producer_id=command.next_producer_id)
+    return Decision(records=(with_cause(record, "an operator restored a backup"),))

@@ -324,6 +324,13 @@ class AllocateProducerIds(CommandOf[ProducerIdBlock]):
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
+class ReserveProducerIds(CommandOf[Done]):
+    """Make a new cluster hand out producer ids from `next_producer_id` on, because a backup holds lower ones."""
+
+    next_producer_id: int
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
 class UpdateFeature(CommandOf[Done]):
     """Set a feature to a level that every registered broker supports."""
 
@@ -398,6 +405,7 @@ Command = (
     | ReplaceConfigs
     | ElectLeaders
     | AllocateProducerIds
+    | ReserveProducerIds
     | UpdateFeature
     | AlterPartitionReassignments
     | CreateAcls

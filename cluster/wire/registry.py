@@ -9,6 +9,7 @@ from typing import Final
 from cluster.wire.messages import (
     acls,
     api_versions,
+    backup,
     cluster_admin,
     configs,
     consumer_groups,
@@ -112,6 +113,10 @@ APIS: Final = MappingProxyType(
             share_groups.DESCRIBE_SHARE_GROUP_OFFSETS,
             share_groups.ALTER_SHARE_GROUP_OFFSETS,
             share_groups.DELETE_SHARE_GROUP_OFFSETS,
+            backup.EXPORT_METADATA,
+            backup.HOLD_COMMITS,
+            backup.RESTORE_METADATA,
+            backup.RESTORE_BATCHES,
         )
     }
 )

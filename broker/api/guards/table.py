@@ -25,7 +25,7 @@ from broker.api.guards.access import AccessControl
 from broker.api.guards.common import Guard, guarded, require, require_on_cluster
 from broker.requests.registry import ApiTable
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.wire.messages import share_fetch, share_groups, share_state
+from cluster.wire.messages import backup, share_fetch, share_groups, share_state
 from cluster.wire.messages.acls import CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS
 from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.cluster_admin import (
@@ -170,6 +170,11 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     DESCRIBE_QUORUM: (require_on_cluster(_DESCRIBE),),
     UPDATE_FEATURES: (require_on_cluster(_ALTER),),
     UNREGISTER_BROKER: (require_on_cluster(_ALTER),),
+    # Backup and restore. Whoever may alter the cluster can grant themselves every other right.
+    backup.EXPORT_METADATA: (require_on_cluster(_ALTER),),
+    backup.HOLD_COMMITS: (require_on_cluster(_ALTER),),
+    backup.RESTORE_METADATA: (require_on_cluster(_ALTER),),
+    backup.RESTORE_BATCHES: (require_on_cluster(_ALTER),),
     # Users, ACLs and quotas.
     DESCRIBE_ACLS: (require_on_cluster(_DESCRIBE),),
     CREATE_ACLS: (require_on_cluster(_ALTER, error_responses.create_acls_error),),

@@ -15,6 +15,7 @@ from cluster.metadata.commands import (
     CreateTopics,
     FenceBroker,
     NewTopic,
+    ReserveProducerIds,
     UnregisterBroker,
     UpdateFeature,
 )
@@ -195,6 +196,16 @@ def test_producer_ids_come_in_blocks_that_never_overlap() -> None:
     world.start(1, 2)
     blocks = [world.do(AllocateProducerIds(broker_id=n, broker_epoch=world.epoch(n))) for n in (1, 2, 1)]
     assert blocks == [ProducerIdBlock(first_producer_id=first, count=1000) for first in (0, 1000, 2000)]
+
+
+def test_producer_ids_can_be_reserved_only_until_a_broker_has_a_block() -> None:
+    world = World()
+    world.start(1)
+    assert isinstance(world.run(ReserveProducerIds(next_producer_id=PRODUCER_ID_MAX)), CommandFailed)
+    for _ in range(2):
+        assert world.run(ReserveProducerIds(next_producer_id=5001)) == Done()
+    assert world.do(AllocateProducerIds(broker_id=1, broker_epoch=world.epoch(1))).first_producer_id == 5001
+    assert world.run(ReserveProducerIds(next_producer_id=9000)).error_code is ErrorCode.POLICY_VIOLATION
 
 
 def test_allocation_fails_when_producer_ids_are_exhausted() -> None:

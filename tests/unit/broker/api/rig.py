@@ -143,6 +143,9 @@ class Replicas:
     def append_as_coordinator(self, partition: Partition, batches: bytearray | memoryview, wall_ms: int) -> AppendInfo:
         return partition.append(batches, ACKS_ALL, wall_ms, origin=AppendOrigin.COORDINATOR)
 
+    def append_restored(self, partition, batches, previous_end_offset, log_start_offset):
+        return partition.append_restored(batches, previous_end_offset, log_start_offset)
+
     def read(
         self, partition: Partition, offset: int, max_bytes: int, limit_offset: int, *, min_one_batch: bool
     ) -> LogSlice:

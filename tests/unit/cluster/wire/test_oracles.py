@@ -14,6 +14,7 @@ from kio.serial import entity_reader, entity_writer
 from cluster.ids import ZERO_UUID
 from cluster.wire.codec import decode_message, encode_message
 from cluster.wire.messages.api_versions import ApiVersionsResponse
+from cluster.wire.messages.backup import EXPORT_METADATA
 from cluster.wire.messages.groups import PRIVATE_TAG, DescribeGroupsRequest, DescribeGroupsResponse
 from cluster.wire.registry import APIS
 from cluster.wire.schema import Column, Message, Request, Response, Struct, columns
@@ -30,7 +31,7 @@ _KAFKA_PYTHON_MODULES = ("admin", "consumer", "metadata", "producer", "sasl")
 #: API keys that kafka-python has no messages for.
 _UNKNOWN_TO_KAFKA_PYTHON = {38, 39, 40, 41, 64, 68, 69, *range(76, 80), *range(83, 93)}
 _TABLES: list[type[Request[Any]] | type[Response]] = [
-    message for api in APIS.values() for message in (api.request, api.response)
+    message for api in APIS.values() if api.key < EXPORT_METADATA.key for message in (api.request, api.response)
 ]
 
 

@@ -12,7 +12,7 @@ from cluster.ids import Uuid
 from cluster.metadata.records import ResourceType
 from cluster.records.record import NewRecord, build_batch
 from cluster.security.acls import CLUSTER_NAME, AclOperation, AclResourceType
-from cluster.wire.messages import cluster_admin, consumer_groups, share_fetch, share_groups, share_state
+from cluster.wire.messages import backup, cluster_admin, consumer_groups, share_fetch, share_groups, share_state
 from cluster.wire.messages.acls import (
     AclCreation,
     CreateAclsRequest,
@@ -465,6 +465,10 @@ def _the_cluster() -> Iterator[VerificationParams]:
         (DeleteAclsRequest(filters=[DeleteAclsFilter(**nothing)]), 3),
         (DescribeUserScramCredentialsRequest(users=[]), 0),
         (AlterUserScramCredentialsRequest(deletions=[ScramCredentialDeletion(name="x", mechanism=1)]), 0),
+        (backup.ExportMetadataRequest(), 0),
+        (backup.HoldCommitsRequest(), 0),
+        (backup.RestoreMetadataRequest(), 0),
+        (backup.RestoreBatchesRequest(), 0),
         (DescribeClientQuotasRequest(), 1),
         (AlterClientQuotasRequest(entries=[quota], validate_only=True), 1),
     )

@@ -121,6 +121,8 @@ def over_the_wire(request, version):
     for topic in getattr(received, "topic_data", ()):
         for partition in topic.partition_data:
             partition.records = bytes(partition.records)
+    if hasattr(received, "records"):
+        received.records = bytes(received.records)
     return received
 
 

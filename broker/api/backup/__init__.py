@@ -1,0 +1,1 @@
+"""The private APIs that `blumfeld backup` and `blumfeld restore` use."""

@@ -1,0 +1,115 @@
+"""HoldCommits (21001): for a moment, this broker's transaction coordinators accept no commit.
+
+The response waits until the commits that were accepted before are complete. While all brokers hold commits, every
+transaction is therefore committed in all of its partitions or in none. A backup reads the end offsets in that moment.
+Producers get a retriable error, and can go on writing and aborting. A hold expires by itself. Ending it succeeds only
+if it has lasted until then and no coordinator has moved.
+"""
+
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
+
+from broker.metadata.cluster_view import Images
+from broker.requests.registry import ApiTable, Handle, serves
+from broker.requests.responses import HandlerResult, RequestContext, await_response
+from cluster.errors import ErrorCode
+from cluster.ids import Uuid
+from cluster.seams import Clock
+from cluster.topic_names import TRANSACTION_STATE
+from cluster.wire.messages.backup import HOLD_COMMITS, HoldCommitsRequest, HoldCommitsResponse
+from cluster.wire.messages.transactions import (
+    END_TXN,
+    LIST_TRANSACTIONS,
+    EndTxnRequest,
+    EndTxnResponse,
+    ListTransactionsRequest,
+    ListTransactionsResponse,
+)
+
+HOLD_MS_MAX: Final = 10_000
+HOLDS_MAX: Final = 16
+_POLL_MS: Final = 5
+#: How often the coordinators are asked whether their transactions have ended.
+_POLLS_MAX: Final = 200
+#: An accepted commit may be queued behind an abort, so aborts are waited for too.
+_ENDING: Final = ("PrepareCommit", "PrepareAbort")
+
+
+class _Hold(NamedTuple):
+    until_ms: int
+    #: The leader epochs of the transaction log's partitions when the hold began.
+    coordinator_epochs: list[int]
+
+
+class CommitHoldsApi:
+    def __init__(self, *, images: Images, clock: Clock) -> None:
+        self._images = images
+        self._clock = clock
+        self._holds: dict[Uuid, _Hold] = {}
+        self._list_transactions: Handle | None = None
+
+    def install(self, table: ApiTable) -> None:
+        """Make the table's EndTxn, if it has one, reject commits during a hold. Call this before it is guarded."""
+        end_txn = table.get(END_TXN.key)
+        if end_txn is None:
+            return
+
+        def handle(request: EndTxnRequest, context: RequestContext) -> HandlerResult[Any]:
+            if self._holds:
+                self._expire()
+            if self._holds and request.committed:
+                return EndTxnResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+            return end_txn.handle(request, context)
+
+        table[END_TXN.key] = replace(end_txn, handle=handle)
+        self._list_transactions = table[LIST_TRANSACTIONS.key].handle
+
+    @serves(HOLD_COMMITS, "0")
+    def hold_commits(self, request: HoldCommitsRequest, context: RequestContext) -> HandlerResult[HoldCommitsResponse]:
+        self._expire()
+        if request.duration_ms == 0:
+            return self._end(request.hold_id)
+        if not 0 < request.duration_ms <= HOLD_MS_MAX:
+            return _error(ErrorCode.INVALID_REQUEST, f"commits can be held for at most {HOLD_MS_MAX} ms")
+        if len(self._holds) >= HOLDS_MAX:
+            return _error(ErrorCode.THROTTLING_QUOTA_EXCEEDED, f"{HOLDS_MAX} other backups are holding commits")
+        hold = _Hold(self._clock.now_ms() + request.duration_ms, self._coordinator_epochs())
+        self._holds.setdefault(request.hold_id, hold)
+        return self._wait_for_ending_transactions(context)
+
+    async def _wait_for_ending_transactions(self, context: RequestContext) -> HoldCommitsResponse:
+        """Wait until each transactional id has been seen in a state other than ending. It cannot commit afterwards."""
+        if self._list_transactions is None:
+            return HoldCommitsResponse()
+        ending: set[str] | None = None
+        for _ in range(_POLLS_MAX):
+            request = ListTransactionsRequest(state_filters=_ENDING)
+            listed: ListTransactionsResponse = await await_response(self._list_transactions(request, context))
+            if listed.error_code:
+                return _error(ErrorCode(listed.error_code), "a transaction coordinator is not ready")
+            names = {each.transactional_id for each in listed.transaction_states}
+            ending = names if ending is None else ending & names
+            if not ending:
+                return HoldCommitsResponse()
+            await self._clock.sleep_ms(_POLL_MS)
+        return _error(ErrorCode.CONCURRENT_TRANSACTIONS, "a transaction is still waiting for its markers")
+
+    def _end(self, hold_id: Uuid) -> HoldCommitsResponse:
+        hold = self._holds.pop(hold_id, None)
+        if hold is None:
+            return _error(ErrorCode.REQUEST_TIMED_OUT, "the hold on commits has expired")
+        if hold.coordinator_epochs != self._coordinator_epochs():
+            return _error(ErrorCode.NOT_COORDINATOR, "a transaction coordinator moved while commits were held")
+        return HoldCommitsResponse()
+
+    def _expire(self) -> None:
+        now_ms = self._clock.now_ms()
+        self._holds = {hold_id: hold for hold_id, hold in self._holds.items() if now_ms < hold.until_ms}
+
+    def _coordinator_epochs(self) -> list[int]:
+        topic = self._images.image.topic(TRANSACTION_STATE)
+        return [] if topic is None else [partition.leader_epoch for partition in topic.partitions]
+
+
+def _error(code: ErrorCode, message: str) -> HoldCommitsResponse:
+    return HoldCommitsResponse(error_code=code, error_message=message)
