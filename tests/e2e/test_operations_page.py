@@ -29,6 +29,7 @@ def run_section(directory, heading):
         ("Adding and removing brokers", "unregistered broker 4"),
         ("A full disk", "clicks/0 begins at offset 0"),
         ("Damage", "no damage is known"),
+        ("Backup", "order 1\norder 2\n"),
         ("Lost disks", "first\n"),
     ],
 )

@@ -1,0 +1,1 @@
+"""Backup of a running Blumfeld cluster into a folder, and its restore into a new cluster."""

@@ -1,0 +1,159 @@
+"""The requests of backup and restore that `Admin` does not have. All methods raise KafkaError."""
+
+import asyncio
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final
+
+from client.admin.admin import Admin
+from client.admin.group_offsets import group_offsets
+from client.backup.folder import CHUNK_BYTES
+from client.backup.manifest import BackupError, GroupOffsets
+from client.errors import failure
+from client.network.client import Cluster
+from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC
+from client.offsets import OffsetAndTimestamp
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.commands import AlterScramCredentials, UserCredential
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.serde import codec
+from cluster.metadata.snapshot import MetadataSnapshot, image_of
+from cluster.seams import Buffer
+from cluster.wire.messages.backup import (
+    ExportMetadataRequest,
+    HoldCommitsRequest,
+    RestoreBatchesRequest,
+    RestoreMetadataRequest,
+)
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+
+_READ_RETRIABLE: Final = TRANSIENT | {ErrorCode.REQUEST_TIMED_OUT}
+#: Sending a restore request twice does no harm, so an unknown outcome is retried too.
+_WRITE_RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {
+    ErrorCode.REQUEST_TIMED_OUT,
+    ErrorCode.NOT_ENOUGH_REPLICAS,
+    ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+}
+
+
+class BackupAdmin(Admin):
+    """`Admin` with the private APIs for backups, and with Fetch for whole batches."""
+
+    @property
+    def cluster(self) -> Cluster:
+        return self._cluster
+
+    async def export_metadata(self, node_id: int | None = None) -> tuple[str, MetadataImage]:
+        """Return the cluster's fingerprint, and its metadata without brokers."""
+        deadline = self._cluster.deadline()
+        try:
+            response = await self._cluster.retrying(
+                lambda: self._call(node_id, ExportMetadataRequest(), deadline), deadline
+            )
+        except KafkaError as error:
+            if error.code is ErrorCode.UNSUPPORTED_VERSION:
+                raise BackupError("backup and restore need Blumfeld 0.3 or later on every broker") from None
+            raise
+        if response.error_code:
+            raise failure(response.error_code, "backup and restore need Alter on the cluster", response.error_message)
+        try:
+            return response.fingerprint, image_of(codec(MetadataSnapshot).decode(bytes(response.snapshot)))
+        except ValueError as error:
+            raise failure(ErrorCode.CORRUPT_MESSAGE, "the cluster's metadata", str(error)) from None
+
+    async def hold_commits(self, node_ids: Collection[int], hold_id: Uuid, duration_ms: int, timeout_ms: int) -> None:
+        """Begin a hold on these brokers, or end it if `duration_ms` is 0. All are asked even if one fails."""
+        deadline = self._cluster.deadline(timeout_ms)
+
+        async def hold(node_id: int) -> None:
+            response = await self._call(node_id, HoldCommitsRequest(hold_id=hold_id, duration_ms=duration_ms), deadline)
+            if response.error_code:
+                raise failure(response.error_code, f"broker {node_id}", response.error_message)
+
+        for result in await asyncio.gather(*map(hold, node_ids), return_exceptions=True):
+            if result is not None:
+                raise result
+
+    async def offsets_at(
+        self, partitions: Iterable[TopicPartition], timestamp: int
+    ) -> dict[TopicPartition, OffsetAndTimestamp]:
+        """Like `list_offsets`, but raise the first error."""
+        found = {}
+        for key, result in (await self.list_offsets(dict.fromkeys(partitions, timestamp))).items():
+            if isinstance(result, KafkaError):
+                raise result
+            found[key] = result
+        return found
+
+    async def all_group_offsets(self) -> Mapping[str, GroupOffsets]:
+        """Return the offsets of every group that has some."""
+        is_share = {group.group_id: group.type.lower() == "share" for group in await self.list_groups()}
+        results = await self._for_each(is_share, lambda name: group_offsets(self, name, share=is_share[name]))
+        groups = {}
+        for name, offsets in results.items():
+            if isinstance(offsets, KafkaError):
+                if offsets.code is not ErrorCode.GROUP_ID_NOT_FOUND:
+                    raise offsets
+            elif offsets:
+                groups[name] = GroupOffsets(is_share=is_share[name], offsets=offsets)
+        return groups
+
+    async def fetch_batches(self, key: TopicPartition, topic_id: Uuid, offset: int, last_epoch: int) -> PartitionData:
+        """Fetch from the leader. Unless `last_epoch` is -1, it checks that its log has not diverged below `offset`."""
+        deadline = self._cluster.deadline()
+
+        async def attempt() -> PartitionData:
+            connection, leader_epoch = await self._cluster.leader_connection(key, deadline)
+            wanted = FetchPartition(
+                partition=key.partition,
+                current_leader_epoch=leader_epoch,
+                fetch_offset=offset,
+                last_fetched_epoch=last_epoch,
+                partition_max_bytes=CHUNK_BYTES,
+            )
+            request = FetchRequest(topics=[FetchTopic(topic=key.topic, topic_id=topic_id, partitions=[wanted])])
+            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+            data = next((each for topic in response.responses for each in topic.partitions), None)
+            if data is None or data.error_code:
+                code = response.error_code or ErrorCode.UNKNOWN_SERVER_ERROR if data is None else data.error_code
+                raise failure(code, f"{key.topic}/{key.partition} at offset {offset}")
+            return data
+
+        return await self._cluster.retrying(attempt, deadline, _READ_RETRIABLE)
+
+    async def restore_metadata(self, *, next_producer_id: int = -1, credentials: Sequence[UserCredential] = ()) -> None:
+        deadline = self._cluster.deadline()
+        request = RestoreMetadataRequest(
+            timeout_ms=self._broker_timeout_ms(deadline),
+            next_producer_id=next_producer_id,
+            credentials=codec(AlterScramCredentials).encode(AlterScramCredentials(credentials=tuple(credentials))),
+        )
+
+        async def attempt() -> None:
+            response = await self._call_controller(request, deadline)
+            if response.error_code:
+                raise failure(response.error_code, "restore", response.error_message)
+
+        await self._cluster.retrying(attempt, deadline, _WRITE_RETRIABLE)
+
+    async def restore_batches(
+        self, key: TopicPartition, topic_id: Uuid, batches: Buffer, *, previous_end_offset: int, log_start_offset: int
+    ) -> None:
+        """Append batches at their offsets, and wait until the in-sync replicas have them."""
+        deadline = self._cluster.deadline()
+        request = RestoreBatchesRequest(
+            timeout_ms=self._broker_timeout_ms(deadline),
+            topic_id=topic_id,
+            partition=key.partition,
+            log_start_offset=log_start_offset,
+            previous_end_offset=previous_end_offset,
+            records=batches,
+        )
+
+        async def attempt() -> None:
+            connection, _ = await self._cluster.leader_connection(key, deadline)
+            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+            if response.error_code:
+                raise failure(response.error_code, f"{key.topic}/{key.partition}", response.error_message)
+
+        await self._cluster.retrying(attempt, deadline, _WRITE_RETRIABLE)

@@ -1,0 +1,178 @@
+"""The manifest of a backup: everything but the records, and the files that hold those. No I/O.
+
+Its first line is `blumfeld-backup <format> <SHA-256 of the rest>`, and the rest is JSON.
+"""
+
+import base64
+import hashlib
+import json
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict, dataclass, fields
+from typing import Any, Final, TypeVar
+
+from client.offsets import OffsetAndMetadata
+from cluster.ids import TopicIdPartition, TopicPartition, format_uuid, parse_uuid
+from cluster.metadata.image import MetadataImage, TopicImage
+from cluster.metadata.serde import codec
+from cluster.metadata.snapshot import MetadataSnapshot, image_of, snapshot_of
+from cluster.topic_names import INTERNAL_TOPICS
+
+T = TypeVar("T")
+
+FORMAT: Final = 1
+MAGIC: Final = b"blumfeld-backup "
+BATCH_FILE_NAME: Final = re.compile(r"[0-9a-f]{24}\.log")
+_FIRST_LINE: Final = re.compile(MAGIC + rb"([0-9]{1,9}) ([0-9a-f]{64})\n")
+
+
+class BackupError(Exception):
+    """A backup or restore is refused or has failed. The message gives the cause and a fix."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BatchFile:
+    """A file of whole batches, as the partition's leader had them. It is never changed."""
+
+    name: str
+    size_bytes: int
+    sha256: str
+    #: The offset after its last batch, and the leader epoch of that batch.
+    end_offset: int
+    leader_epoch: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PartitionCopy:
+    """The offsets from `start_offset` to `end_offset` (exclusive) of a partition. The files may begin earlier."""
+
+    start_offset: int = 0
+    end_offset: int = 0
+    files: tuple[BatchFile, ...] = ()
+    is_compacted: bool = False
+    #: The size of the files after the last run that copied the whole partition.
+    first_size_bytes: int = 0
+
+    @property
+    def size_bytes(self) -> int:
+        return sum(file.size_bytes for file in self.files)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GroupOffsets:
+    """The committed offsets of a group, or the start offsets of a share group."""
+
+    is_share: bool
+    offsets: Mapping[TopicPartition, OffsetAndMetadata]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Manifest:
+    #: Identifies the cluster that was backed up.
+    fingerprint: str
+    #: When the end offsets were read, in ms since the Unix epoch.
+    taken_ms: int
+    metadata: MetadataImage
+    #: One entry for each of `user_partitions(metadata)`.
+    partitions: Mapping[TopicIdPartition, PartitionCopy]
+    groups: Mapping[str, GroupOffsets]
+
+    @property
+    def size_bytes(self) -> int:
+        return sum(copy.size_bytes for copy in self.partitions.values())
+
+
+def user_topics(metadata: MetadataImage) -> list[TopicImage]:
+    """Return the topics that a backup holds: all but those of the coordinators."""
+    return [metadata.topics[topic_id] for name, topic_id in metadata.topic_ids.items() if name not in INTERNAL_TOPICS]
+
+
+def user_partitions(metadata: MetadataImage) -> Iterator[tuple[TopicIdPartition, TopicPartition]]:
+    """Yield each partition of `user_topics`, by id and by name."""
+    for topic in user_topics(metadata):
+        for number in range(len(topic.partitions)):
+            yield TopicIdPartition(topic.topic_id, number), TopicPartition(topic.name, number)
+
+
+def render_manifest(manifest: Manifest) -> bytes:
+    content = {
+        "fingerprint": manifest.fingerprint,
+        "taken_ms": manifest.taken_ms,
+        "metadata": base64.b64encode(codec(MetadataSnapshot).encode(snapshot_of(manifest.metadata))).decode(),
+        "partitions": [
+            {"topic_id": format_uuid(key.topic_id), "partition": key.partition, **asdict(copy)}
+            for key, copy in manifest.partitions.items()
+        ],
+        "groups": [
+            {
+                "group_id": group_id,
+                "is_share": group.is_share,
+                "offsets": [[*key, at.offset, at.metadata] for key, at in group.offsets.items()],
+            }
+            for group_id, group in manifest.groups.items()
+        ],
+    }
+    body = json.dumps(content).encode() + b"\n"
+    return b"%s%d %s\n%s" % (MAGIC, FORMAT, hashlib.sha256(body).hexdigest().encode(), body)
+
+
+def parse_manifest(data: bytes) -> Manifest:
+    """Raises ValueError, with the reason, unless `data` is a whole and consistent manifest."""
+    first_line = _FIRST_LINE.match(data)
+    if first_line is None:
+        raise ValueError("it does not begin like a manifest")
+    if int(first_line[1]) != FORMAT:
+        raise ValueError(f"it has format {int(first_line[1])}, and this release reads format {FORMAT}")
+    body = data[first_line.end() :]
+    if hashlib.sha256(body).hexdigest().encode() != first_line[2]:
+        raise ValueError("its checksum does not match")
+    try:
+        manifest = _manifest(json.loads(body))
+    except (KeyError, TypeError, RecursionError) as error:
+        raise ValueError(f"it is malformed ({type(error).__name__}: {error})") from None
+    if manifest.partitions.keys() != {key for key, _ in user_partitions(manifest.metadata)}:
+        raise ValueError("its partitions are not those of its topics")
+    return manifest
+
+
+def _manifest(content: Any) -> Manifest:
+    return Manifest(
+        fingerprint=_typed(content["fingerprint"], str),
+        taken_ms=_typed(content["taken_ms"], int),
+        metadata=image_of(codec(MetadataSnapshot).decode(base64.b64decode(content["metadata"], validate=True))),
+        partitions={
+            TopicIdPartition(parse_uuid(_typed(item["topic_id"], str)), _typed(item["partition"], int)): _copy(item)
+            for item in content["partitions"]
+        },
+        groups={_typed(item["group_id"], str): _group(item) for item in content["groups"]},
+    )
+
+
+def _copy(item: Any) -> PartitionCopy:
+    files = tuple(BatchFile(**_plain_fields(BatchFile, each)) for each in item["files"])
+    copy = PartitionCopy(files=files, **_plain_fields(PartitionCopy, item))
+    if not all(BATCH_FILE_NAME.fullmatch(file.name) for file in files):
+        raise ValueError("it names a file that cannot belong to a backup")
+    if not 0 <= copy.start_offset <= copy.end_offset or any(file.end_offset > copy.end_offset for file in files):
+        raise ValueError("the offsets of a partition are out of order")
+    return copy
+
+
+def _group(item: Any) -> GroupOffsets:
+    offsets = {
+        TopicPartition(_typed(topic, str), _typed(number, int)): OffsetAndMetadata(_typed(at, int), _typed(text, str))
+        for topic, number, at, text in item["offsets"]
+    }
+    return GroupOffsets(is_share=_typed(item["is_share"], bool), offsets=offsets)
+
+
+def _plain_fields(cls: Any, item: Any) -> dict[str, Any]:
+    """Return the values in `item` for the number, text and flag fields of the dataclass `cls`."""
+    kinds: dict[str, Any] = {field.name: field.type for field in fields(cls)}
+    return {name: _typed(item[name], kind) for name, kind in kinds.items() if kind in (int, str, bool)}
+
+
+def _typed(value: object, kind: type[T]) -> T:
+    if type(value) is not kind or (isinstance(value, int) and abs(value) >= 2**63):
+        raise TypeError(f"a value is not a valid {kind.__name__}")
+    return value

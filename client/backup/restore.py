@@ -1,0 +1,249 @@
+"""Restores a backup into a new cluster. The backup and the cluster are checked before the first write."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final, TypeVar
+
+from client.admin.admin import ConfigChange, ConfigResource, CreatedTopic, NewTopic, ResourceType
+from client.backup.calls import BackupAdmin
+from client.backup.folder import Folder
+from client.backup.log_restore import restore_log
+from client.backup.manifest import BackupError, GroupOffsets, Manifest, user_partitions, user_topics
+from client.backup.progress import Progress, work_through
+from client.backup.survey import LogSurvey, survey_backup
+from client.offsets import LATEST
+from client.wording import count
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicIdPartition, TopicPartition
+from cluster.metadata import records
+from cluster.metadata.commands import UserCredential
+from cluster.metadata.image import MetadataImage
+
+T = TypeVar("T")
+
+#: New producer ids begin this far above those of the backup. Producers that got their id after the backup may still be
+#: running, and must not share it with a new one either.
+PRODUCER_ID_MARGIN: Final = 10**9
+#: The most topics, ACLs or credentials in one request, and the most partitions unless one topic has more.
+_ITEMS_PER_REQUEST: Final = 100
+_PARTITIONS_PER_REQUEST: Final = 500
+#: These topic configs name brokers of the old cluster.
+_THROTTLED_REPLICAS: Final = ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas")
+_MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestoreOptions:
+    #: None keeps each topic's replication factor, as far as there are brokers.
+    replicas: int | None = None
+    #: Configs that every topic gets in place of its own.
+    topic_configs: Mapping[str, str] = field(default_factory=dict)
+    skip_acls: bool = False
+
+
+class Restore:
+    """One restore. `prepare` and `write` raise BackupError, KafkaError and OSError."""
+
+    def __init__(
+        self, admin: BackupAdmin, folder: Folder, manifest: Manifest, options: RestoreOptions, progress: Progress
+    ) -> None:
+        self._admin = admin
+        self._folder = folder
+        self._manifest = manifest
+        self._source = manifest.metadata
+        self._options = options
+        self._progress = progress
+        self._target = MetadataImage()
+        self._topics: list[NewTopic] = []
+        self._created: dict[str, CreatedTopic] = {}
+        self._surveys: dict[TopicIdPartition, LogSurvey] = {}
+        #: The ways in which the restored cluster differs from the backup, as sentences.
+        self.notes: list[str] = []
+
+    async def prepare(self) -> None:
+        """Check the cluster and the whole backup, without changing anything."""
+        await self._check_is_new()
+        await self._check_authorizer()
+        self._plan_topics(len((await self._admin.describe_cluster()).brokers))
+        await self._create_topics(validate_only=True)
+        await self._set_cluster_defaults(validate_only=True)
+        self._surveys = await survey_backup(self._folder, self._manifest, self._progress)
+        await self._check_is_new()
+
+    async def write(self) -> None:
+        self._progress.begin("creating topics")
+        highest = max((survey.max_producer_id for survey in self._surveys.values()), default=-1)
+        next_producer_id = max(self._source.next_producer_id, highest + 1) + PRODUCER_ID_MARGIN
+        await self._admin.restore_metadata(next_producer_id=next_producer_id)
+        await self._set_cluster_defaults()
+        await self._create_topics()
+        self._admin.cluster.track(self._created)
+        self._progress.begin("restoring records", self._manifest.size_bytes)
+        await work_through(user_partitions(self._source), self._restore_log)
+        await self._check_logs()
+        self._progress.begin("restoring groups, users, quotas and ACLs")
+        await self._restore_group_configs()
+        await work_through(self._manifest.groups.items(), self._restore_group)
+        await self._restore_users()
+        for entity, limits in self._source.client_quotas.items():
+            names = {part.kind: None if part.is_default else part.name for part in entity.parts}
+            await self._admin.alter_client_quotas(names, limits)
+        # ACLs come last, because they may take rights from the user who restores.
+        for acls in _sliced([] if self._options.skip_acls else sorted(self._source.acls)):
+            _raise_first((await self._admin.create_acls(acls)).values())
+
+    # Checks.
+
+    async def _check_is_new(self) -> None:
+        _, self._target = await self._admin.export_metadata()
+        topics = user_topics(self._target)
+        if topics or self._target.next_producer_id:
+            reason = f"it has the topic {topics[0].name}" if topics else "producers or a restore have used it"
+            raise BackupError(f"the cluster is not new: {reason} -> restore into a cluster with empty data directories")
+
+    async def _check_authorizer(self) -> None:
+        if not self._source.acls or self._options.skip_acls:
+            return
+        try:
+            await self._admin.describe_acls()
+        except KafkaError as error:
+            if error.code is not ErrorCode.SECURITY_DISABLED:
+                raise
+            raise BackupError(
+                f"the backup has {count(len(self._source.acls), 'ACL')}, but the cluster has no authorizer, so "
+                "everyone could read its records -> set authorizer.class.name, or accept that with --skip-acls"
+            ) from None
+
+    async def _check_logs(self) -> None:
+        """Check that no other client has written, and note what the restored logs will not keep as it was."""
+        partitions = dict(user_partitions(self._source))
+        ends = await self._admin.offsets_at(partitions.values(), LATEST)
+        now_ms, expired = self._admin.cluster.clock.wall_ms(), set()
+        for key, name in partitions.items():
+            survey = self._surveys[key]
+            expected = self._manifest.partitions[key].end_offset + len(survey.open_transactions)
+            if ends[name].offset != expected:
+                raise BackupError(
+                    f"{name.topic}/{name.partition} ends at offset {ends[name].offset} instead of {expected}: "
+                    "another client wrote to it"
+                )
+            config = {entry.name: entry.value or "" for entry in self._created[name.topic].configs}
+            retention_ms = int(config["retention.ms"]) if "delete" in config.get("cleanup.policy", "") else -1
+            if retention_ms >= 0 and 0 <= survey.max_timestamp < now_ms - retention_ms:
+                expired.add(name.topic)
+        if producers := {each for survey in self._surveys.values() for each in survey.open_transactions}:
+            self.notes.append(f"aborted {count(len(producers), 'transaction')} that the backup found open")
+        if expired:
+            self.notes.append(
+                f"retention is about to delete whole partitions of {_some(expired)}, which are older than retention.ms "
+                "-> to keep them, restore with --set retention.ms=-1"
+            )
+
+    # Topics and configs.
+
+    def _plan_topics(self, brokers: int) -> None:
+        reduced = set()
+        for topic in user_topics(self._source):
+            original = max(len(each.replicas) - len(each.adding_replicas) for each in topic.partitions)
+            replicas = self._options.replicas or min(original, brokers)
+            if replicas < original and self._options.replicas is None:
+                reduced.add(topic.name)
+            own = self._source.topic_config(topic.name)
+            configs = {key: value for key, value in own.items() if key not in _THROTTLED_REPLICAS}
+            self._topics.append(
+                NewTopic(
+                    name=topic.name,
+                    partitions=len(topic.partitions),
+                    replication_factor=replicas,
+                    configs={**configs, **self._options.topic_configs},
+                )
+            )
+        if reduced:
+            self.notes.append(f"reduced to {count(brokers, 'replica')}, one for each broker: {_some(reduced)}")
+
+    async def _create_topics(self, *, validate_only: bool = False) -> None:
+        for topics in _in_requests(self._topics):
+            for name, result in (await self._admin.create_topics(topics, validate_only=validate_only)).items():
+                if isinstance(result, KafkaError):
+                    raise result
+                self._created[name] = result
+
+    async def _set_cluster_defaults(self, *, validate_only: bool = False) -> None:
+        key = (records.ResourceType.BROKER, "")
+        values = dict(self._source.configs.get(key, {}))
+        # Every cluster has this default, chosen for its size. The safer of the two is kept.
+        if int(values.get(_MIN_INSYNC_REPLICAS, 0)) <= int(
+            self._target.configs.get(key, {}).get(_MIN_INSYNC_REPLICAS, 0)
+        ):
+            values.pop(_MIN_INSYNC_REPLICAS, None)
+        if values:
+            resource = ConfigResource(ResourceType.BROKER, "")
+            await self._admin.alter_configs(resource, _changes(values), validate_only=validate_only)
+
+    async def _restore_group_configs(self) -> None:
+        for (kind, name), values in self._source.configs.items():
+            if kind is records.ResourceType.GROUP:
+                await self._admin.alter_configs(ConfigResource(ResourceType.GROUP, name), _changes(values))
+
+    # Records, groups and users.
+
+    async def _restore_log(self, partition: tuple[TopicIdPartition, TopicPartition]) -> None:
+        key, name = partition
+        copy, topic_id = self._manifest.partitions[key], self._created[name.topic].topic_id
+        closing = self._surveys[key].closing_batches(copy.end_offset, self._manifest.taken_ms)
+        await restore_log(self._admin, self._folder, self._progress, name, topic_id, copy, closing)
+
+    async def _restore_group(self, item: tuple[str, GroupOffsets]) -> None:
+        group_id, group = item
+        if group.is_share:
+            starts = {key: at.offset for key, at in group.offsets.items()}
+            _raise_first((await self._admin.alter_share_group_offsets(group_id, starts)).values())
+        else:
+            _raise_first((await self._admin.alter_group_offsets(group_id, group.offsets)).values())
+
+    async def _restore_users(self) -> None:
+        """Users of the new cluster keep their credentials, because its operator and its nodes log in with them."""
+        existing = {user for user, _ in self._target.scram_credentials}
+        credentials = [
+            UserCredential(user=user, mechanism=mechanism, credential=credential)
+            for (user, mechanism), credential in self._source.scram_credentials.items()
+        ]
+        # A request may name a user only once.
+        for mechanism in sorted({each.mechanism for each in credentials}):
+            for some in _sliced(
+                [each for each in credentials if each.mechanism is mechanism and each.user not in existing]
+            ):
+                await self._admin.restore_metadata(credentials=some)
+        if kept := existing & {each.user for each in credentials}:
+            self.notes.append(f"kept the passwords that the new cluster already had for: {_some(kept)}")
+
+
+def _in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
+    some: list[NewTopic] = []
+    for topic in topics:
+        partitions = sum(each.partitions for each in (*some, topic))
+        if some and (len(some) == _ITEMS_PER_REQUEST or partitions > _PARTITIONS_PER_REQUEST):
+            yield some
+            some = []
+        some.append(topic)
+    if some:
+        yield some
+
+
+def _sliced(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    return (items[start : start + _ITEMS_PER_REQUEST] for start in range(0, len(items), _ITEMS_PER_REQUEST))
+
+
+def _changes(values: Mapping[str, str]) -> list[ConfigChange]:
+    return [ConfigChange(key, value) for key, value in values.items()]
+
+
+def _raise_first(errors: Iterable[KafkaError | None]) -> None:
+    for error in errors:
+        if error is not None:
+            raise error
+
+
+def _some(names: set[str], shown: int = 5) -> str:
+    """List the first few names, and count the others."""
+    return ", ".join(sorted(names)[:shown]) + (f" and {len(names) - shown:,} more" if len(names) > shown else "")

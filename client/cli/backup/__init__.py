@@ -1,0 +1,1 @@
+"""`blumfeld backup` and `blumfeld restore`."""

@@ -1,0 +1,75 @@
+"""`blumfeld backup` and `blumfeld restore`."""
+
+from pathlib import Path
+
+import click
+
+from client.cli.options import HELP_OPTIONS, Target, parse_assignments, target_options
+
+
+@click.command(context_settings=HELP_OPTIONS)
+@click.argument("folder", type=click.Path(path_type=Path, file_okay=False))
+@click.option("--full", is_flag=True, help="Copy everything again, which replaces damaged files.")
+@click.option("--check", is_flag=True, help="Only read and verify the backup in FOLDER; no cluster is needed.")
+@target_options
+def backup(folder: Path, full: bool, check: bool, target: Target) -> None:
+    """Copy a running cluster into FOLDER: topics, records, configs, group offsets, users, ACLs and quotas.
+
+    Another run copies only what is new, and drops what the cluster has deleted. The previous backup stays usable until
+    the new one is complete. Transactions cannot commit for a moment, while the end offsets are read. FOLDER holds
+    all records and the users' credentials, unencrypted; only you can read its files.
+
+    \b
+      blumfeld backup /mnt/backups/prod -b kafka-1:9092
+      blumfeld backup /mnt/backups/prod --check
+    """
+    from client.cli import failures
+    from client.cli.backup import run
+
+    if full and check:
+        raise click.UsageError("--full and --check cannot be combined")
+    failures.run(run.check(folder) if check else run.backup(target, folder, full=full))
+
+
+@click.command(context_settings=HELP_OPTIONS)
+@click.argument("folder", type=click.Path(path_type=Path, exists=True, file_okay=False))
+@click.option(
+    "-r",
+    "--replicas",
+    type=click.IntRange(1, 2**15 - 1),
+    help="Replicas of every topic.  [default: as before, but at most one for each broker]",
+)
+@click.option(
+    "--set",
+    "configs",
+    multiple=True,
+    callback=parse_assignments,
+    metavar="KEY=VALUE",
+    help="A config for every topic, in place of its own; may be repeated.",
+)
+@click.option("--skip-acls", is_flag=True, help="Leave out the ACLs, for a cluster without an authorizer.")
+@click.option("--dry-run", is_flag=True, help="Check the backup and the cluster without changing anything.")
+@target_options
+def restore(
+    folder: Path,
+    replicas: int | None,
+    configs: tuple[tuple[str, str], ...],
+    skip_acls: bool,
+    dry_run: bool,
+    target: Target,
+) -> None:
+    """Restore the backup in FOLDER into a new, running cluster of any size.
+
+    The whole backup is verified first. Records keep their offsets and times, so retention may delete old ones at once.
+    Keep clients away until the command has ended.
+
+    \b
+      blumfeld restore /mnt/backups/prod -b new-1:9092
+      blumfeld restore /mnt/backups/prod --dir lab -r 3 --set retention.ms=-1
+    """
+    from client.backup.restore import RestoreOptions
+    from client.cli import failures
+    from client.cli.backup import run
+
+    options = RestoreOptions(replicas=replicas, topic_configs=dict(configs), skip_acls=skip_acls)
+    failures.run(run.restore(target, folder, options, dry_run=dry_run))

@@ -1,0 +1,121 @@
+"""Runs a backup, its check or a restore, and shows the progress and the result."""
+
+import asyncio
+import sys
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from rich import progress as bars
+from rich.console import Console
+
+from client.backup.backup import back_up
+from client.backup.calls import BackupAdmin
+from client.backup.folder import Folder
+from client.backup.manifest import BackupError, Manifest, user_topics
+from client.backup.progress import Progress
+from client.backup.restore import Restore, RestoreOptions
+from client.backup.survey import survey_backup
+from client.cli.failures import CommandFailed
+from client.cli.options import Target
+from client.cli.output import count, format_size
+from client.cli.terminal import echo
+
+#: Unless --timeout is given, each step may take this long, which outlasts a failover or a restart.
+_STEP_TIMEOUT_MS: Final = 60_000
+_BAR_INTERVAL_S: Final = 0.2
+#: Without a terminal, progress is printed this often.
+_LINE_INTERVAL_S: Final = 5
+
+
+async def backup(target: Target, path: Path, *, full: bool) -> None:
+    async with _connected(target) as admin, _reporting() as progress:
+        manifest, copied_bytes = await back_up(admin, Folder(path), progress, full=full)
+    echo(f"backed up {_describe(manifest)}")
+    echo(f"copied {format_size(copied_bytes)} into {path}; it holds credentials and records, so keep it private")
+
+
+async def check(path: Path) -> None:
+    folder = Folder(path)
+    async with _reporting() as progress:
+        with folder.for_reading() as manifest:
+            await survey_backup(folder, manifest, progress)
+    echo(f"{path} is a complete and undamaged backup of {_describe(manifest)}")
+
+
+async def restore(target: Target, path: Path, options: RestoreOptions, *, dry_run: bool) -> None:
+    folder = Folder(path)
+    async with _connected(target) as admin, _reporting() as progress:
+        with folder.for_reading() as manifest:
+            work = Restore(admin, folder, manifest, options, progress)
+            await work.prepare()
+            try:
+                if not dry_run:
+                    await work.write()
+            except BaseException:
+                echo("the restore is incomplete: discard this cluster, and restore into a new one", err=True)
+                raise
+    echo(f"{'would restore' if dry_run else 'restored'} {_describe(manifest)}")
+    for note in work.notes:
+        echo(note)
+
+
+def _describe(manifest: Manifest) -> str:
+    metadata = manifest.metadata
+    taken = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(manifest.taken_ms // 1000))
+    parts = (
+        count(len(user_topics(metadata)), "topic"),
+        count(len(manifest.partitions), "partition"),
+        format_size(manifest.size_bytes),
+        count(len(manifest.groups), "group"),
+        count(len({user for user, _ in metadata.scram_credentials}), "user"),
+        count(len(metadata.acls), "ACL"),
+        count(len(metadata.client_quotas), "quota"),
+    )
+    return f"cluster {metadata.cluster_id} as of {taken}: {', '.join(parts)}"
+
+
+@asynccontextmanager
+async def _connected(target: Target) -> AsyncIterator[BackupAdmin]:
+    patient = target if target.is_timeout_given else replace(target, timeout_ms=_STEP_TIMEOUT_MS)
+    async with BackupAdmin(patient.config()) as admin:
+        await admin.open(target.timeout_ms)
+        yield admin
+
+
+@asynccontextmanager
+async def _reporting() -> AsyncIterator[Progress]:
+    """Show the yielded progress on standard error, and turn a BackupError into the command's failure."""
+    progress = Progress()
+    display = asyncio.create_task(_show_bar(progress) if sys.stderr.isatty() else _print_lines(progress))
+    try:
+        yield progress
+    except BackupError as error:
+        raise CommandFailed(str(error)) from None
+    finally:
+        display.cancel()
+        await asyncio.gather(display, return_exceptions=True)
+
+
+async def _show_bar(progress: Progress) -> None:
+    columns = (bars.TextColumn("{task.description}"), bars.BarColumn(), bars.TimeElapsedColumn())
+    with bars.Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+        task = bar.add_task("")
+        while True:
+            bar.update(task, description=_progress_text(progress), completed=progress.done, total=progress.total + 1)
+            await asyncio.sleep(_BAR_INTERVAL_S)
+
+
+async def _print_lines(progress: Progress) -> None:
+    while True:
+        await asyncio.sleep(_LINE_INTERVAL_S)
+        echo(_progress_text(progress), err=True)
+
+
+def _progress_text(progress: Progress) -> str:
+    if not progress.total:
+        return progress.step
+    return f"{progress.step}: {min(100, 100 * progress.done // progress.total)}%, {format_size(progress.size_bytes)}"

@@ -1,0 +1,171 @@
+"""The broker's side of backup and restore."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from broker.api.backup.commit_holds import CommitHoldsApi
+from broker.requests.registry import ApiTable, serves
+from broker.requests.responses import RequestContext, await_response
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import Uuid
+from cluster.metadata.serde import codec
+from cluster.metadata.snapshot import MetadataSnapshot
+from cluster.records.batch import CONTROL_BIT, parse_header
+from cluster.records.record import assemble
+from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from cluster.wire.messages.backup import (
+    ExportMetadataRequest,
+    HoldCommitsRequest,
+    RestoreBatchesRequest,
+    RestoreMetadataRequest,
+)
+from cluster.wire.messages.transactions import (
+    END_TXN,
+    LIST_TRANSACTIONS,
+    EndTxnRequest,
+    EndTxnResponse,
+    ListedTransaction,
+    ListTransactionsResponse,
+)
+from tests.fakes.clocks import ManualClock
+from tests.unit.broker.api.rig import Broker, cluster_image, commit, partition_image, topic_id
+from tests.unit.broker.replication.rig import Stream, content, image, replica
+from tests.unit.client.backup.rig import batch_at
+
+
+def test_an_export_has_no_secret_of_the_nodes_but_tells_clusters_with_one_id_apart(tmp_path):
+    configs = {"": {"message.max.bytes": "5"}, "1": {"ssl.key.password": "secret"}}
+    fingerprints = set()
+    for founding_id in (b"a" * 16, b"b" * 16):
+        broker = Broker(tmp_path, replace(cluster_image(broker_configs=configs), founding_id=Uuid(founding_id)))
+        response = broker.ask(ExportMetadataRequest(), 0)
+        snapshot = codec(MetadataSnapshot).decode(response.snapshot)
+        assert (snapshot.brokers, snapshot.founding_id) == ((), None)
+        assert [each.key for each in snapshot.configs] == ["message.max.bytes"]
+        fingerprints.add(response.fingerprint)
+    assert len(fingerprints) == 2
+
+
+def test_malformed_credentials_are_rejected(tmp_path):
+    response = asyncio.run(Broker(tmp_path).await_answer(RestoreMetadataRequest(credentials=b"\xff"), 0))
+    assert response.error_code == ErrorCode.INVALID_REQUEST
+
+
+def test_restored_batches_are_confirmed_once_replicated_and_internal_topics_take_none(tmp_path):
+    broker = Broker(tmp_path, cluster_image({"t": [partition_image()], CONSUMER_OFFSETS: [partition_image()]}))
+    partition, _ = broker.replicas.add("t", 0), broker.replicas.add(CONSUMER_OFFSETS, 0)
+    request = RestoreBatchesRequest(topic_id=topic_id("t"), log_start_offset=8, records=batch_at(7, "a", "b"))
+    waiting = broker.ask_later(request, 0)
+    assert not waiting.responses
+    commit(partition)
+    assert (waiting.response.error_code, partition.log.log_start_offset, partition.high_watermark) == (0, 8, 9)
+    request.topic_id = topic_id(CONSUMER_OFFSETS)
+    assert broker.ask(request, 0).error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+
+
+@pytest.fixture
+def pair(tmp_path):
+    """A leader, its follower and the stream between them."""
+    leader, follower = replica(tmp_path, 1), replica(tmp_path, 2)
+    for each in (leader, follower):
+        each.on_image(image(1, 4, isr=(1, 2)), 0)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    return leader, follower, stream
+
+
+def test_followers_copy_a_restored_log_that_starts_late_and_has_gaps(pair):
+    leader, follower, stream = pair
+    leader.append_restored(bytearray(batch_at(100, "a", epoch=9) + batch_at(105, "b", epoch=9)), 0, 100)
+    stream.pump()
+    assert content(follower) == content(leader) == batch_at(100, "a", epoch=4) + batch_at(105, "b", epoch=4)
+    assert (follower.log.log_start_offset, leader.high_watermark) == (100, 106)
+
+
+@pytest.mark.parametrize("kept", [0, 1, 2])
+def test_a_repeated_request_appends_only_what_a_new_leader_lacks(pair, kept):
+    leader, follower, stream = pair
+    batches = [batch_at(100, "a", epoch=4), batch_at(105, "b", epoch=4)]
+    if kept:
+        leader.append_restored(bytearray(b"".join(batches[:kept])), 0, 100)
+        stream.pump()
+    follower.on_image(image(2, 5, isr=(2,)), 0)
+    assert follower.append_restored(bytearray(b"".join(batches)), 0, 100) == 106
+    assert len(content(follower)) == len(b"".join(batches))
+
+
+@pytest.mark.parametrize(
+    ("batches", "previous_end_offset"),
+    [
+        (b"", 1),
+        (batch_at(0, "other"), 0),
+        (batch_at(5, "after lost records"), 3),
+        (batch_at(5, "after a foreign record"), 0),
+        (batch_at(2, "b") + batch_at(1, "out of order"), 1),
+        (batch_at(1, "b") + batch_at(2, "damaged")[:-1] + b"\xff", 1),
+        (batch_at(2**62, "too high"), 1),
+        (assemble(parse_header(batch_at(1, "b"))._replace(attributes=CONTROL_BIT), b"no marker"), 1),
+    ],
+)
+def test_batches_that_do_not_continue_the_log_or_are_unsound_change_nothing(pair, batches, previous_end_offset):
+    leader = pair[0]
+    leader.append_restored(bytearray(batch_at(0, "a")), 0, 0)
+    before = content(leader)
+    with pytest.raises(KafkaError):
+        leader.append_restored(bytearray(batches), previous_end_offset, 0)
+    assert content(leader) == before
+
+
+class Coordinators(ManualClock):
+    """Coordinators under a hold. Each listing returns the next of `ending`, and the last one for ever."""
+
+    def __init__(self, *ending):
+        super().__init__()
+        self.ending = list(ending) or [()]
+        self.image = cluster_image({TRANSACTION_STATE: [partition_image()]})
+        holds = CommitHoldsApi(images=self, clock=self)
+        self._table = ApiTable([self, holds])
+        holds.install(self._table)
+
+    async def sleep_ms(self, delay_ms):
+        self.advance(delay_ms)
+
+    @serves(END_TXN, "0-5")
+    def end_txn(self, request, context):
+        return EndTxnResponse()
+
+    @serves(LIST_TRANSACTIONS, "0")
+    def list_transactions(self, request, context):
+        names = self.ending.pop(0) if len(self.ending) > 1 else self.ending[0]
+        return ListTransactionsResponse(transaction_states=[ListedTransaction(transactional_id=each) for each in names])
+
+    def send(self, request):
+        result = self._table[request.api.key].handle(request, RequestContext(0, "", "", ""))
+        return asyncio.run(await_response(result)).error_code
+
+
+def test_a_hold_rejects_commits_but_not_aborts_until_it_ends_or_expires():
+    broker, held = Coordinators(), ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    assert broker.send(HoldCommitsRequest(duration_ms=10_001)) == ErrorCode.INVALID_REQUEST
+    assert broker.send(HoldCommitsRequest(duration_ms=1000)) == 0
+    assert [broker.send(EndTxnRequest(committed=committed)) for committed in (True, False)] == [held, 0]
+    assert broker.send(HoldCommitsRequest()) == broker.send(EndTxnRequest(committed=True)) == 0
+    broker.send(HoldCommitsRequest(duration_ms=1000))
+    broker.advance(1000)
+    assert broker.send(EndTxnRequest(committed=True)) == 0
+    assert broker.send(HoldCommitsRequest()) == ErrorCode.REQUEST_TIMED_OUT
+
+
+def test_a_hold_does_not_count_if_a_coordinator_moved():
+    broker = Coordinators()
+    broker.send(HoldCommitsRequest(duration_ms=1000))
+    broker.image = cluster_image({TRANSACTION_STATE: [partition_image(2, epoch=6)]})
+    assert broker.send(HoldCommitsRequest()) == ErrorCode.NOT_COORDINATOR
+
+
+def test_a_hold_waits_for_the_transactions_that_were_ending_and_not_for_later_aborts():
+    broker = Coordinators("ab", "bc", "c")
+    assert (broker.send(HoldCommitsRequest(duration_ms=1000)), broker.ending) == (0, ["c"])
+    assert broker.send(HoldCommitsRequest(duration_ms=1000)) == ErrorCode.CONCURRENT_TRANSACTIONS
