@@ -29,6 +29,7 @@ from broker.network.listener import ClientListener, Connections, ListenerLimits,
 from broker.network.sasl_setup import SaslSetup
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.connection_quotas import ConnectionQuotas
+from broker.quotas.token_bucket import TokenBucket
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
@@ -37,6 +38,7 @@ from broker.replication.leader_session import SessionLimits
 from broker.replication.leader_streams import LeaderStreams
 from broker.replication.log_maintenance import LogMaintenance
 from broker.replication.manager import ReplicaManager
+from broker.replication.move_throttles import MoveThrottles
 from broker.replication.readiness import out_of_sync
 from broker.replication.repair import LogRepair
 from broker.replication.scrubber import Scrubber
@@ -121,6 +123,7 @@ class BrokerServer:
         self._live = LiveProperties(config.properties, self._dynamic_configs)
         self._configs = TopicConfigs(self._live, config.node_id)
         self._throttles = Throttles(config.node_id)
+        self._move_throttles = MoveThrottles(config.properties)
         self._client_quotas = ClientQuotas()
         #: None when no authorizer is configured.
         self._access = access_control_of(self._properties, clock)
@@ -337,6 +340,7 @@ class BrokerServer:
             settings=self._link_settings,
             on_image=lambda new, old: self._on_image(new, logs, replicas, coordinators, failover, identity),
             logs=replicas.leaderless,
+            is_short_of_space=lambda: maintenance.is_short_of_space,
         )
         failover = FailoverTracker(clock, link, lambda ms: link.wait_offset(link.image.offset + 1, ms))
         followers.watch(failover)
@@ -363,7 +367,7 @@ class BrokerServer:
                 in_flight_bytes=self._properties.integer("blumfeld.replica.in.flight.max.bytes"),
             ),
             on_storage_error=self._on_storage_error,
-            throttles=self._throttles.buckets_for,
+            throttles=self._throttle_buckets,
         ).watch(failover)
         self._apis = build_apis(
             broker_id=config.node_id,
@@ -429,7 +433,12 @@ class BrokerServer:
             coordinators.on_image(image)
             failover.on_image(image)
             self._throttles.on_image(image)
+            self._move_throttles.on_image(image)
             self._client_quotas.follow(image.client_quotas)
+
+    def _throttle_buckets(self, topic: str, partition: int, follower: int) -> tuple[TokenBucket, ...]:
+        configured = self._throttles.buckets_for(topic, partition, follower)
+        return configured + self._move_throttles.buckets_for(topic, partition, follower)
 
     def _images(self) -> ControllerLink:
         assert self._link is not None, "listeners accept connections only after _assemble"

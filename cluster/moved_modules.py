@@ -15,6 +15,7 @@ from typing import Any, Final
 MOVED: Final = {
     "client.accumulator": "client.producer.accumulator",
     "client.admin": "client.admin.admin",
+    "client.admin.balance": "cluster.replica_plans",
     "client.admin_acls": "client.admin.acls",
     "client.admin_calls": "client.admin.calls",
     "client.admin_cluster": "client.admin.cluster",

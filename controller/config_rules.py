@@ -12,6 +12,7 @@ from typing import Final
 from cluster.config.resource_keys import KEYS_BY_RESOURCE_TYPE
 from cluster.config.values import ConfigError, ConfigType, Key, did_you_mean
 from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
 from cluster.metadata.records import ResourceType
 
 #: The current version of the validation rules. Increment it whenever the set of accepted commands changes, and keep
@@ -20,7 +21,8 @@ from cluster.metadata.records import ResourceType
 #: - 1: Kafka's validation and error codes; Kafka's dynamic broker keys and unknown broker keys are accepted.
 #: - 2: the feature `transaction.version`.
 #: - 3: users, ACLs and quotas.
-#: - 4: the features `share.version` and `streams.version`, the keys of their groups, of monitoring and of repair.
+#: - 4: the features `share.version` and `streams.version`, the keys of their groups, of monitoring, repair and
+#:   balancing.
 RULES: Final = 4
 SECURITY_RULES: Final = 3
 RESTORE_RULES: Final = 4
@@ -58,6 +60,7 @@ _ADDED_IN_RULES_4: Final = (
     "blumfeld.log.format",
     "blumfeld.log.scrub.",
     "blumfeld.disk.reserve.",
+    "blumfeld.balance.",
 )
 #: The bounds of group keys before rules version 4. Now each broker checks its own configured bounds.
 _BOUNDS_BEFORE_RULES_4: Final = {
@@ -79,6 +82,9 @@ _FORMATS: Final[Mapping[str, tuple[re.Pattern[str], str]]] = {
     **dict.fromkeys(
         ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
         (re.compile(r"|\*|[0-9]+:[0-9]+(,[0-9]+:[0-9]+)*"), "partition:broker,partition:broker ..., or *"),
+    ),
+    **dict.fromkeys(
+        (JOINED_BROKERS, DRAINED_BROKERS), (re.compile(r"|[0-9]{1,10}( *, *[0-9]{1,10})*"), "broker ids, such as 4,5")
     ),
     "max.connections.per.ip.overrides": (re.compile(r"|[^,:]+:[0-9]+(,\s*[^,]+:[0-9]+)*"), "address:number,..."),
     "compression.gzip.level": (re.compile(r"-1|\+?[1-9]"), "-1, or 1 to 9"),

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 
 from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.balancing import BALANCING_KEY_PREFIX
 from cluster.metadata.commands import (
     ConfigChange,
     ConfigOperation,
@@ -18,6 +19,7 @@ from cluster.metadata.commands import (
     IncrementalAlterConfigs,
     ReplaceConfigs,
 )
+from cluster.metadata.features import BALANCING_MIN_LEVEL
 from cluster.metadata.image import ConfigKey, MetadataImage, TopicImage
 from cluster.metadata.records import CausedRecord, ConfigRecord, ResourceType
 from cluster.metadata.results import AlteredConfigs, ConfigsAltered
@@ -132,6 +134,7 @@ def _decide(
             if new != old:
                 check_consistency(rules, kind, new)
             _check_min_insync(kind, name, old, new)
+            _check_balancing(context.image, kind, name, old, new)
             records += _config_records(kind, name, old, new)
         except KafkaError as error:
             result = AlteredConfigs(
@@ -176,6 +179,16 @@ def _check_min_insync(kind: ResourceType, name: str, old: Mapping[str, str], new
         raise KafkaError(
             ErrorCode.INVALID_CONFIG, f"the cluster-wide {MIN_INSYNC_REPLICAS} can be changed but not removed"
         )
+
+
+def _check_balancing(
+    image: MetadataImage, kind: ResourceType, name: str, old: Mapping[str, str], new: Mapping[str, str]
+) -> None:
+    """Refuse a setting of automatic balancing for one broker, because it would have no effect."""
+    if kind is ResourceType.BROKER and name and image.supports(BALANCING_MIN_LEVEL):
+        for key, value in new.items():
+            if key.startswith(BALANCING_KEY_PREFIX) and old.get(key) != value:
+                raise KafkaError(ErrorCode.INVALID_CONFIG, f"{key[:200]} cannot be set per broker: set it cluster-wide")
 
 
 def _config_records(

@@ -82,16 +82,16 @@ def in_replica_order(replicas: Sequence[int], members: Iterable[int]) -> tuple[i
     return tuple([replica for replica in replicas if replica in member_set])
 
 
-def cluster_config_int(context: Context, key: str, fallback: int) -> int:
+def cluster_config_int(image: MetadataImage, key: str, fallback: int) -> int:
     """Return a numeric cluster-wide dynamic config, or `fallback` if it is not set."""
-    text = context.image.configs.get((ResourceType.BROKER, ""), {}).get(key)
+    text = image.configs.get((ResourceType.BROKER, ""), {}).get(key)
     return fallback if text is None else _parse_int(key, text, fallback)
 
 
-def min_insync_replicas(context: Context, topic: str) -> int:
+def min_insync_replicas(image: MetadataImage, topic: str, static_default: int) -> int:
     """Return the topic's effective min.insync.replicas, which may exceed its replication factor."""
-    fallback = cluster_config_int(context, MIN_INSYNC_REPLICAS, context.stamp.min_insync_replicas)
-    text = context.image.topic_config(topic).get(MIN_INSYNC_REPLICAS)
+    fallback = cluster_config_int(image, MIN_INSYNC_REPLICAS, static_default)
+    text = image.topic_config(topic).get(MIN_INSYNC_REPLICAS)
     return fallback if text is None else _parse_int(MIN_INSYNC_REPLICAS, text, fallback)
 
 

@@ -22,6 +22,7 @@ class StampDefaults:
     default_replication_factor: int = 1
     min_insync_replicas: int = 1
     unclean_leader_election_enable: bool = False
+    balance_enable: bool = False
 
 
 class TooManyInFlight(Exception):
@@ -73,5 +74,6 @@ class Proposer:
             default_replication_factor=defaults.default_replication_factor,
             min_insync_replicas=defaults.min_insync_replicas,
             unclean_leader_election_enable=defaults.unclean_leader_election_enable,
+            balance_enable=defaults.balance_enable,
             rules=RULES,
         )

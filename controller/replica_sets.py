@@ -3,6 +3,7 @@
 During a reassignment, the replicas are the target replicas in their order, followed by the replicas being removed. The
 reassignment completes once all added replicas are in the ISR and a target replica can lead; the removed replicas are
 then dropped. Replacing or cancelling a reassignment starts from the replicas that the partition had before it.
+An automatic move also waits while it would drop an in-sync replica and leave the partition under-replicated.
 
 Source: KIP-455.
 """
@@ -20,7 +21,7 @@ def original_replicas(partition: PartitionImage) -> tuple[int, ...]:
     return tuple(replica for replica in partition.replicas if replica not in partition.adding_replicas)
 
 
-def start_reassignment(partition: PartitionImage, target: Sequence[int]) -> PartitionImage:
+def start_reassignment(partition: PartitionImage, target: Sequence[int], *, automatic: bool = False) -> PartitionImage:
     """Return the partition with a reassignment to `target` started. `target` must be non-empty and unique."""
     before = original_replicas(partition)
     removing = tuple(replica for replica in before if replica not in target)
@@ -29,12 +30,13 @@ def start_reassignment(partition: PartitionImage, target: Sequence[int]) -> Part
         replicas=(*target, *removing),
         adding_replicas=tuple(replica for replica in target if replica not in before),
         removing_replicas=removing,
+        is_automatic_move=automatic,
     )
 
 
 def cancel_reassignment(partition: PartitionImage) -> PartitionImage:
     """Return the partition with its ongoing reassignment cancelled."""
-    return replace(partition, replicas=original_replicas(partition), adding_replicas=(), removing_replicas=())
+    return _ended(partition, original_replicas(partition))
 
 
 def complete_reassignment(
@@ -49,7 +51,13 @@ def complete_reassignment(
         ineligible_reason(member) is not None for member in staying
     ):
         return partition
-    return replace(partition, replicas=final, adding_replicas=(), removing_replicas=())
+    if partition.is_automatic_move and len(staying) < min(len(final), len(isr)):
+        return partition
+    return _ended(partition, final)
+
+
+def _ended(partition: PartitionImage, replicas: tuple[int, ...]) -> PartitionImage:
+    return replace(partition, replicas=replicas, adding_replicas=(), removing_replicas=(), is_automatic_move=False)
 
 
 def is_reassigning(partition: PartitionImage) -> bool:

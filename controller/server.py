@@ -20,6 +20,7 @@ from controller.proposals import Proposer, StampDefaults
 from controller.raft.quorum import PySyncObjQuorum
 from controller.raft.settings import RaftSettings
 from controller.rebalancer import Rebalancer, RebalanceSettings
+from controller.replica_balancer import ReplicaBalancer
 from controller.service import ControllerService, MetadataFanOut
 from controller.sessions import Sessions
 from controller.unclean_elections import UncleanElections
@@ -75,8 +76,12 @@ class ControllerServer:
         self._unclean_elections = UncleanElections(
             clock, proposer, allowed_by_default=defaults.unclean_leader_election_enable
         )
-        self._sessions.heartbeat_listeners.append(self._unclean_elections.on_heartbeat)
-        tasks = (self._rebalancer, self._unclean_elections)
+        self._replica_balancer = ReplicaBalancer(clock, proposer, config.properties)
+        self._sessions.heartbeat_listeners += [
+            self._unclean_elections.on_heartbeat,
+            self._replica_balancer.on_heartbeat,
+        ]
+        tasks = (self._rebalancer, self._unclean_elections, self._replica_balancer)
         fan_out.attach(self._sessions, tasks)
         self._service = ControllerService(
             net=net,
@@ -117,6 +122,7 @@ class ControllerServer:
         self._spawner.spawn(self._service.run(), "controller-role")
         self._spawner.spawn(self._sessions.run(), "controller-leases")
         self._spawner.spawn(self._rebalancer.run(), "controller-balance")
+        self._spawner.spawn(self._replica_balancer.run(), "controller-replica-balance")
         self._spawner.spawn(self._unclean_elections.run(), "controller-unclean-elections")
         self._spawner.spawn(self._history.run(), "controller-history")
         log.info("controller %d listens on %s", self._quorum.node_id, bound)
@@ -146,6 +152,7 @@ def stamp_defaults(config: NodeConfig) -> StampDefaults:
         default_replication_factor=properties.integer("default.replication.factor"),
         min_insync_replicas=properties.integer("min.insync.replicas"),
         unclean_leader_election_enable=properties.boolean("unclean.leader.election.enable"),
+        balance_enable=properties.boolean("blumfeld.balance.enable"),
     )
 
 

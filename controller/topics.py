@@ -239,7 +239,7 @@ def _partition_count(context: Context, topic: NewTopic) -> int:
     if topic.assignments:
         return len(topic.assignments)
     if topic.partitions == -1:
-        return cluster_config_int(context, NUM_PARTITIONS, context.stamp.num_partitions)
+        return cluster_config_int(context.image, NUM_PARTITIONS, context.stamp.num_partitions)
     return max(0, topic.partitions)
 
 
@@ -247,7 +247,7 @@ def _place_replicas(context: Context, topic: NewTopic, topic_id: Uuid) -> list[t
     count = _partition_count(context, topic)
     factor = topic.replication_factor
     if factor == -1:
-        factor = cluster_config_int(context, DEFAULT_REPLICATION_FACTOR, context.stamp.default_replication_factor)
+        factor = cluster_config_int(context.image, DEFAULT_REPLICATION_FACTOR, context.stamp.default_replication_factor)
     if topic.partitions < -1 or count < 1:
         raise KafkaError(
             ErrorCode.INVALID_PARTITIONS, f"Number of partitions was set to an invalid value: {topic.partitions}."

@@ -44,6 +44,7 @@ class ControllerLink:
         settings: LinkSettings,
         on_image: Callable[[MetadataImage, MetadataImage], None],
         logs: LogReports,
+        is_short_of_space: Callable[[], bool],
     ) -> None:
         self._spawner = spawner
         self._context = context = LinkContext(
@@ -52,7 +53,7 @@ class ControllerLink:
         self._discovery = ControllerDiscovery(context)
         self._watch = MetadataWatch(context, self._discovery, on_image)
         self._submitter = CommandSubmitter(context, self._discovery, self._watch)
-        self._session = BrokerSession(context, self._discovery, self._watch, self._submitter, logs)
+        self._session = BrokerSession(context, self._discovery, self._watch, self._submitter, logs, is_short_of_space)
         self._tasks: list[Task] = []
 
     @property

@@ -49,3 +49,11 @@ class TokenBucket:
     def is_full(self, now_ms: float) -> bool:
         """Return whether the bucket is full, like a new one."""
         return self._refilled_at_ms <= now_ms - self._burst_ms
+
+
+def with_rate(bucket: TokenBucket | None, rate: float | None) -> TokenBucket | None:
+    """Return `bucket` with the new rate and its current deficit, a new bucket, or None if there is no rate."""
+    if bucket is None or rate is None:
+        return None if rate is None else TokenBucket(rate)
+    bucket.set_rate(rate)
+    return bucket

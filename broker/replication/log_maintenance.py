@@ -48,6 +48,8 @@ class LogMaintenance:
     ) -> None:
         self._logs = logs
         self._replicas = replicas
+        #: Whether the disk was full or nearly full at the last tick.
+        self.is_short_of_space = False
         self._flusher = flusher
         self._clock = clock
         self._properties = properties
@@ -123,7 +125,8 @@ class LogMaintenance:
             await self._close_idle_logs()
             self._replicas.retry_unopened()
             self._run_reporting_errors(self._unlink_expired)
-            if self._is_short_of_space():
+            self.is_short_of_space = self._check_space()
+            if self.is_short_of_space:
                 await self._reclaim_space()
 
     async def create_deferred_logs(self) -> None:
@@ -131,7 +134,7 @@ class LogMaintenance:
         while True:
             await self._clock.sleep_ms(PAUSE_MS if self._replicas.create_deferred_logs() else CREATE_INTERVAL_MS)
 
-    def _is_short_of_space(self) -> bool:
+    def _check_space(self) -> bool:
         disk = self._logs.disk
         try:
             return self._replicas.is_disk_full or is_nearly_full(disk.free_bytes(), disk.size_bytes())

@@ -8,7 +8,7 @@ never throttled, as writes wait for them. No I/O. Source: KIP-73.
 from collections.abc import Mapping
 from typing import Final
 
-from broker.quotas.token_bucket import TokenBucket
+from broker.quotas.token_bucket import TokenBucket, with_rate
 from cluster.metadata.image import MetadataImage, TopicImage
 from cluster.metadata.records import ResourceType
 
@@ -41,11 +41,11 @@ class Throttles:
             self._leader_bucket = None
             self._follower_buckets.clear()
         elif image.configs is not before.configs or image.topics is not before.topics:
-            self._leader_bucket = _with_rate(self._leader_bucket, self._rate(_LEADER, self._broker_id))
+            self._leader_bucket = with_rate(self._leader_bucket, self._rate(_LEADER, self._broker_id))
             self._follower_buckets = {
                 broker: bucket
                 for broker in image.brokers
-                if (bucket := _with_rate(self._follower_buckets.get(broker), self._follower_rate(broker))) is not None
+                if (bucket := with_rate(self._follower_buckets.get(broker), self._follower_rate(broker))) is not None
             }
 
     def buckets_for(self, topic: str, partition: int, follower: int) -> tuple[TokenBucket, ...]:
@@ -76,14 +76,6 @@ class Throttles:
             for leader in _leaders_to_catch_up_with(topic, values, follower)
         }
         return rate / max(len(leaders), 1)
-
-
-def _with_rate(bucket: TokenBucket | None, rate: float | None) -> TokenBucket | None:
-    """Return `bucket` with the new rate and its current deficit, a new bucket, or None if there is no rate."""
-    if bucket is None or rate is None:
-        return None if rate is None else TokenBucket(rate)
-    bucket.set_rate(rate)
-    return bucket
 
 
 def _leaders_to_catch_up_with(topic: TopicImage, values: Mapping[str, str], follower: int) -> set[int]:

@@ -316,6 +316,30 @@ class AlterPartitionReassignments(CommandOf[PartitionsReassigned]):
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
+class AutomaticMove:
+    """A move that the active controller has chosen for a partition in the state of `partition_epoch`."""
+
+    topic_id: Uuid
+    partition: int
+    partition_epoch: int
+    #: The target replicas. None cancels the automatic move in progress.
+    replicas: tuple[int, ...] | None
+    #: Part of `Cause.event` of the resulting record.
+    reason: str
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class BalanceReplicas(CommandOf[Done]):
+    """One step of automatic balancing. Moves that no longer fit the metadata are skipped."""
+
+    moves: tuple[AutomaticMove, ...]
+    #: No move starts while this many are running.
+    moves_max: int
+    #: The joined brokers that will get no more replicas.
+    filled: tuple[int, ...] = ()
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
 class AllocateProducerIds(CommandOf[ProducerIdBlock]):
     """Allocate a block of producer ids to one broker (KIP-730)."""
 
@@ -408,6 +432,7 @@ Command = (
     | ReserveProducerIds
     | UpdateFeature
     | AlterPartitionReassignments
+    | BalanceReplicas
     | CreateAcls
     | DeleteAcls
     | AlterScramCredentials
@@ -430,6 +455,7 @@ class Stamp:
     default_replication_factor: int = 1
     min_insync_replicas: int = 1
     unclean_leader_election_enable: bool = False
+    balance_enable: bool = False
     #: The version of the validation rules for names and configs; see `controller.config_rules.RULES`. A command is
     #: replayed with the rules under which it was written. Otherwise a replay could accept a command that was rejected,
     #: or reject one that was accepted.

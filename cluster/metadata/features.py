@@ -17,6 +17,8 @@ SHARE_GROUPS_MIN_LEVEL: Final = 6
 REPLICA_COPIES_MIN_LEVEL: Final = 6
 #: The lowest `feature_level_max` of a broker that reports the logs of leaderless partitions for unclean elections.
 LOG_REPORTS_MIN_LEVEL: Final = 7
+#: The lowest `feature_level_max` of a broker that throttles the moves of automatic balancing.
+BALANCING_MIN_LEVEL: Final = 7
 
 #: Level 1 enables share groups (KIP-932).
 SHARE_VERSION: Final = "share.version"

@@ -92,12 +92,15 @@ class PartitionImage:
     adding_replicas: tuple[int, ...] = ()
     removing_replicas: tuple[int, ...] = ()
     recovery_state: RecoveryState = RecoveryState.RECOVERED
+    #: Whether automatic balancing started the reassignment in progress, which then exchanges one replica.
+    is_automatic_move: bool = False
 
     @property
     def preferred_leader(self) -> int:
         return self.replicas[0]
 
     def changed(self, record: PartitionChangeRecord) -> "PartitionImage":
+        automatic = record.is_automatic_move
         return PartitionImage(
             replicas=self.replicas if record.replicas is None else record.replicas,
             isr=self.isr if record.isr is None else record.isr,
@@ -109,6 +112,7 @@ class PartitionImage:
             adding_replicas=self.adding_replicas if record.adding_replicas is None else record.adding_replicas,
             removing_replicas=self.removing_replicas if record.removing_replicas is None else record.removing_replicas,
             recovery_state=self.recovery_state if record.recovery_state is None else record.recovery_state,
+            is_automatic_move=self.is_automatic_move if automatic is None else automatic,
         )
 
 

@@ -94,6 +94,8 @@ class Heartbeat:
     wants_shutdown: bool = False
     #: The logs of leaderless partitions that the broker has not reported in this session yet.
     logs: tuple[LogReport, ...] = ()
+    #: Whether its disk is full or nearly full, so that automatic balancing must not add to it.
+    is_short_of_space: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -159,6 +159,7 @@ class PartitionChangeRecord:
     adding_replicas: tuple[int, ...] | None = None
     removing_replicas: tuple[int, ...] | None = None
     recovery_state: RecoveryState | None = None
+    is_automatic_move: bool | None = None
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

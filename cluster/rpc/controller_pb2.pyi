@@ -152,7 +152,7 @@ class PartitionRecord(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., elr: _Optional[_Iterable[int]] = ..., last_known_elr: _Optional[_Iterable[int]] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class PartitionChangeRecord(_message.Message):
-    __slots__ = ("topic_id", "partition", "replicas", "isr", "leader", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state")
+    __slots__ = ("topic_id", "partition", "replicas", "isr", "leader", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state", "is_automatic_move")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
@@ -163,6 +163,7 @@ class PartitionChangeRecord(_message.Message):
     ADDING_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     REMOVING_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     RECOVERY_STATE_FIELD_NUMBER: _ClassVar[int]
+    IS_AUTOMATIC_MOVE_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     replicas: Int32List
@@ -173,7 +174,8 @@ class PartitionChangeRecord(_message.Message):
     adding_replicas: Int32List
     removing_replicas: Int32List
     recovery_state: int
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., replicas: _Optional[_Union[Int32List, _Mapping]] = ..., isr: _Optional[_Union[Int32List, _Mapping]] = ..., leader: _Optional[int] = ..., elr: _Optional[_Union[Int32List, _Mapping]] = ..., last_known_elr: _Optional[_Union[Int32List, _Mapping]] = ..., adding_replicas: _Optional[_Union[Int32List, _Mapping]] = ..., removing_replicas: _Optional[_Union[Int32List, _Mapping]] = ..., recovery_state: _Optional[int] = ...) -> None: ...
+    is_automatic_move: bool
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., replicas: _Optional[_Union[Int32List, _Mapping]] = ..., isr: _Optional[_Union[Int32List, _Mapping]] = ..., leader: _Optional[int] = ..., elr: _Optional[_Union[Int32List, _Mapping]] = ..., last_known_elr: _Optional[_Union[Int32List, _Mapping]] = ..., adding_replicas: _Optional[_Union[Int32List, _Mapping]] = ..., removing_replicas: _Optional[_Union[Int32List, _Mapping]] = ..., recovery_state: _Optional[int] = ..., is_automatic_move: bool = ...) -> None: ...
 
 class ConfigRecord(_message.Message):
     __slots__ = ("resource_type", "resource_name", "key", "value")
@@ -352,7 +354,7 @@ class BrokerImage(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., directory_id: _Optional[bytes] = ..., directory_epoch: _Optional[int] = ...) -> None: ...
 
 class PartitionImage(_message.Message):
-    __slots__ = ("replicas", "isr", "leader", "leader_epoch", "partition_epoch", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state")
+    __slots__ = ("replicas", "isr", "leader", "leader_epoch", "partition_epoch", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state", "is_automatic_move")
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     ISR_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
@@ -363,6 +365,7 @@ class PartitionImage(_message.Message):
     ADDING_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     REMOVING_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     RECOVERY_STATE_FIELD_NUMBER: _ClassVar[int]
+    IS_AUTOMATIC_MOVE_FIELD_NUMBER: _ClassVar[int]
     replicas: _containers.RepeatedScalarFieldContainer[int]
     isr: _containers.RepeatedScalarFieldContainer[int]
     leader: int
@@ -373,7 +376,8 @@ class PartitionImage(_message.Message):
     adding_replicas: _containers.RepeatedScalarFieldContainer[int]
     removing_replicas: _containers.RepeatedScalarFieldContainer[int]
     recovery_state: int
-    def __init__(self, replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., elr: _Optional[_Iterable[int]] = ..., last_known_elr: _Optional[_Iterable[int]] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., recovery_state: _Optional[int] = ...) -> None: ...
+    is_automatic_move: bool
+    def __init__(self, replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., elr: _Optional[_Iterable[int]] = ..., last_known_elr: _Optional[_Iterable[int]] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., recovery_state: _Optional[int] = ..., is_automatic_move: bool = ...) -> None: ...
 
 class TopicImage(_message.Message):
     __slots__ = ("topic_id", "name", "partitions")
@@ -831,6 +835,30 @@ class AlterPartitionReassignments(_message.Message):
     allow_replication_factor_change: bool
     def __init__(self, partitions: _Optional[_Iterable[_Union[PartitionReassignment, _Mapping]]] = ..., allow_replication_factor_change: bool = ...) -> None: ...
 
+class AutomaticMove(_message.Message):
+    __slots__ = ("topic_id", "partition", "partition_epoch", "replicas", "reason")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    REPLICAS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    partition_epoch: int
+    replicas: Int32List
+    reason: str
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., replicas: _Optional[_Union[Int32List, _Mapping]] = ..., reason: _Optional[str] = ...) -> None: ...
+
+class BalanceReplicas(_message.Message):
+    __slots__ = ("moves", "moves_max", "filled")
+    MOVES_FIELD_NUMBER: _ClassVar[int]
+    MOVES_MAX_FIELD_NUMBER: _ClassVar[int]
+    FILLED_FIELD_NUMBER: _ClassVar[int]
+    moves: _containers.RepeatedCompositeFieldContainer[AutomaticMove]
+    moves_max: int
+    filled: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, moves: _Optional[_Iterable[_Union[AutomaticMove, _Mapping]]] = ..., moves_max: _Optional[int] = ..., filled: _Optional[_Iterable[int]] = ...) -> None: ...
+
 class AllocateProducerIds(_message.Message):
     __slots__ = ("broker_id", "broker_epoch")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -918,7 +946,7 @@ class AlterClientQuotas(_message.Message):
     def __init__(self, entities: _Optional[_Iterable[_Union[QuotaChanges, _Mapping]]] = ..., validate_only: bool = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("bootstrap", "register_broker", "unfence_broker", "fence_broker", "begin_controlled_shutdown", "unregister_broker", "create_topics", "delete_topics", "create_partitions", "alter_partitions", "incremental_alter_configs", "replace_configs", "elect_leaders", "allocate_producer_ids", "reserve_producer_ids", "update_feature", "alter_partition_reassignments", "create_acls", "delete_acls", "alter_scram_credentials", "alter_client_quotas", "announce_controller")
+    __slots__ = ("bootstrap", "register_broker", "unfence_broker", "fence_broker", "begin_controlled_shutdown", "unregister_broker", "create_topics", "delete_topics", "create_partitions", "alter_partitions", "incremental_alter_configs", "replace_configs", "elect_leaders", "allocate_producer_ids", "reserve_producer_ids", "update_feature", "alter_partition_reassignments", "create_acls", "delete_acls", "alter_scram_credentials", "alter_client_quotas", "announce_controller", "balance_replicas")
     BOOTSTRAP_FIELD_NUMBER: _ClassVar[int]
     REGISTER_BROKER_FIELD_NUMBER: _ClassVar[int]
     UNFENCE_BROKER_FIELD_NUMBER: _ClassVar[int]
@@ -941,6 +969,7 @@ class Command(_message.Message):
     ALTER_SCRAM_CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
     ALTER_CLIENT_QUOTAS_FIELD_NUMBER: _ClassVar[int]
     ANNOUNCE_CONTROLLER_FIELD_NUMBER: _ClassVar[int]
+    BALANCE_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     bootstrap: Bootstrap
     register_broker: RegisterBroker
     unfence_broker: UnfenceBroker
@@ -963,10 +992,11 @@ class Command(_message.Message):
     alter_scram_credentials: AlterScramCredentials
     alter_client_quotas: AlterClientQuotas
     announce_controller: AnnounceController
-    def __init__(self, bootstrap: _Optional[_Union[Bootstrap, _Mapping]] = ..., register_broker: _Optional[_Union[RegisterBroker, _Mapping]] = ..., unfence_broker: _Optional[_Union[UnfenceBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[FenceBroker, _Mapping]] = ..., begin_controlled_shutdown: _Optional[_Union[BeginControlledShutdown, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., create_topics: _Optional[_Union[CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[CreatePartitions, _Mapping]] = ..., alter_partitions: _Optional[_Union[AlterPartitions, _Mapping]] = ..., incremental_alter_configs: _Optional[_Union[IncrementalAlterConfigs, _Mapping]] = ..., replace_configs: _Optional[_Union[ReplaceConfigs, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeaders, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIds, _Mapping]] = ..., reserve_producer_ids: _Optional[_Union[ReserveProducerIds, _Mapping]] = ..., update_feature: _Optional[_Union[UpdateFeature, _Mapping]] = ..., alter_partition_reassignments: _Optional[_Union[AlterPartitionReassignments, _Mapping]] = ..., create_acls: _Optional[_Union[CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[DeleteAcls, _Mapping]] = ..., alter_scram_credentials: _Optional[_Union[AlterScramCredentials, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[AlterClientQuotas, _Mapping]] = ..., announce_controller: _Optional[_Union[AnnounceController, _Mapping]] = ...) -> None: ...
+    balance_replicas: BalanceReplicas
+    def __init__(self, bootstrap: _Optional[_Union[Bootstrap, _Mapping]] = ..., register_broker: _Optional[_Union[RegisterBroker, _Mapping]] = ..., unfence_broker: _Optional[_Union[UnfenceBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[FenceBroker, _Mapping]] = ..., begin_controlled_shutdown: _Optional[_Union[BeginControlledShutdown, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., create_topics: _Optional[_Union[CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[CreatePartitions, _Mapping]] = ..., alter_partitions: _Optional[_Union[AlterPartitions, _Mapping]] = ..., incremental_alter_configs: _Optional[_Union[IncrementalAlterConfigs, _Mapping]] = ..., replace_configs: _Optional[_Union[ReplaceConfigs, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeaders, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIds, _Mapping]] = ..., reserve_producer_ids: _Optional[_Union[ReserveProducerIds, _Mapping]] = ..., update_feature: _Optional[_Union[UpdateFeature, _Mapping]] = ..., alter_partition_reassignments: _Optional[_Union[AlterPartitionReassignments, _Mapping]] = ..., create_acls: _Optional[_Union[CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[DeleteAcls, _Mapping]] = ..., alter_scram_credentials: _Optional[_Union[AlterScramCredentials, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[AlterClientQuotas, _Mapping]] = ..., announce_controller: _Optional[_Union[AnnounceController, _Mapping]] = ..., balance_replicas: _Optional[_Union[BalanceReplicas, _Mapping]] = ...) -> None: ...
 
 class Stamp(_message.Message):
-    __slots__ = ("wall_ms", "seed", "num_partitions", "default_replication_factor", "min_insync_replicas", "unclean_leader_election_enable", "rules")
+    __slots__ = ("wall_ms", "seed", "num_partitions", "default_replication_factor", "min_insync_replicas", "unclean_leader_election_enable", "rules", "balance_enable")
     WALL_MS_FIELD_NUMBER: _ClassVar[int]
     SEED_FIELD_NUMBER: _ClassVar[int]
     NUM_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
@@ -974,6 +1004,7 @@ class Stamp(_message.Message):
     MIN_INSYNC_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     UNCLEAN_LEADER_ELECTION_ENABLE_FIELD_NUMBER: _ClassVar[int]
     RULES_FIELD_NUMBER: _ClassVar[int]
+    BALANCE_ENABLE_FIELD_NUMBER: _ClassVar[int]
     wall_ms: int
     seed: bytes
     num_partitions: int
@@ -981,7 +1012,8 @@ class Stamp(_message.Message):
     min_insync_replicas: int
     unclean_leader_election_enable: bool
     rules: int
-    def __init__(self, wall_ms: _Optional[int] = ..., seed: _Optional[bytes] = ..., num_partitions: _Optional[int] = ..., default_replication_factor: _Optional[int] = ..., min_insync_replicas: _Optional[int] = ..., unclean_leader_election_enable: bool = ..., rules: _Optional[int] = ...) -> None: ...
+    balance_enable: bool
+    def __init__(self, wall_ms: _Optional[int] = ..., seed: _Optional[bytes] = ..., num_partitions: _Optional[int] = ..., default_replication_factor: _Optional[int] = ..., min_insync_replicas: _Optional[int] = ..., unclean_leader_election_enable: bool = ..., rules: _Optional[int] = ..., balance_enable: bool = ...) -> None: ...
 
 class CommandEnvelope(_message.Message):
     __slots__ = ("stamp", "command", "client", "sequence", "settled_below")
@@ -1302,20 +1334,22 @@ class WatchChunk(_message.Message):
     def __init__(self, data: _Optional[bytes] = ..., last: bool = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "applied_offset", "wants_shutdown", "logs")
+    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "applied_offset", "wants_shutdown", "logs", "is_short_of_space")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     APPLIED_OFFSET_FIELD_NUMBER: _ClassVar[int]
     WANTS_SHUTDOWN_FIELD_NUMBER: _ClassVar[int]
     LOGS_FIELD_NUMBER: _ClassVar[int]
+    IS_SHORT_OF_SPACE_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     incarnation_id: bytes
     broker_epoch: int
     applied_offset: int
     wants_shutdown: bool
     logs: _containers.RepeatedCompositeFieldContainer[LogReport]
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: bool = ..., logs: _Optional[_Iterable[_Union[LogReport, _Mapping]]] = ...) -> None: ...
+    is_short_of_space: bool
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: bool = ..., logs: _Optional[_Iterable[_Union[LogReport, _Mapping]]] = ..., is_short_of_space: bool = ...) -> None: ...
 
 class HeartbeatAnswer(_message.Message):
     __slots__ = ("registered", "fenced", "shutdown_allowed")

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Protocol
 
@@ -54,8 +55,10 @@ class BrokerSession:
         watch: MetadataWatch,
         submitter: CommandSubmitter,
         logs: LogReports,
+        is_short_of_space: Callable[[], bool],
     ) -> None:
         self._logs = logs
+        self._is_short_of_space = is_short_of_space
         self._context = context
         self._clock = context.clock
         self._settings = context.settings
@@ -152,6 +155,7 @@ class BrokerSession:
             broker_epoch=self.broker_epoch,
             applied_offset=self._watch.image.offset,
             wants_shutdown=self._wants_shutdown,
+            is_short_of_space=self._is_short_of_space(),
         )
 
     async def _wait_until_heartbeat_due(self, sent: Heartbeat, incoming: "asyncio.Task[bytes]") -> None:

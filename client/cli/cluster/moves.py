@@ -1,7 +1,7 @@
 """Implements the commands that move replicas: `cluster balance`, `drain` and `remove`, and `topic alter --replicas`.
 
-They keep no state. A plan starts from where the partitions are, or are being moved to, so running an interrupted
-command again continues it.
+A plan starts from where the partitions are, or are being moved to, so running an interrupted command again continues
+it. The only state is the list of drained brokers, which automatic balancing must leave empty.
 """
 
 import asyncio
@@ -15,7 +15,6 @@ from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TimeRemainingColumn
 
 from client.admin.admin import Admin, AlterOperation, ConfigChange, ConfigResource, ConfigSource, ResourceType
-from client.admin.balance import Move, Placement, PlanError, plan_balance, plan_drain, plan_replication
 from client.admin.cluster import ElectionType
 from client.cli.failures import EXIT_NOT_FOUND, CommandFailed, fail_on_errors
 from client.cli.options import Target
@@ -24,6 +23,8 @@ from client.cli.terminal import echo
 from client.errors import failure
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from cluster.metadata.balancing import DRAINED_BROKERS, format_broker_list, parse_broker_list
+from cluster.replica_plans import Move, Placement, PlanError, plan_balance, plan_drain, plan_replication
 
 #: The number of partitions that move at a time.
 _WAVE_SIZE: Final = 50
@@ -49,6 +50,10 @@ class _ClusterState:
     in_progress: Sequence[Move]
 
 
+#: Returns the drained brokers after a command, given those before it.
+_DrainedAfter = Callable[[frozenset[int], _ClusterState], frozenset[int]]
+
+
 async def balance(target: Target, *, throttle: int, dry_run: bool) -> None:
     def plan(state: _ClusterState) -> list[Move]:
         if down := sorted({broker for each in state.placements for broker in each.replicas} & state.down):
@@ -57,7 +62,7 @@ async def balance(target: Target, *, throttle: int, dry_run: bool) -> None:
             )
         return plan_balance(state.placements, state.racks)
 
-    await _plan_and_move(target, plan, throttle, dry_run=dry_run)
+    await _plan_and_move(target, plan, throttle, dry_run=dry_run, drained=lambda listed, state: listed & state.down)
 
 
 async def drain(target: Target, broker: int, *, throttle: int, dry_run: bool) -> None:
@@ -66,7 +71,7 @@ async def drain(target: Target, broker: int, *, throttle: int, dry_run: bool) ->
             raise CommandFailed(f"there is no broker {broker} -> list them: blumfeld cluster status", EXIT_NOT_FOUND)
         return plan_drain(state.placements, state.racks, broker)
 
-    await _plan_and_move(target, plan, throttle, dry_run=dry_run)
+    await _plan_and_move(target, plan, throttle, dry_run=dry_run, drained=lambda listed, _: listed | {broker})
 
 
 async def remove(target: Target, broker: int, *, throttle: int) -> None:
@@ -100,7 +105,12 @@ async def _is_in_service(admin: Admin, broker: int) -> bool:
 
 
 async def _plan_and_move(
-    target: Target, plan: Callable[[_ClusterState], list[Move]], throttle: int, *, dry_run: bool
+    target: Target,
+    plan: Callable[[_ClusterState], list[Move]],
+    throttle: int,
+    *,
+    dry_run: bool,
+    drained: _DrainedAfter | None = None,
 ) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
@@ -118,11 +128,26 @@ async def _plan_and_move(
         if dry_run:
             echo("nothing was changed (--dry-run)", err=True)
             return
+        if drained is not None:
+            await _update_drained(admin, state, drained)
         try:
             await _Mover(admin, throttle).run(state.in_progress, moves)
         except (asyncio.CancelledError, KafkaError):
             echo("the moves that have begun continue, throttled; run the command again to finish", err=True)
             raise
+
+
+async def _update_drained(admin: Admin, state: _ClusterState, after: _DrainedAfter) -> None:
+    """Change the list of drained brokers. Apache Kafka and earlier releases have none. Raises KafkaError."""
+    resource = ConfigResource(ResourceType.BROKER, str(min(state.racks)))
+    entries = (await admin.describe_configs([resource], names=[DRAINED_BROKERS]))[resource]
+    if isinstance(entries, KafkaError):
+        raise entries
+    for entry in entries:
+        listed = parse_broker_list(entry.value if entry.source is ConfigSource.DYNAMIC_DEFAULT_BROKER else None)
+        if (wanted := after(listed, state)) != listed and not entry.is_sensitive:
+            change = _change(DRAINED_BROKERS, format_broker_list(wanted))
+            await admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [change])
 
 
 async def _read_state(admin: Admin) -> _ClusterState:

@@ -38,6 +38,7 @@ class Broker:
         self._hub = controllers.hub
         self.link = ControllerLink(
             logs=LeaderlessLogs(lambda _: None),
+            is_short_of_space=lambda: False,
             net=self.net,
             clock=controllers.clock,
             rng=SimRng(1000 + broker_id),

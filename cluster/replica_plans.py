@@ -47,6 +47,10 @@ class Move:
         return [broker for broker in self.replicas if broker not in self.placement.replicas]
 
     @property
+    def removed(self) -> list[int]:
+        return [broker for broker in self.placement.replicas if broker not in self.replicas]
+
+    @property
     def copied_bytes(self) -> int:
         return len(self.added) * self.placement.size_bytes
 
@@ -85,13 +89,49 @@ def plan_replication(
     return layout.moves()
 
 
+def plan_fill(
+    placements: Sequence[Placement],
+    racks: Mapping[int, str | None],
+    receivers: Collection[int],
+    movable: Collection[TopicPartition],
+    limit: int,
+) -> list[Move]:
+    """Plan the next `limit` moves that give `receivers` their share. Each exchanges one replica of a `movable` one."""
+    layout = _Step(placements, racks, receivers, movable, limit)
+    for partition in sorted(movable):
+        layout.spread_to_receivers(partition)
+    layout.even_out_counts()
+    layout.even_out_leaders([move.placement.partition for move in layout.moves()])
+    return layout.moves()
+
+
+def plan_replacement(
+    placements: Sequence[Placement],
+    racks: Mapping[int, str | None],
+    receivers: Collection[int],
+    gone: Collection[int],
+    movable: Collection[TopicPartition],
+    limit: int,
+) -> list[Move]:
+    """Plan the next `limit` moves from `gone` to `receivers`, starting with the fewest in-sync replicas.
+
+    Each `movable` partition must have a replica on a broker that is gone. Those with no free receiver are left out.
+    """
+    layout = _Step(placements, racks, receivers, movable, limit)
+    for each in sorted((each for each in placements if each.partition in movable), key=lambda each: len(each.isr)):
+        if layout.is_movable(each.partition) and not set(receivers).issubset(each.replicas):
+            source = next(broker for broker in each.replicas if broker in gone)
+            layout.replace(each.partition, source, layout.best_target(each.partition, without=source))
+    return layout.moves()
+
+
 class _Layout:
     """The planned replicas, with the load of each broker. Only the brokers in `racks` can receive replicas."""
 
     def __init__(self, placements: Sequence[Placement], racks: Mapping[int, str | None]) -> None:
         self._placements = {each.partition: each for each in placements}
         self._racks = racks
-        self._brokers = sorted(racks)
+        self._brokers = self._receivers = sorted(racks)
         self.replicas = {each.partition: list(each.replicas) for each in placements}
         self._counts: Counter[int] = Counter()
         self._bytes: Counter[int] = Counter()
@@ -132,7 +172,7 @@ class _Layout:
         """Return the least loaded broker for a further replica, in a new rack if possible. Raises PlanError."""
         replicas = self.replicas[partition]
         others = [broker for broker in replicas if broker != without]
-        candidates = [broker for broker in self._brokers if broker not in replicas]
+        candidates = [broker for broker in self._receivers if broker not in replicas]
         if not candidates:
             raise PlanError(
                 f"no running broker is free for copy {len(others) + 1} of {partition.topic}/{partition.partition} -> "
@@ -163,10 +203,14 @@ class _Layout:
     def spread_over_racks(self, partition: TopicPartition) -> None:
         replicas = self.replicas[partition]
         while self._rack_count(replicas) < min(len(replicas), self._rack_count(self._brokers)):
-            per_rack = Counter(self._racks[broker] for broker in replicas)
-            crowded = (broker for broker in replicas if per_rack[self._racks[broker]] > 1)
-            source = max(crowded, key=lambda broker: self._load(partition.topic, broker))
-            self.replace(partition, source, self.best_target(partition))
+            self._move_to_new_rack(partition)
+
+    def _move_to_new_rack(self, partition: TopicPartition) -> None:
+        replicas = self.replicas[partition]
+        per_rack = Counter(self._racks.get(broker) for broker in replicas)
+        crowded = (broker for broker in replicas if per_rack[self._racks.get(broker)] > 1)
+        source = max(crowded, key=lambda broker: self._load(partition.topic, broker))
+        self.replace(partition, source, self.best_target(partition))
 
     def even_out_counts(self) -> None:
         """Make the brokers' counts differ by at most one, for each topic and in total, as far as the racks allow."""
@@ -262,6 +306,43 @@ class _Layout:
                     each[partition] = None
             leads[path[0]] -= 1
             leads[path[-1]] += 1
+
+
+class _Step(_Layout):
+    """A layout in which at most `limit` of the `movable` partitions change, each once, and only toward `receivers`."""
+
+    def __init__(
+        self,
+        placements: Sequence[Placement],
+        racks: Mapping[int, str | None],
+        receivers: Collection[int],
+        movable: Collection[TopicPartition],
+        limit: int,
+    ) -> None:
+        super().__init__(placements, racks)
+        self._receivers = sorted(receivers)
+        self._movable = set(movable)
+        self._remaining = limit
+
+    def is_movable(self, partition: TopicPartition) -> bool:
+        return self._remaining > 0 and partition in self._movable
+
+    def replace(self, partition: TopicPartition, old: int | None, new: int | None) -> None:
+        super().replace(partition, old, new)
+        self._movable.remove(partition)
+        self._remaining -= 1
+
+    def spread_to_receivers(self, partition: TopicPartition) -> None:
+        replicas = self.replicas[partition]
+        racks_max = min(len(replicas), self._rack_count([*replicas, *self._receivers]))
+        if self.is_movable(partition) and self._rack_count(replicas) < racks_max:
+            self._move_to_new_rack(partition)
+
+    def _move_one(self, candidates: dict[TopicPartition, None], source: int, target: int) -> bool:
+        return self._remaining > 0 and target in self._receivers and super()._move_one(candidates, source, target)
+
+    def _may_move(self, partition: TopicPartition, source: int, target: int) -> bool:
+        return self.is_movable(partition) and super()._may_move(partition, source, target)
 
 
 def _path_to_less_busy(

@@ -7,8 +7,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from client.admin.balance import Placement, PlanError, plan_balance, plan_drain, plan_replication
 from cluster.ids import TopicPartition
+from cluster.replica_plans import (
+    Placement,
+    PlanError,
+    plan_balance,
+    plan_drain,
+    plan_fill,
+    plan_replacement,
+    plan_replication,
+)
 
 GIB = 2**30
 FIVE = dict.fromkeys(range(1, 6))
@@ -97,3 +105,26 @@ def test_new_replicas_go_to_new_racks_and_out_of_sync_replicas_are_dropped_first
     [placement] = placed([1, 2, 3])
     assert plan_replication([placement], racks, "t", 2)[0].replicas == (1, 3)
     assert plan_replication([replace(placement, isr=(2,))], racks, "t", 1)[0].replicas == (2,)
+
+
+@given(clusters(), RACKS, st.integers(1, 4))
+def test_filling_ends_and_each_step_only_gives_replicas_to_the_receiver_and_keeps_the_racks(placements, racks, limit):
+    racks = racks | {6: "x"}
+    everything = {each.partition for each in placements}
+    for _ in range(len(placements) + 1):
+        moves = plan_fill(placements, racks, {6}, everything, limit)
+        assert len(moves) <= limit
+        for move in moves:
+            assert (move.added, len(move.removed)) == ([6], 1)
+            assert len({racks[each] for each in move.replicas}) >= len(
+                {racks[each] for each in move.placement.replicas}
+            )
+        placements = after(placements, moves)
+    assert not moves
+
+
+def test_replacement_starts_with_the_fewest_in_sync_replicas_and_skips_what_has_no_receiver():
+    first, second, third = placed((1, 2, 5), (1, 2, 5), (1, 3, 5))
+    placements = [replace(first, isr=(1, 2)), replace(second, isr=(1,)), replace(third, isr=())]
+    (move,) = plan_replacement(placements, FIVE, {3}, {5}, {each.partition for each in placements}, 1)
+    assert (move.placement.partition, move.replicas) == (second.partition, (1, 2, 3))
