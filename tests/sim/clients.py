@@ -12,6 +12,11 @@ from client.errors import ClientError
 from client.network.connection import Connection, ConnectionSettings
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint, TopicPartition
+from cluster.wire.messages.configs import (
+    IncrementalAlterableConfig,
+    IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResource,
+)
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from cluster.wire.messages.topics import CreatableTopic, CreatableTopicConfig
 from cluster.wire.schema import Request, Response
@@ -107,6 +112,17 @@ class Client:
         """Send a request to any broker. Raises ClientError."""
         connection = await self.any_connection()
         return await connection.call(request)
+
+
+async def set_config(client: Client, resource_type: int, name: str, key: str, value: str) -> bool:
+    """Set one dynamic config, and return whether that is known to have succeeded."""
+    configs = (IncrementalAlterableConfig(name=key, config_operation=0, value=value),)
+    resource = IncrementalAlterConfigsResource(resource_type=resource_type, resource_name=name, configs=configs)
+    try:
+        response = await client.ask_anybody(IncrementalAlterConfigsRequest(resources=(resource,)))
+    except ClientError:
+        return False
+    return response.responses[0].error_code == ErrorCode.NONE
 
 
 def creatable(topic: TopicPlan) -> CreatableTopic:

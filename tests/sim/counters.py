@@ -35,8 +35,8 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     "Members": {"_joining": lambda it: max(0, it._joining - len(it._by_id)) + min(0, it._joining)},
     "MetadataLog": {
         "_record_count": lambda it: it._record_count - sum(len(held.entry.records) for held in it._history),
-        # At most one for each of the three brokers.
-        "_watchers": lambda it: max(0, it._watchers - 3) + min(0, it._watchers),
+        # At most one for each broker.
+        "_watchers": lambda it: max(0, it._watchers - len(it.image.brokers)) + min(0, it._watchers),
     },
     "OffsetStore": {
         "count": lambda it: it.count - sum(len(each) for topics in it._groups.values() for each in topics.values())

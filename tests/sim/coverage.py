@@ -12,6 +12,7 @@ SEEDS_MIN: Final = 100
 
 REQUIRED: Final = (
     *(f"fault {kind}" for kind in FaultKind),
+    *(f"automatic moves {what}" for what in ("completed", "off a broker that is gone", "to a broker that joined")),
     "chore configuration changed",
     "chore leader elected",
     "chore shifting topic written",
@@ -56,6 +57,7 @@ REQUIRED: Final = (
     "snapshots restored",
     "truncations",
     "truncations across segments",
+    "unclean elections among different logs",
     "unsynced tails lost to power",
     "writes info",
     "writes known by a later one",

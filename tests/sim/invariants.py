@@ -125,6 +125,10 @@ class Observer:
         self.coverage: dict[str, int] = {}
         #: The replicas in whose log a bit was flipped, by node. Only they may be found damaged.
         self.rotted: set[tuple[int, TopicPartition]] = set()
+        #: Topics that lose committed records by design. Their replicas are not observed.
+        self.lossy_topics: set[str] = set()
+        #: Called with the previous and the new image.
+        self.image_listeners: list[Callable[[MetadataImage, MetadataImage], None]] = []
         self._by_name: dict[TopicPartition, Committed] = {}
         self.brokers: dict[int, WatchedBroker] = {}
         self._left: dict[tuple[int, TopicIdPartition], Left] = {}
@@ -228,6 +232,8 @@ class Observer:
             before = old.partition(topic.topic_id, number)
             if state != before:
                 self._on_partition_change(TopicIdPartition(topic.topic_id, number), before, state)
+        for listener in self.image_listeners:
+            listener(old, image)
 
     def _on_partition_change(self, key: TopicIdPartition, before: PartitionImage | None, state: PartitionImage) -> None:
         self._isrs.setdefault(key, deque(maxlen=_ISRS_KEPT)).append((state.partition_epoch, state.isr))
@@ -236,6 +242,9 @@ class Observer:
             if state.leader_epoch < before.leader_epoch or state.partition_epoch <= before.partition_epoch:
                 raise Violation(f"S5: epochs of {key.partition} fell from {before} to {state}")
             self._count_change(key, before, state)
+            for broker_id in set(before.replicas) ^ set(state.replicas):
+                # A replica that was moved away is deleted, and need not be recovered.
+                self._left.pop((broker_id, key), None)
         for broker_id in state.isr:
             self._check_member(key, broker_id)
             joined = before is not None and broker_id not in before.isr
@@ -359,7 +368,11 @@ class Observer:
         if replicas is None:
             return
         dies_in_step = broker.process.dies_in_step
+        for key in broker.replicas.keys() - replicas._partitions.keys():
+            del broker.replicas[key]
         for key, partition in replicas._partitions.items():
+            if partition.topic in self.lossy_topics:
+                continue
             watched, log, role = broker.replicas.get(key), partition.log, partition.role
             if dies_in_step and (watched is None or watched.generation != log.generation):
                 # The log was opened or truncated in this step, possibly incompletely.

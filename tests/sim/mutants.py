@@ -64,14 +64,17 @@ from controller.raft import quorum
 from controller.raft.barrier import Barrier
 from controller.raft.journal import Journal, VoterMembership
 from controller.raft.voter import Voter
+from tests.sim import balancing_mutants as balancing
 from tests.sim.disk import Inode, SimFile
 from tests.sim.run import run
 from tests.sim.scenario import (
     Scenario,
+    draw_with_balancing,
     draw_with_bit_rot,
     draw_with_copiers,
     draw_with_groups,
     draw_with_share_group,
+    draw_with_unclean_elections,
     draw_without_share_group,
 )
 
@@ -736,6 +739,15 @@ MUTANTS: Final = (
         test="tests/unit/controller/raft/test_quorum.py::"
         "test_a_voter_with_a_damaged_file_keeps_it_aside_and_votes_only_after_it_has_copied_from_a_majority",
     ),
+    Mutant(balancing.brokers_are_replaced_as_soon_as_they_stop, ("B2",), draw=draw_with_balancing),
+    Mutant(balancing.balancing_ignores_the_list_of_drained_brokers, ("B4",), draw=draw_with_balancing),
+    Mutant(balancing.running_moves_do_not_count_toward_the_limit, ("B3",), draw=draw_with_balancing),
+    Mutant(
+        balancing.an_automatic_move_drops_an_in_sync_replica_while_another_is_missing, ("B1",), draw=draw_with_balancing
+    ),
+    Mutant(balancing.only_the_first_active_controller_balances, ("B5",), draw=draw_with_balancing),
+    Mutant(balancing.an_unclean_election_takes_the_first_live_replica, ("U1",), draw=draw_with_unclean_elections),
+    Mutant(balancing.brokers_report_their_logs_without_the_last_epoch, ("U1",), draw=draw_with_unclean_elections),
     Mutant(commits_are_taken_of_any_generation, ("S19",), draw=draw_with_groups),
     Mutant(commits_are_taken_of_anybody, ("S19",), draw=draw_with_groups),
     Mutant(groups_are_loaded_without_their_members, ("S19",), draw=draw_with_groups),

@@ -52,7 +52,8 @@ class Rot:
             return None
         # Prefer the newest batches, which consumers may not have read yet.
         place = self._random.choice((count - 1, self._random.randrange(count)))
-        if not any(self._has_sound_copy(node, key, place) for node in state.replicas if node != machine.node):
+        staying = set(state.replicas) - {machine.node, *state.adding_replicas, *state.removing_replicas}
+        if not any(self._has_sound_copy(node, key, place) for node in staying):
             return None
         batch = watched.mirror.batches[place]
         within = self._random.randrange(self._random.choice((_UNCOVERED, len(batch.data))))
@@ -92,7 +93,11 @@ class Rot:
     def _flip_in_raft(self, machine: Machine) -> str | None:
         path = self._random.choice(_RAFT_FILES)
         inode = machine.media["controller"].find(path)
-        others = [each.running.get("controller") for each in self._world.machines.values() if each is not machine]
+        others = [
+            each.running.get("controller")
+            for each in self._world.machines.values()
+            if each is not machine and each.config.is_controller
+        ]
         if any(running is None or running.server._quorum.is_joining for running in others):
             return None
         if not isinstance(inode, Inode) or self._controller not in (None, machine.node):

@@ -18,6 +18,7 @@ from typing import Any
 
 from client.verify.history import EXAMPLES_MAX, analyse
 from cluster.ids import TopicIdPartition
+from tests.sim.balancing import Balancing
 from tests.sim.bounds import IDLE_TASKS_MAX, running_tasks
 from tests.sim.counters import leaks
 from tests.sim.faults import Injector
@@ -25,6 +26,7 @@ from tests.sim.groups import REST_S
 from tests.sim.loop import Violation
 from tests.sim.rot import changed_batches, remaining_rot
 from tests.sim.scenario import Scenario
+from tests.sim.unclean_elections import UncleanElections
 from tests.sim.workload import Workload
 from tests.sim.world import World
 
@@ -131,14 +133,21 @@ async def _story(world: World, workload: Workload) -> None:
     workload.start()
     workload.groups.start(injector)
     workload.copying.start(injector)
+    scripts = (Balancing(world, workload), UncleanElections(world, workload))
+    for script in scripts:
+        script.start(injector)
     await injector.run()
     await world.wait_for(lambda: world.loop.time() >= world.scenario.duration_s, world.scenario.duration_s)
     await workload.groups.calm()
     if workload.share_group is not None:
         await workload.share_group.calm()
     workload.copying.calm()
+    for script in scripts:
+        script.calm()
     await injector.heal()
     workload.end_chores()
+    for script in scripts:
+        await script.finish(2 * RECOVERY_S)
     await _recover(world, workload)
     workload.leave()
     if not await world.wait_for(lambda: _is_idle(world), RECOVERY_S):
@@ -198,7 +207,7 @@ def _equal(world: World) -> bool:
     """Return whether every replica has all committed records."""
     observer = world.observer
     for topic, number, state in observer.image.partitions():
-        for broker_id in state.replicas:
+        for broker_id in () if topic.name in observer.lossy_topics else state.replicas:
             broker = observer.brokers.get(broker_id)
             watched = None if broker is None else broker.replicas.get(TopicIdPartition(topic.topic_id, number))
             if watched is None or watched.mirror.verified < observer.committed[watched.partition.key].end:

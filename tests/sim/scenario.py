@@ -158,6 +158,8 @@ class Scenario:
     sharing: SharePlan | None = None
     #: What the leader of the controllers sends when it has nothing to say.
     raft_heartbeat_ms: int = 100
+    #: Whether a script brings about unclean elections in a topic of its own.
+    unclean_elections: bool = False
 
     def describe(self) -> str:
         lines = [
@@ -173,6 +175,8 @@ class Scenario:
 def draw(seed: int, duration_s: float = 40.0) -> Scenario:
     """The scenario of a seed. Every third has a share group, which is drawn apart from the rest."""
     drawn = _with_disk_faults(draw_without_share_group(seed, duration_s), _disk_faults(seed, duration_s))
+    drawn = _with_balancing(drawn) if seed % 4 == 2 else drawn
+    drawn = replace(drawn, unclean_elections=seed % 7 == 6)
     rng = random.Random(seed * 67_867_967 + 7)
     return _with_share_group(drawn, rng) if rng.random() < 1 / 3 else drawn
 
@@ -249,6 +253,28 @@ def draw_with_share_group(seed: int, duration_s: float = 40.0) -> Scenario:
     """The scenario of a seed with a share group, and without other groups or transactions."""
     drawn = replace(draw_without_share_group(seed, duration_s), groups=(), copying=None, committers=0)
     return _with_share_group(drawn, random.Random(seed))
+
+
+def _with_balancing(drawn: Scenario) -> Scenario:
+    rng = random.Random(drawn.seed * 160_481_183 + 19)
+    properties = {
+        "blumfeld.balance.enable": "true",
+        "blumfeld.balance.settle.ms": "1000",
+        "blumfeld.balance.replace.after.ms": rng.choice(("1500", "4000")),
+        "blumfeld.balance.moves.max": rng.choice(("1", "2", "5")),
+        "blumfeld.balance.bytes.per.second": rng.choice(("0", "2000", "20000")),
+    }
+    return replace(drawn, properties=drawn.properties | properties)
+
+
+def draw_with_balancing(seed: int, duration_s: float = 40.0) -> Scenario:
+    return _with_balancing(draw_without_share_group(seed, duration_s))
+
+
+def draw_with_unclean_elections(seed: int, duration_s: float = 40.0) -> Scenario:
+    """The scenario of a seed with unclean elections, and little other load."""
+    drawn = draw_without_share_group(seed, duration_s)
+    return replace(drawn, unclean_elections=True, groups=(), copying=None, committers=0)
 
 
 def _disk_faults(seed: int, duration_s: float) -> tuple[Fault, ...]:

@@ -118,6 +118,8 @@ class World:
         """Start a role that is not running, on a machine that has power."""
         if role in machine.running or not self.network.has_power(machine.name):
             return
+        if role == "controller" and not machine.config.is_controller:
+            return
         process = self.loop.new_process(f"{role}-{machine.node}", machine.name)
         process.crash = lambda: self._crash(machine, role, process)
         disk = SimDisk(machine.media[role], process)
