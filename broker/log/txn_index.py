@@ -69,6 +69,13 @@ class TxnIndex:
         replace_file(disk, self.path, content)
         return True
 
+    def rewrite(self, entries: list[AbortedTxn]) -> None:
+        """Durably replace all entries."""
+        content = b"".join(_ENTRY.pack(_VERSION, *entry) for entry in entries)
+        self._files.discard(self.path)
+        replace_file(self._files.disk, self.path, content)
+        self.exists, self._content = True, bytearray(content)
+
     def remove(self) -> None:
         """Delete the index and its file."""
         if self.exists:

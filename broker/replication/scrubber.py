@@ -9,9 +9,15 @@ from collections.abc import Callable
 from broker.log.damage import check_batches
 from broker.log.index import IndexCheck
 from broker.log.log_dir import LogDir
+from broker.log.lookup import records_at
 from broker.log.scan import Damage
+from broker.log.segment import Segment
+from broker.log.txn_check import TxnIndexCheck
 from broker.replication.segment_access import SegmentAccess
 from cluster.config.properties import BrokerProperties
+from cluster.errors import KafkaError
+from cluster.records.batch import BatchHeader
+from cluster.records.record import EndTxnMarker, parse_end_txn_marker
 from cluster.seams import Clock
 
 log = logging.getLogger(__name__)
@@ -55,12 +61,15 @@ class Scrubber:
         for name, partition_log in tuple(self._logs.logs.items()):
             if not partition_log.closed:
                 self._restore(partition_log.restore_small_files)
+            transactions: TxnIndexCheck | None = TxnIndexCheck()
             for segment in tuple(partition_log.stored().segments):
                 if not self._bytes_per_second:
                     return
                 try:
-                    await self._scrub(SegmentAccess(self._logs, name, segment))
+                    if not await self._scrub(SegmentAccess(self._logs, name, segment), transactions):
+                        transactions = None
                 except OSError as error:
+                    transactions = None
                     self._on_storage_error(error)
                 await self._throttle(SEGMENT_BYTES_MIN)
 
@@ -72,17 +81,24 @@ class Scrubber:
         except OSError as error:
             self._on_storage_error(error)
 
-    async def _scrub(self, access: SegmentAccess) -> None:
-        """Verify the batches that the segment has now, and its indexes."""
+    async def _scrub(self, access: SegmentAccess, transactions: TxnIndexCheck | None) -> bool:
+        """Verify the batches that the segment has now, and its indexes.
+
+        Return False if some batches were not seen, so that the transactions of later segments cannot be checked.
+        """
         segment, stored = access.segment, access.current()
         if stored is None or stored.end_of(segment) <= stored.start_offset:
-            return
+            return stored is not None
+        if transactions is not None:
+            transactions.begin_segment(segment.base_offset, stored.end_of(segment), segment.txn_index.entries())
         indexes = IndexCheck(segment.base_offset, *segment.index_contents())
         position, offset, end, is_sound = 0, segment.base_offset, segment.size, True
         while stored is not None:
             checked = check_batches(stored, segment, position, offset)
             for batch_position, header in checked.batches:
                 indexes.on_batch(batch_position, header)
+                if transactions is not None:
+                    transactions.on_batch(header, _marker_at(segment, batch_position, header))
             if checked.damage is not None:
                 is_sound = False
                 self._on_damage(access, checked.damage)
@@ -93,12 +109,27 @@ class Scrubber:
             stored = access.current()
             if checked.is_at_end or (position >= end and segment.size > end):
                 break
-        if stored is not None and is_sound and not indexes.all_matched:
+        if stored is None or not is_sound:
+            return False
+        if not indexes.all_matched:
             self.rewritten_files += 1
             log.warning("%s: an index of segment %d was damaged and is rebuilt", access.name, segment.base_offset)
             segment.remove_indexes()
             segment.rebuild_indexes()
+        entries = segment.txn_index.entries()
+        if transactions is not None and stored.is_loaded and (corrected := transactions.corrected(entries)) != entries:
+            self.rewritten_files += 1
+            log.warning("%s was damaged and is rebuilt from the log", self._logs.disk.full_path(segment.txn_index.path))
+            segment.txn_index.rewrite(corrected)
+        return True
 
     async def _throttle(self, size: int) -> None:
         rate = self._bytes_per_second
         await self._clock.sleep_ms(1000 * size / rate if rate else 0)
+
+
+def _marker_at(segment: Segment, position: int, header: BatchHeader) -> EndTxnMarker | None:
+    try:
+        return parse_end_txn_marker(records_at(segment, position, header)) if header.is_control else None
+    except KafkaError:
+        return None

@@ -347,6 +347,61 @@ def test_the_scrubber_rewrites_a_damaged_file_beside_the_log(suffix):
     run(scene)
 
 
+def with_transactions():
+    """Return a broker whose first aborted transaction spans segments, and overlaps a committed and an aborted one."""
+    brokers, _ = three_replicas()
+    batches = (
+        idempotent(7, 0, b"x" * 900, transactional=True),
+        idempotent(8, 0, b"x" * 900, transactional=True),
+        marker(8, ControlType.COMMIT),
+        idempotent(8, 1, b"x", transactional=True),
+        marker(7, ControlType.ABORT),
+        marker(8, ControlType.ABORT),
+        marker(9, ControlType.ABORT),
+    )
+    for number, batch in enumerate(batches):
+        brokers[0].append(stamped(batch, 2 * BATCHES + number, 5))
+    brokers[0].log.roll()
+    return brokers[0]
+
+
+def visible_aborts(log):
+    """For each offset, the aborted transactions that a consumer is told of when it fetches only that one."""
+    offsets = range(2 * BATCHES, log.log_end_offset)
+    return [[entry[:3] for entry in log.aborted_transactions(offset, offset + 1)] for offset in offsets]
+
+
+def test_a_transaction_index_that_was_damaged_before_it_was_read_is_rebuilt_from_the_log():
+    async def scene():
+        broker = with_transactions()
+        expected = visible_aborts(broker.log)
+        assert [len(each) for each in expected] == [1, 1, 1, 2, 2, 1, 0]
+        (index,) = [each.txn_index for each in broker.log.stored().segments if each.txn_index.exists]
+        content = bytes(broker.files(".txnindex")[0].content)
+        # The version, and the last byte of each field, of both entries.
+        flips = [(start + at, bit) for start in (0, 34) for at in (1, 9, 17, 25, 33) for bit in (1, 64)]
+        damaged = [content[:at] + bytes([content[at] ^ bit]) + content[at + 1 :] for at, bit in flips]
+        for bad in (*damaged, b"", content[:34], content + content[:34]):
+            broker.files(".txnindex")[0].content[:] = bad
+            index._content = None
+            await settle([broker])
+            index._content = None
+            found = visible_aborts(broker.log)
+            # A first offset that is too low is harmless until it reaches the producer's previous marker.
+            assert found[3:] == expected[3:]
+            assert all(each[0][::2] == expected[0][0][::2] and len(each) == 1 for each in found[:3])
+
+    run(scene)
+
+
+def test_the_scrubber_leaves_a_sound_transaction_index_alone(caplog):
+    async def scene():
+        await settle([with_transactions()])
+
+    run(scene)
+    assert "damaged" not in caplog.text
+
+
 def test_an_epoch_checkpoint_that_was_damaged_while_the_broker_was_down_is_rebuilt_and_no_record_counts_as_lost():
     async def scene():
         brokers, expected = three_replicas()
