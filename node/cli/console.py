@@ -11,6 +11,7 @@ from client.cli.options import HELP_OPTIONS, Target, target_options
 from node.cli.errors import reporting_errors
 
 _TOKEN_LENGTH_MIN = 16
+_LOOPBACK_BY_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}
 
 
 @click.command(context_settings=HELP_OPTIONS)
@@ -33,7 +34,7 @@ def console(host: str, port: int | None, names: tuple[str, ...], descriptor: int
     from client.cli import failures
     from node.console.access import AccessPolicy, is_loopback
     from node.console.server import serve
-    from node.local.console_process import TOKEN_VARIABLE, console_url, listen
+    from node.local.console_process import TOKEN_VARIABLE, listen
 
     token = os.environ.pop(TOKEN_VARIABLE, None) or None
     if token is not None and not (len(token) >= _TOKEN_LENGTH_MIN and token.isascii() and _is_url_safe(token)):
@@ -45,10 +46,21 @@ def console(host: str, port: int | None, names: tuple[str, ...], descriptor: int
         token = secrets.token_urlsafe(24)
     policy = AccessPolicy(token=token, hosts=frozenset(name.lower() for name in (*names, host)))
     if descriptor is None:
-        shown = names[0] if names else "127.0.0.1" if address in ("0.0.0.0", "::") else host
-        click.echo(f"console: {console_url(shown, bound_port, token)}")
+        click.echo(announcement(names[0] if names else None, host, address, bound_port, token))
     local_directory = click.get_current_context().meta.get(LOCAL_DIRECTORY_KEY)
     failures.run(serve(target, local_directory and local_directory.absolute(), listener, policy))
+
+
+def announcement(name: str | None, host: str, address: str, port: int, token: str | None) -> str:
+    """Say where the page is. `host` is what the user asked for, and `address` what the socket is bound to."""
+    from node.local.console_process import console_url
+
+    if address not in _LOOPBACK_BY_WILDCARD:
+        return f"console: {console_url(name or host, port, token)}"
+    return (
+        f"console: {console_url(name or _LOOPBACK_BY_WILDCARD[address], port, token)}\n"
+        f"it listens on every interface ({address}) without TLS: anyone with the token can use port {port}"
+    )
 
 
 def _is_url_safe(token: str) -> bool:
