@@ -419,6 +419,20 @@ def test_an_epoch_checkpoint_that_was_damaged_while_the_broker_was_down_is_rebui
     run(scene)
 
 
+def test_an_epoch_checkpoint_that_was_unreadable_at_the_start_is_rewritten_although_the_log_is_idle():
+    async def scene():
+        brokers, _ = three_replicas()
+        brokers[0].kill()
+        (checkpoint,) = brokers[0].files("epoch-checkpoint")
+        content = bytes(checkpoint.content)
+        checkpoint.rot[2] = 128
+        brokers[0].start()
+        await settle(brokers)
+        assert brokers[0].files("epoch-checkpoint")[0].read("", 0, 1000) == content
+
+    run(scene)
+
+
 def test_a_truncation_that_meets_damage_changes_nothing_until_that_is_repaired():
     async def scene():
         brokers, expected = three_replicas()
