@@ -27,6 +27,8 @@ def run_section(directory, heading):
     ("heading", "expected"),
     [
         ("Adding and removing brokers", "unregistered broker 4"),
+        ("Automatic balancing", "broker 4 has been out of service for 5 s"),
+        ("A partition without a leader", "all from offset 2 on: broker 4 is down"),
         ("A full disk", "clicks/0 begins at offset 0"),
         ("Damage", "no damage is known"),
         ("Backup", "order 1\norder 2\n"),
