@@ -67,6 +67,7 @@ class Restore:
         self._plan_topics(len((await self._admin.describe_cluster()).brokers))
         await self._create_topics(validate_only=True)
         await self._set_cluster_defaults(validate_only=True)
+        await self._set_group_configs(validate_only=True)
         self._surveys = await survey_backup(self._folder, self._manifest, self._progress)
         await self._check_is_new()
 
@@ -82,7 +83,7 @@ class Restore:
         await work_through(user_partitions(self._source), self._restore_log)
         await self._check_logs()
         self._progress.begin("restoring groups, users, quotas and ACLs")
-        await self._restore_group_configs()
+        await self._set_group_configs()
         await work_through(self._manifest.groups.items(), self._restore_group)
         await self._restore_users()
         for entity, limits in self._source.client_quotas.items():
@@ -180,10 +181,11 @@ class Restore:
             resource = ConfigResource(ResourceType.BROKER, "")
             await self._admin.alter_configs(resource, _changes(values), validate_only=validate_only)
 
-    async def _restore_group_configs(self) -> None:
+    async def _set_group_configs(self, *, validate_only: bool = False) -> None:
         for (kind, name), values in self._source.configs.items():
             if kind is records.ResourceType.GROUP:
-                await self._admin.alter_configs(ConfigResource(ResourceType.GROUP, name), _changes(values))
+                resource = ConfigResource(ResourceType.GROUP, name)
+                await self._admin.alter_configs(resource, _changes(values), validate_only=validate_only)
 
     # Records, groups and users.
 
