@@ -25,7 +25,7 @@ var (
 	topic   = flag.String("topic", "", "the topic, and the name of the group")
 	workers = flag.Int("workers", 1, "members of the group")
 	seconds = flag.Float64("seconds", 3, "the limit of each measurement")
-	backlog = flag.Int64("backlog", 1_000_000, "records for the measurement of the rate")
+	backlog = flag.Int64("backlog", 250_000, "records for the measurement of the rate")
 	finish  = flag.Bool("finish", false, "after that measurement, wait until the whole backlog is delivered")
 
 	started   = time.Now()
@@ -41,8 +41,8 @@ const (
 	valueSize = 100
 	// Apache Kafka assigns partitions with the second heartbeat, and moves them with the third.
 	settle = 11 * time.Second
-	// The time that -finish may take.
-	finishLimit = 2 * time.Minute
+	// The longest wait for the first record, and for the last one with -finish.
+	waitLimit = 2 * time.Minute
 )
 
 func connect(options ...kgo.Opt) *kgo.Client {
@@ -137,11 +137,14 @@ func main() {
 		clients[number] = connect(kgo.ShareGroup(*topic), kgo.ConsumeTopics(*topic))
 		go work(clients[number])
 	}
-	trickle(settle, false)
+	// The first group of a cluster also waits for the creation of the coordinators' topics.
+	for delivered.Load() == 0 && time.Since(started) < waitLimit {
+		trickle(settle, false)
+	}
 	trickle(limit, true)
 	rate := drain(limit)
-	if *finish && !awaitBacklog(finishLimit) {
-		log.Fatalf("only %d of %d records were delivered in %v", delivered.Load(), *backlog, finishLimit)
+	if *finish && !awaitBacklog(waitLimit) {
+		log.Fatalf("only %d of %d records were delivered in %v", delivered.Load(), *backlog, waitLimit)
 	}
 	for _, client := range clients {
 		running.Go(client.Close)

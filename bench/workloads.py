@@ -285,7 +285,7 @@ class ShareWorkers:
 
     workers: int
     partitions: int
-    #: Whether the whole backlog of a million records is delivered, with a node's memory measured before and after.
+    #: Whether the backlog is a million records that are all delivered, with a node's memory measured before and after.
     measures_memory: bool = False
 
     @property
@@ -300,7 +300,8 @@ class ShareWorkers:
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         with new_topic(cluster, self.partitions) as topic:
             options = (f"-brokers={cluster.bootstrap}", f"-topic={topic}", f"-workers={self.workers}")
-            command = [str(tools.WORKERS), *options, f"-seconds={seconds}", f"-finish={self.measures_memory}"]
+            backlog = ("-backlog=1000000", "-finish") if self.measures_memory else ()
+            command = [str(tools.WORKERS), *options, *backlog, f"-seconds={seconds}"]
             before_mb, used = _memory_of_a_node(cluster), CpuUsage(cluster)
             done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
             if done.returncode:
