@@ -394,9 +394,30 @@ def test_a_transaction_index_that_was_damaged_before_it_was_read_is_rebuilt_from
     run(scene)
 
 
-def test_the_scrubber_leaves_a_sound_transaction_index_alone(caplog):
+@pytest.mark.parametrize("seed", range(10))
+def test_the_scrubber_leaves_sound_transaction_indexes_alone_after_compaction_deletion_and_truncation(seed, caplog):
     async def scene():
-        await settle([with_transactions()])
+        rng, (broker, *_) = random.Random(seed), three_replicas("compact")[0]
+        log = broker.log
+        for _ in range(4):
+            for _ in range(40):
+                producer_id = rng.randrange(3)
+                batch = marker(producer_id, rng.choice((ControlType.ABORT, ControlType.COMMIT)))
+                if rng.random() < 0.6:
+                    records = [NewRecord(b"%d" % rng.randrange(9), b"x" * 50, NOW)]
+                    batch = build_batch(
+                        records, producer_id=producer_id, producer_epoch=0, base_sequence=0, transactional=True
+                    )
+                broker.append(stamped(batch, log.log_end_offset, 5))
+            log.truncate_to(log.log_end_offset - rng.randrange(5))
+            log.on_high_watermark(log.log_end_offset)
+            if rng.random() < 0.5:
+                broker.compact()
+            if rng.random() < 0.5:
+                log.increment_log_start_offset(max(log.log_start_offset, log.log_end_offset - 30))
+                log.delete_old_segments(NOW, log.log_end_offset)
+            await settle([broker])
+        assert log.aborted_transactions(0, log.log_end_offset)
 
     run(scene)
     assert "damaged" not in caplog.text
