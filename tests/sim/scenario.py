@@ -268,7 +268,9 @@ def _with_balancing(drawn: Scenario) -> Scenario:
 
 
 def draw_with_balancing(seed: int, duration_s: float = 40.0) -> Scenario:
-    return _with_balancing(draw_without_share_group(seed, duration_s))
+    """The scenario of a seed with automatic balancing, and little other load."""
+    drawn = replace(draw_without_share_group(seed, duration_s), groups=(), copying=None, pause_s=_SLOW_DISK_PAUSE_S)
+    return _with_balancing(drawn)
 
 
 def draw_with_unclean_elections(seed: int, duration_s: float = 40.0) -> Scenario:
