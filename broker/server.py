@@ -18,6 +18,7 @@ from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.failover import FailoverTracker
+from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from broker.metadata.link.discovery import discover_cluster_id, wait_until_joined
 from broker.metadata.live_properties import LiveProperties
@@ -171,6 +172,8 @@ class BrokerServer:
         self._scrubber: Scrubber | None = None
         self._apis: ApiTable | None = None
         self._offset_reports: OffsetReports | None = None
+        own = config.own_controller
+        self._controllers = ControllerAddresses(config.voters, (*config.bootstrap_servers, *([own] if own else [])))
 
     @property
     def image(self) -> MetadataImage:
@@ -183,13 +186,12 @@ class BrokerServer:
         node_endpoint = await self._node_endpoint(advertised)
         # Read the OAuth keys before registering: a broker that leads partitions must be able to admit clients.
         await self._sasl.start(self._spawner)
-        cluster_id = await discover_cluster_id(self._net, self._clock, self._config.voters, self._link_settings)
+        cluster_id = await discover_cluster_id(self._net, self._clock, self._controllers, self._link_settings)
         if self._config.cluster_id not in (None, cluster_id):
             raise StartRefused(
                 f"the controllers have cluster id {cluster_id}, but this node has {self._config.cluster_id}"
             )
-        if self._config.is_controller:
-            own_controller = self._config.voters[self._config.node_id]
+        if (own_controller := self._config.own_controller) is not None:
             await wait_until_joined(self._net, self._clock, own_controller, self._link_settings)
         try:
             logs = open_log_dir(
@@ -335,7 +337,7 @@ class BrokerServer:
             clock=clock,
             rng=self._rng,
             spawner=self._spawner,
-            voters=config.voters,
+            controllers=self._controllers,
             identity=identity,
             settings=self._link_settings,
             on_image=lambda new, old: self._on_image(new, logs, replicas, coordinators, failover, identity),

@@ -23,7 +23,8 @@ from cluster.metadata.records import ResourceType
 #: - 3: users, ACLs and quotas.
 #: - 4: the features `share.version` and `streams.version`, the keys of their groups, of monitoring, repair and
 #:   balancing.
-RULES: Final = 4
+#: - 5: the feature `kraft.version`.
+RULES: Final = 5
 SECURITY_RULES: Final = 3
 RESTORE_RULES: Final = 4
 _SHARE_RULES: Final = 4

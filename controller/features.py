@@ -1,8 +1,8 @@
 """Update feature levels. A level is raised only if every broker supports it (KIP-584). No I/O.
 
-`blumfeld.version` is never lowered, because a lower level may not understand data written at a higher one.
-The others can be lowered, as in Kafka: open transactions continue with the protocol that they started with, and groups
-of a disabled type keep their state.
+`blumfeld.version` and `kraft.version` are never lowered, because a lower level may not understand data written at a
+higher one. The others can be lowered, as in Kafka: open transactions continue with the protocol that they started with,
+and groups of a disabled type keep their state.
 """
 
 from cluster.errors import ErrorCode
@@ -52,6 +52,8 @@ def _decide_adjustable(context: Context, command: UpdateFeature, feature: Adjust
     problem = ""
     if not 0 <= command.level <= feature.level_max:
         problem = f"The controllers only support versions 0-{feature.level_max}."
+    elif command.level < current and not feature.can_be_lowered:
+        problem = f"The current level is {current}, and it cannot be lowered."
     elif command.level < current and not command.downgrade:
         problem = f"The current level is {current}; lowering it needs a safe or unsafe downgrade type."
     elif command.level > current and command.downgrade:

@@ -12,6 +12,7 @@ from cluster.metrics import Metric
 from cluster.seams import Clock, Disk, Net, Quorum, Rng, Spawner, StateMachine
 from cluster.security.initial_users import parse_initial_users
 from controller.history.service import HistoryService
+from controller.joining import Joining
 from controller.liveness import LivenessSettings
 from controller.machine import ControllerMachine
 from controller.metadata_log import MetadataLog
@@ -21,9 +22,10 @@ from controller.raft.quorum import PySyncObjQuorum
 from controller.raft.settings import RaftSettings
 from controller.rebalancer import Rebalancer, RebalanceSettings
 from controller.replica_balancer import ReplicaBalancer
-from controller.service import ControllerService, MetadataFanOut
+from controller.service import ControllerService, MetadataFanOut, known_controllers
 from controller.sessions import Sessions
 from controller.unclean_elections import UncleanElections
+from controller.voter_changes import VoterChanges
 
 log = logging.getLogger(__name__)
 
@@ -64,13 +66,28 @@ class ControllerServer:
         machine = ControllerMachine(fan_out)
         if quorum is None:
             self._quorum: RunningQuorum = PySyncObjQuorum(
-                config.node_id, config.voters, net, disk, clock, rng, spawner, machine, RaftSettings(initial=is_new)
+                config.node_id,
+                config.voters,
+                net,
+                disk,
+                clock,
+                rng,
+                spawner,
+                machine,
+                RaftSettings(initial=is_new),
+                config.controller_address,
             )
         else:
             self._quorum = quorum(machine)
         defaults = stamp_defaults(config)
         proposer = Proposer(self._quorum, clock, rng, defaults)
-        self._sessions = Sessions(net, clock, spawner, proposer, liveness_settings(config))
+        self._sessions = Sessions(
+            net, clock, spawner, proposer, liveness_settings(config), lambda: known_controllers(self._quorum)
+        )
+        self._voter_changes = VoterChanges(self._quorum, clock, lambda: self.image)
+        auto_join = config.properties.boolean("controller.quorum.auto.join.enable")
+        servers = config.bootstrap_servers or tuple(config.voters.values())
+        self._joining = Joining(self._quorum, net, clock, servers, auto_join=auto_join)
         self._rebalancer = Rebalancer(clock, proposer, rebalance_settings(config))
         self._history = HistoryService(machine.history, net, clock)
         self._unclean_elections = UncleanElections(
@@ -92,6 +109,8 @@ class ControllerServer:
             sessions=self._sessions,
             unclean_elections=self._unclean_elections,
             tasks=tasks,
+            voter_changes=self._voter_changes,
+            is_joining=lambda: self._quorum.is_joining or self._joining.is_pending,
             bootstrap=bootstrap_command(config, rng),
         )
         self._metrics = ControllerMetrics(self._quorum, lambda: self._service.is_active)
@@ -110,7 +129,9 @@ class ControllerServer:
         """Return why this controller is not a working member of the quorum, or None if it is."""
         if self._quorum.leader_id is None:
             return "it knows no leader of the quorum"
-        return "it is still copying the metadata" if self._quorum.is_joining else None
+        if self._quorum.is_joining:
+            return "it is still copying the metadata"
+        return "it is not a voter yet" if self._joining.is_pending else None
 
     def metrics(self) -> Iterator[Metric]:
         return self._metrics.collect(self.image)
@@ -125,6 +146,8 @@ class ControllerServer:
         self._spawner.spawn(self._replica_balancer.run(), "controller-replica-balance")
         self._spawner.spawn(self._unclean_elections.run(), "controller-unclean-elections")
         self._spawner.spawn(self._history.run(), "controller-history")
+        self._spawner.spawn(self._voter_changes.run(), "controller-voters")
+        self._spawner.spawn(self._joining.run(), "controller-joining")
         log.info("controller %d listens on %s", self._quorum.node_id, bound)
 
     async def stop(self) -> None:

@@ -1,4 +1,4 @@
-"""The controller's RPC service: submitted commands and status requests.
+"""The controller's RPC service: submitted commands, changes of the voters and status requests.
 
 A controller is *active* from the time it is the Raft leader and has applied all earlier entries, until it learns that
 it has lost the leadership. Only the active controller accepts commands and sessions, but any controller serves
@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Protocol
 
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import (
     COMMAND_SIZE_BYTES_MAX,
     AllocateProducerIds,
@@ -22,13 +22,18 @@ from cluster.metadata.commands import (
     ElectionType,
     ElectLeaders,
     RegisterBroker,
+    UpdateFeature,
 )
+from cluster.metadata.features import KRAFT_VERSION
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import (
+    CHANGE_VOTERS,
     SESSION,
     STATUS,
     SUBMIT,
     WATCH,
+    ChangeVotersRequest,
+    ControllerAddress,
     NotController,
     OutcomeUnknown,
     Overloaded,
@@ -46,6 +51,7 @@ from controller.metadata_log import MetadataLog
 from controller.proposals import Proposer, TooManyInFlight
 from controller.sessions import Sessions
 from controller.unclean_elections import UncleanElections
+from controller.voter_changes import VoterChanges
 
 log = logging.getLogger(__name__)
 
@@ -70,6 +76,13 @@ class ActiveTask(Protocol):
     def deactivate(self) -> None: ...
 
     def on_image(self, image: MetadataImage) -> None: ...
+
+
+def known_controllers(quorum: Quorum) -> tuple[ControllerAddress, ...]:
+    return tuple(
+        ControllerAddress(controller_id=controller_id, endpoint=address, is_voter=controller_id in quorum.voter_ids)
+        for controller_id, address in quorum.addresses().items()
+    )
 
 
 class MetadataFanOut:
@@ -117,6 +130,8 @@ class ControllerService:
         sessions: Sessions,
         unclean_elections: UncleanElections,
         tasks: Sequence[ActiveTask],
+        voter_changes: VoterChanges,
+        is_joining: Callable[[], bool],
         bootstrap: Bootstrap,
     ) -> None:
         """Register the handlers. `bootstrap` is proposed if the cluster does not exist yet."""
@@ -127,6 +142,8 @@ class ControllerService:
         self._sessions = sessions
         self._unclean_elections = unclean_elections
         self._tasks = tasks
+        self._voter_changes = voter_changes
+        self._is_joining = is_joining
         self._bootstrap = bootstrap
         self._active_term: int | None = None
         #: The last leader of the quorum that was not this controller.
@@ -134,6 +151,7 @@ class ControllerService:
         self._role_changed = asyncio.Event()
         quorum.on_role_change(self._on_role_change)
         net.serve_call(SUBMIT, self._submit)
+        net.serve_call(CHANGE_VOTERS, self._change_voters)
         net.serve_call(STATUS, self._status)
         net.serve_stream(WATCH, metadata_log.serve_watch)
         net.serve_stream(SESSION, sessions.serve_session)
@@ -216,7 +234,18 @@ class ControllerService:
             request = replace(request, command=await self._unclean_elections.with_logs(request.command))
             if len(_REQUEST.encode(request)) > COMMAND_SIZE_BYTES_MAX:
                 return self._rejection("too many unclean elections in one request: name fewer partitions")
+        if isinstance(request.command, UpdateFeature) and request.command.name == KRAFT_VERSION:
+            try:
+                self._voter_changes.check_feature_level(request.command.level)
+            except KafkaError as error:
+                return self._rejection(error.message, error.code)
         return _RESPONSE.encode(await self._propose(request))
+
+    async def _change_voters(self, _peer: str, data: bytes) -> bytes:
+        request = codec(ChangeVotersRequest).decode(data)
+        if not self.is_active:
+            return _RESPONSE.encode(SubmitResponse(outcome=NotController(leader_id=self._other_leader())))
+        return _RESPONSE.encode(await self._voter_changes.change(request))
 
     async def _propose(self, request: SubmitRequest) -> SubmitResponse:
         try:
@@ -240,8 +269,8 @@ class ControllerService:
             await self._sessions.wait_applied(applied.offset, min(request.wait_applied_ms, WAIT_APPLIED_MS_MAX))
         return SubmitResponse(outcome=applied)
 
-    def _rejection(self, message: str) -> bytes:
-        failed = CommandFailed(error_code=ErrorCode.INVALID_REQUEST, message=message)
+    def _rejection(self, message: str, error_code: ErrorCode = ErrorCode.INVALID_REQUEST) -> bytes:
+        failed = CommandFailed(error_code=error_code, message=message)
         return _RESPONSE.encode(SubmitResponse(outcome=AppliedCommand(offset=self._log.image.offset, result=failed)))
 
     def _other_leader(self) -> int | None:
@@ -252,6 +281,7 @@ class ControllerService:
     async def _status(self, _peer: str, data: bytes) -> bytes:
         codec(StatusRequest).decode(data)
         quorum, image = self._quorum, self._log.image
+        states = quorum.voter_states()
         return codec(StatusResponse).encode(
             StatusResponse(
                 node_id=quorum.node_id,
@@ -261,8 +291,10 @@ class ControllerService:
                 applied_index=quorum.applied_index,
                 metadata_offset=image.offset,
                 cluster_id=image.cluster_id,
-                voters=tuple(self._voter_status(state) for state in quorum.voter_states()),
-                joining=quorum.is_joining,
+                voters=tuple(self._voter_status(state) for state in states if state.is_voter),
+                joining=self._is_joining(),
+                observers=tuple(self._voter_status(state) for state in states if not state.is_voter),
+                controllers=known_controllers(quorum),
             )
         )
 

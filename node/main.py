@@ -33,6 +33,7 @@ COMMANDS = {
     "user": "Create, list, delete users and their passwords.",
     "acl": "Manage access control lists.",
     "quota": "Set and list client quotas.",
+    "quorum": "Show the controllers; add and remove voters while the cluster runs.",
     "feature": "List features of a cluster; raise and lower their levels.",
     "completion": "Print a shell completion script.",
 }
@@ -42,7 +43,19 @@ COMMANDS = {
 _MODULES = {
     **{
         name: f"client.cli.{name}.command"
-        for name in ("cluster", "topic", "group", "transaction", "user", "acl", "quota", "feature", "verify", "watch")
+        for name in (
+            "cluster",
+            "topic",
+            "group",
+            "transaction",
+            "user",
+            "acl",
+            "quota",
+            "quorum",
+            "feature",
+            "verify",
+            "watch",
+        )
     },
     **{name: f"client.cli.{name}.command" for name in ("explain", "doctor")},
     **{name: f"client.cli.records.{name}" for name in ("produce", "consume", "cat")},

@@ -96,7 +96,7 @@ class BrokerCoordinators:
                 controller=controller,
                 clock=clock,
                 spawner=spawner,
-                nodes_expected=len(config.voters),
+                nodes_expected=len(config.voters or config.bootstrap_servers),
             )
             spawner.spawn(topic.keep_replicated(), f"replicas of {spec.name}")
             return topic

@@ -450,7 +450,7 @@ def open_log_dir(disk: Disk, *, cluster_id: str, node_id: int, new_directory_id:
     except BlockingIOError as error:
         raise WrongDirectory("another process is using this log directory") from error
     try:
-        meta = _own_meta_properties(disk, cluster_id, node_id, new_directory_id)
+        meta = claim_directory(disk, cluster_id, node_id, new_directory_id)
         return LogDir(disk, lock, meta, _take_clean_shutdown(disk))
     except BaseException:
         lock.close()
@@ -487,7 +487,8 @@ def check_owner(disk: Disk, *, cluster_id: str | None, node_id: int) -> MetaProp
     return meta
 
 
-def _own_meta_properties(disk: Disk, cluster_id: str, node_id: int, new_directory_id: Uuid) -> MetaProperties:
+def claim_directory(disk: Disk, cluster_id: str, node_id: int, new_directory_id: Uuid) -> MetaProperties:
+    """Return the directory's meta.properties, which is written if it has none. Raises WrongDirectory."""
     meta = check_owner(disk, cluster_id=cluster_id, node_id=node_id)
     if meta is None:
         meta = MetaProperties(cluster_id=cluster_id, node_id=node_id, directory_id=new_directory_id)

@@ -7,6 +7,7 @@ session, the metadata watch, and command submission.
 from collections.abc import Callable, Mapping
 from typing import TypeVar
 
+from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import BrokerIdentity, LinkContext, LinkSettings
 from broker.metadata.link.discovery import ControllerDiscovery
 from broker.metadata.link.history import query_history
@@ -17,9 +18,7 @@ from cluster.ids import Endpoint
 from cluster.metadata.commands import CommandOf
 from cluster.metadata.history import HistoryPage, HistoryQuery
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.messages import (
-    StatusResponse,
-)
+from cluster.metadata.messages import ChangeVotersRequest, StatusResponse
 from cluster.seams import Clock, Net, Rng, Spawner, Task
 
 R = TypeVar("R")
@@ -39,7 +38,7 @@ class ControllerLink:
         clock: Clock,
         rng: Rng,
         spawner: Spawner,
-        voters: Mapping[int, Endpoint],
+        controllers: ControllerAddresses,
         identity: BrokerIdentity,
         settings: LinkSettings,
         on_image: Callable[[MetadataImage, MetadataImage], None],
@@ -48,7 +47,7 @@ class ControllerLink:
     ) -> None:
         self._spawner = spawner
         self._context = context = LinkContext(
-            net=net, clock=clock, rng=rng, voters=voters, identity=identity, settings=settings
+            net=net, clock=clock, rng=rng, controllers=controllers, identity=identity, settings=settings
         )
         self._discovery = ControllerDiscovery(context)
         self._watch = MetadataWatch(context, self._discovery, on_image)
@@ -78,9 +77,9 @@ class ControllerLink:
         return self._discovery.controller_id
 
     @property
-    def voters(self) -> Mapping[int, Endpoint]:
-        """The addresses of all controllers, sorted by id."""
-        return self._context.voters
+    def addresses(self) -> Mapping[int, Endpoint]:
+        """The addresses of all known controllers, sorted by id."""
+        return self._context.controllers.all()
 
     def start(self) -> None:
         self._tasks = [
@@ -114,6 +113,10 @@ class ControllerLink:
     async def quorum_status(self, timeout_ms: int) -> StatusResponse:
         """Return the quorum's status from the active controller. Raises KafkaError with REQUEST_TIMED_OUT."""
         return await self._submitter.quorum_status(timeout_ms)
+
+    async def change_voters(self, request: ChangeVotersRequest, timeout_ms: int) -> None:
+        """Add or remove a voter. See `CommandSubmitter.change_voters`."""
+        await self._submitter.change_voters(request, timeout_ms)
 
     async def query_history(self, query: HistoryQuery) -> HistoryPage:
         """Query the history of decisions. Raises KafkaError with REQUEST_TIMED_OUT."""

@@ -102,7 +102,11 @@ class Health:
     def controllers(self) -> list[tuple[Voter, ControllerState]]:
         """Return each controller with its state, or an empty list if the quorum is unknown."""
         quorum = self.quorum
-        return [] if isinstance(quorum, KafkaError) else [(voter, _state(voter, quorum)) for voter in quorum.voters]
+        return (
+            []
+            if isinstance(quorum, KafkaError)
+            else [(voter, controller_state(voter, quorum)) for voter in quorum.voters]
+        )
 
     def leader_count(self, node_id: int) -> int:
         return sum(partition.leader_id == node_id for partition in self.partitions)
@@ -140,7 +144,13 @@ class Health:
 
     def warnings(self) -> list[str]:
         """Return one sentence for each thing that is not a problem yet, but will become one."""
+        observers = () if isinstance(self.quorum, KafkaError) else self.quorum.observers
+        # Apache Kafka lists its brokers as observers too, but without an address.
         return [
+            f"controller {each.node_id} is not a voter: stop it, or run `blumfeld quorum add {each.node_id}`"
+            for each in observers
+            if each.endpoint is not None
+        ] + [
             f"the disk of broker {node_id} is nearly full: {each.usable_bytes >> 20:,} MiB are left"
             for node_id, dirs in self.log_dirs.items()
             if not isinstance(dirs, KafkaError)
@@ -212,7 +222,7 @@ class Health:
             yield from (f"the disk of broker {node_id} fails: {each.error}" for each in dirs if each.error is not None)
 
 
-def _state(voter: Voter, quorum: QuorumDescription) -> ControllerState:
+def controller_state(voter: Voter, quorum: QuorumDescription) -> ControllerState:
     if voter.node_id == quorum.leader_id:
         return ControllerState.ACTIVE
     if all(each.silent_ms is None for each in quorum.voters):

@@ -1,16 +1,34 @@
-"""The part of `Admin` that describes the controllers. Source: KIP-595, KIP-836 (times), KIP-853 (endpoints)."""
+"""The part of `Admin` that describes the controllers and changes the voters. Source: KIP-595, KIP-836, KIP-853."""
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeVar
 
 from client.admin.calls import AdminCalls
 from client.errors import failure
+from client.network.retry import Deadline
+from cluster.config.addresses import parse_endpoint
+from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
-from cluster.ids import Endpoint
-from cluster.wire.messages.quorum import DescribeQuorumRequest, DescribeQuorumResponse, QuorumPartition, QuorumTopic
+from cluster.ids import ZERO_UUID, Endpoint, Uuid
+from cluster.wire.messages.quorum import (
+    AddRaftVoterRequest,
+    AddRaftVoterResponse,
+    DescribeQuorumRequest,
+    DescribeQuorumResponse,
+    QuorumPartition,
+    QuorumTopic,
+    RemoveRaftVoterRequest,
+    RemoveRaftVoterResponse,
+    ReplicaState,
+    VoterListener,
+)
+from cluster.wire.schema import Request
 
 _METADATA_TOPIC: Final = "__cluster_metadata"
 _SUBJECT: Final = "controllers"
+
+_ChangeResponse = TypeVar("_ChangeResponse", AddRaftVoterResponse, RemoveRaftVoterResponse)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,18 +44,25 @@ class Voter:
     silent_ms: int | None = None
     #: Time since the controller was last caught up with the log.
     behind_ms: int | None = None
+    #: The number of committed entries that the controller lacks.
+    lag: int | None = None
+    #: Zero unless the cluster is Apache Kafka with changeable voters.
+    directory_id: Uuid = ZERO_UUID
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuorumDescription:
-    """The controller quorum. `voters` is sorted by id."""
+    """The controller quorum. `voters` and `observers` are sorted by id."""
 
     leader_id: int
     voters: tuple[Voter, ...]
+    #: The nodes that copy the metadata without voting. Apache Kafka also lists its brokers here.
+    observers: tuple[Voter, ...] = ()
+    epoch: int = -1
 
 
 class QuorumAdmin(AdminCalls):
-    """Describes the controller quorum."""
+    """Describes the controller quorum, and changes its voters."""
 
     async def describe_quorum(self, *, timeout_ms: int | None = None) -> QuorumDescription:
         """Describe the quorum. Requires the Describe permission on the cluster.
@@ -53,6 +78,67 @@ class QuorumAdmin(AdminCalls):
             return _description(await self._call(None, request, deadline))
 
         return await self._cluster.retrying(attempt, deadline)
+
+    async def add_voter(self, node_id: int, *, listener: str | None = None, timeout_ms: int | None = None) -> None:
+        """Make a running controller a voter, once it has caught up. Requires the Alter permission on the cluster.
+
+        Only Apache Kafka needs `listener`, as NAME://HOST:PORT. Raises KafkaError, with DUPLICATE_VOTER for a voter.
+        After REQUEST_TIMED_OUT the controller may still be added.
+        """
+        listeners = [] if listener is None else [_parse_listener(listener)]
+        deadline = self._cluster.deadline(timeout_ms)
+        observers = (await self.describe_quorum(timeout_ms=timeout_ms)).observers
+        await self._change_voters(
+            lambda: AddRaftVoterRequest(
+                cluster_id=None,
+                timeout_ms=self._broker_timeout_ms(deadline),
+                voter_id=node_id,
+                voter_directory_id=_directory_id(node_id, observers),
+                listeners=listeners,
+            ),
+            ErrorCode.DUPLICATE_VOTER,
+            deadline,
+        )
+
+    async def remove_voter(self, node_id: int, *, timeout_ms: int | None = None) -> None:
+        """Remove a controller, running or not, from the voters. Requires the Alter permission on the cluster.
+
+        Raises KafkaError, with VOTER_NOT_FOUND if it is no voter. After REQUEST_TIMED_OUT it may still be removed.
+        """
+        deadline = self._cluster.deadline(timeout_ms)
+        directory_id = _directory_id(node_id, (await self.describe_quorum(timeout_ms=timeout_ms)).voters)
+        request = RemoveRaftVoterRequest(cluster_id=None, voter_id=node_id, voter_directory_id=directory_id)
+        await self._change_voters(lambda: request, ErrorCode.VOTER_NOT_FOUND, deadline)
+
+    async def _change_voters(
+        self,
+        request: Callable[[], Request[_ChangeResponse]],
+        already_done: ErrorCode,
+        deadline: Deadline,
+    ) -> None:
+        """Send the request until it succeeds. On a retry, `already_done` means that an earlier attempt has."""
+        attempts = 0
+
+        async def attempt() -> None:
+            nonlocal attempts
+            attempts += 1
+            response = await self._call(None, request(), deadline)
+            if response.error_code != ErrorCode.NONE and not (attempts > 1 and response.error_code == already_done):
+                raise failure(response.error_code, _SUBJECT, response.error_message)
+
+        await self._cluster.retrying(attempt, deadline)
+
+
+def _directory_id(node_id: int, controllers: Sequence[Voter]) -> Uuid:
+    return next((each.directory_id for each in controllers if each.node_id == node_id), ZERO_UUID)
+
+
+def _parse_listener(text: str) -> VoterListener:
+    name, separator, address = text.partition("://")
+    if not separator:
+        raise ConfigError(f"listener: {text!r} is not NAME://HOST:PORT")
+    endpoint = parse_endpoint(address, "listener")
+    return VoterListener(name=name, host=endpoint.host, port=endpoint.port)
 
 
 def _description(response: DescribeQuorumResponse) -> QuorumDescription:
@@ -75,13 +161,22 @@ def _description(response: DescribeQuorumResponse) -> QuorumDescription:
     def age_ms(timestamp_ms: int) -> int | None:
         return None if timestamp_ms < 0 else max(0, now_ms - timestamp_ms)
 
-    voters = (
-        Voter(
-            node_id=voter.replica_id,
-            endpoint=endpoints.get(voter.replica_id),
-            silent_ms=age_ms(voter.last_fetch_timestamp),
-            behind_ms=age_ms(voter.last_caught_up_timestamp) if voter.log_end_offset >= 0 else None,
+    def described(replicas: Sequence[ReplicaState]) -> tuple[Voter, ...]:
+        return tuple(
+            Voter(
+                node_id=replica.replica_id,
+                endpoint=endpoints.get(replica.replica_id),
+                silent_ms=age_ms(replica.last_fetch_timestamp),
+                behind_ms=age_ms(replica.last_caught_up_timestamp) if replica.log_end_offset >= 0 else None,
+                lag=max(0, log.high_watermark - replica.log_end_offset) if replica.log_end_offset >= 0 else None,
+                directory_id=replica.replica_directory_id,
+            )
+            for replica in sorted(replicas, key=lambda replica: replica.replica_id)
         )
-        for voter in sorted(log.current_voters, key=lambda voter: voter.replica_id)
+
+    return QuorumDescription(
+        leader_id=log.leader_id,
+        voters=described(log.current_voters),
+        observers=described(log.observers),
+        epoch=log.leader_epoch,
     )
-    return QuorumDescription(leader_id=log.leader_id, voters=tuple(voters))

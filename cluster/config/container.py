@@ -127,7 +127,10 @@ def _listeners(settings: Mapping[str, str], advertised: str | None) -> str:
             found.append(f"{name}://0.0.0.0:{port}")
     if "controller" in roles:
         port = _own_voter(settings).rpartition(":")[2] or "9093"
-        is_single_controller = len(_split_commas(settings.get("controller.quorum.voters", ""))) < 2
+        controllers = settings.get("controller.quorum.voters") or settings.get(
+            "controller.quorum.bootstrap.servers", ""
+        )
+        is_single_controller = len(_split_commas(controllers)) < 2
         found.append(f"{next(iter(names), 'CONTROLLER')}://{'127.0.0.1' if is_single_controller else '0.0.0.0'}:{port}")
     return ",".join(found)
 

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from cluster.config.node import BoundListener, NodeConfig, is_loopback
+from cluster.config.addresses import is_loopback
+from cluster.config.node import BoundListener, NodeConfig
 from cluster.config.node_links import NodeLink
 from cluster.config.tls import ClientAuth
 

@@ -19,7 +19,15 @@ REPLICA_COPIES_MIN_LEVEL: Final = 6
 LOG_REPORTS_MIN_LEVEL: Final = 7
 #: The lowest `feature_level_max` of a broker that throttles the moves of automatic balancing.
 BALANCING_MIN_LEVEL: Final = 7
+#: The lowest `feature_level_max` of a broker that finds controllers which its configuration does not name.
+VOTER_CHANGES_MIN_LEVEL: Final = 7
 
+#: Level 1 enables changes of the voters (KIP-853).
+KRAFT_VERSION: Final = "kraft.version"
+#: The error message for a change of the voters at level 0.
+VOTERS_ARE_FIXED: Final = (
+    f"the voters of this cluster are fixed: upgrade all nodes, then run `blumfeld feature update {KRAFT_VERSION} 1`"
+)
 #: Level 1 enables share groups (KIP-932).
 SHARE_VERSION: Final = "share.version"
 #: Level 1 enables Streams groups (KIP-1071).
@@ -27,7 +35,7 @@ STREAMS_VERSION: Final = "streams.version"
 
 
 class AdjustableFeature(NamedTuple):
-    """A feature whose level operators can raise and lower. An upgraded cluster has it at level 0."""
+    """A feature whose level operators can change. An upgraded cluster has it at level 0."""
 
     #: The highest supported level. New clusters start at this level.
     level_max: int
@@ -35,10 +43,14 @@ class AdjustableFeature(NamedTuple):
     broker_level_min: int
     #: The first version of `Stamp.rules` that knows the feature.
     first_rules: int
+    can_be_lowered: bool = True
 
 
 ADJUSTABLE_FEATURES: Final = {
     TRANSACTION_VERSION: AdjustableFeature(level_max=2, broker_level_min=3, first_rules=2),
     SHARE_VERSION: AdjustableFeature(level_max=1, broker_level_min=SHARE_GROUPS_MIN_LEVEL, first_rules=4),
     STREAMS_VERSION: AdjustableFeature(level_max=1, broker_level_min=SHARE_GROUPS_MIN_LEVEL, first_rules=4),
+    KRAFT_VERSION: AdjustableFeature(
+        level_max=1, broker_level_min=VOTER_CHANGES_MIN_LEVEL, first_rules=5, can_be_lowered=False
+    ),
 }

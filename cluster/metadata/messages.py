@@ -4,7 +4,7 @@ The protocol logic is in `controller/service.py` and `broker/metadata/link/`. Ea
 same name and fields in `controller.proto`.
 """
 
-from cluster.ids import Uuid
+from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import Command
 from cluster.metadata.log_ends import LogReport
 from cluster.metadata.results import AppliedCommand
@@ -18,6 +18,8 @@ WATCH = "controller.Controller/Watch"
 SESSION = "controller.Controller/Session"
 #: Call: StatusRequest -> StatusResponse.
 STATUS = "controller.Controller/Status"
+#: Call: ChangeVotersRequest -> SubmitResponse, whose result is Done or CommandFailed.
+CHANGE_VOTERS = "controller.Controller/ChangeVoters"
 #: Call served by brokers: ProbeRequest -> ProbeResponse.
 PROBE = "broker.Broker/Probe"
 
@@ -99,12 +101,21 @@ class Heartbeat:
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
+class ControllerAddress:
+    controller_id: int
+    endpoint: Endpoint
+    is_voter: bool
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
 class HeartbeatAnswer:
     #: Whether this incarnation is registered with this epoch. If not, the broker must register again.
     registered: bool
     fenced: bool
     #: Whether the broker may exit: its leaderships have moved, and the other brokers have applied that change.
     shutdown_allowed: bool
+    #: The controllers that the broker asks when this one fails.
+    controllers: tuple[ControllerAddress, ...] = ()
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -138,8 +149,20 @@ class StatusResponse:
     cluster_id: str
     #: The voters, sorted by id. Empty unless this node is the leader.
     voters: tuple[VoterStatus, ...] = ()
-    #: See `Quorum.is_joining`.
+    #: Whether this controller is still copying the metadata, or about to become a voter by itself.
     joining: bool = False
+    #: The controllers that copy the log without being voters, sorted by id. Empty unless this node is the leader.
+    observers: tuple[VoterStatus, ...] = ()
+    #: The controllers that this node knows, sorted by id.
+    controllers: tuple[ControllerAddress, ...] = ()
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class ChangeVotersRequest:
+    """A request to add a voter or to remove one."""
+
+    controller_id: int
+    is_addition: bool
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

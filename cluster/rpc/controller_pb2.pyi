@@ -1352,14 +1352,16 @@ class Heartbeat(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: bool = ..., logs: _Optional[_Iterable[_Union[LogReport, _Mapping]]] = ..., is_short_of_space: bool = ...) -> None: ...
 
 class HeartbeatAnswer(_message.Message):
-    __slots__ = ("registered", "fenced", "shutdown_allowed")
+    __slots__ = ("registered", "fenced", "shutdown_allowed", "controllers")
     REGISTERED_FIELD_NUMBER: _ClassVar[int]
     FENCED_FIELD_NUMBER: _ClassVar[int]
     SHUTDOWN_ALLOWED_FIELD_NUMBER: _ClassVar[int]
+    CONTROLLERS_FIELD_NUMBER: _ClassVar[int]
     registered: bool
     fenced: bool
     shutdown_allowed: bool
-    def __init__(self, registered: bool = ..., fenced: bool = ..., shutdown_allowed: bool = ...) -> None: ...
+    controllers: _containers.RepeatedCompositeFieldContainer[ControllerAddress]
+    def __init__(self, registered: bool = ..., fenced: bool = ..., shutdown_allowed: bool = ..., controllers: _Optional[_Iterable[_Union[ControllerAddress, _Mapping]]] = ...) -> None: ...
 
 class StatusRequest(_message.Message):
     __slots__ = ()
@@ -1378,7 +1380,7 @@ class VoterStatus(_message.Message):
     def __init__(self, voter_id: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., heard_ms: _Optional[int] = ..., caught_up_ms: _Optional[int] = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("node_id", "active", "leader_id", "term", "applied_index", "metadata_offset", "cluster_id", "voters", "joining")
+    __slots__ = ("node_id", "active", "leader_id", "term", "applied_index", "metadata_offset", "cluster_id", "voters", "joining", "observers", "controllers")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ACTIVE_FIELD_NUMBER: _ClassVar[int]
     LEADER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1388,6 +1390,8 @@ class StatusResponse(_message.Message):
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     VOTERS_FIELD_NUMBER: _ClassVar[int]
     JOINING_FIELD_NUMBER: _ClassVar[int]
+    OBSERVERS_FIELD_NUMBER: _ClassVar[int]
+    CONTROLLERS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     active: bool
     leader_id: int
@@ -1397,7 +1401,27 @@ class StatusResponse(_message.Message):
     cluster_id: str
     voters: _containers.RepeatedCompositeFieldContainer[VoterStatus]
     joining: bool
-    def __init__(self, node_id: _Optional[int] = ..., active: bool = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., joining: bool = ...) -> None: ...
+    observers: _containers.RepeatedCompositeFieldContainer[VoterStatus]
+    controllers: _containers.RepeatedCompositeFieldContainer[ControllerAddress]
+    def __init__(self, node_id: _Optional[int] = ..., active: bool = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., joining: bool = ..., observers: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., controllers: _Optional[_Iterable[_Union[ControllerAddress, _Mapping]]] = ...) -> None: ...
+
+class ControllerAddress(_message.Message):
+    __slots__ = ("controller_id", "endpoint", "is_voter")
+    CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
+    ENDPOINT_FIELD_NUMBER: _ClassVar[int]
+    IS_VOTER_FIELD_NUMBER: _ClassVar[int]
+    controller_id: int
+    endpoint: Endpoint
+    is_voter: bool
+    def __init__(self, controller_id: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., is_voter: bool = ...) -> None: ...
+
+class ChangeVotersRequest(_message.Message):
+    __slots__ = ("controller_id", "is_addition")
+    CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
+    IS_ADDITION_FIELD_NUMBER: _ClassVar[int]
+    controller_id: int
+    is_addition: bool
+    def __init__(self, controller_id: _Optional[int] = ..., is_addition: bool = ...) -> None: ...
 
 class ProbeRequest(_message.Message):
     __slots__ = ()

@@ -6,12 +6,42 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Frame(_message.Message):
-    __slots__ = ("messages", "founding")
+    __slots__ = ("messages", "founding", "greeting")
     MESSAGES_FIELD_NUMBER: _ClassVar[int]
     FOUNDING_FIELD_NUMBER: _ClassVar[int]
+    GREETING_FIELD_NUMBER: _ClassVar[int]
     messages: _containers.RepeatedCompositeFieldContainer[Message]
     founding: bytes
-    def __init__(self, messages: _Optional[_Iterable[_Union[Message, _Mapping]]] = ..., founding: _Optional[bytes] = ...) -> None: ...
+    greeting: Greeting
+    def __init__(self, messages: _Optional[_Iterable[_Union[Message, _Mapping]]] = ..., founding: _Optional[bytes] = ..., greeting: _Optional[_Union[Greeting, _Mapping]] = ...) -> None: ...
+
+class Greeting(_message.Message):
+    __slots__ = ("receiver_id", "host", "port", "voter_ids")
+    RECEIVER_ID_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    VOTER_IDS_FIELD_NUMBER: _ClassVar[int]
+    receiver_id: int
+    host: str
+    port: int
+    voter_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, receiver_id: _Optional[int] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., voter_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class Voters(_message.Message):
+    __slots__ = ("voters",)
+    VOTERS_FIELD_NUMBER: _ClassVar[int]
+    voters: _containers.RepeatedCompositeFieldContainer[VoterAddress]
+    def __init__(self, voters: _Optional[_Iterable[_Union[VoterAddress, _Mapping]]] = ...) -> None: ...
+
+class VoterAddress(_message.Message):
+    __slots__ = ("id", "host", "port")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    host: str
+    port: int
+    def __init__(self, id: _Optional[int] = ..., host: _Optional[str] = ..., port: _Optional[int] = ...) -> None: ...
 
 class Message(_message.Message):
     __slots__ = ("pre_vote", "pre_vote_response", "request_vote", "response_vote", "append_entries", "snapshot_chunk", "next_node_idx", "timeout_now")

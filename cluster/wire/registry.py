@@ -89,6 +89,8 @@ APIS: Final = MappingProxyType(
             scram.DESCRIBE_USER_SCRAM_CREDENTIALS,
             scram.ALTER_USER_SCRAM_CREDENTIALS,
             quorum.DESCRIBE_QUORUM,
+            quorum.ADD_RAFT_VOTER,
+            quorum.REMOVE_RAFT_VOTER,
             features.UPDATE_FEATURES,
             cluster_admin.DESCRIBE_CLUSTER,
             transactions.DESCRIBE_PRODUCERS,

@@ -19,12 +19,17 @@ Barrier = Iterator[File]
 
 #: The advice appended to error messages about lost quorum metadata.
 SALVAGE_ADVICE: Final = "`blumfeld salvage --help` explains how to restore the old metadata or continue without it"
+#: The advice for a node that was configured as the only controller, and may have got peers since.
+JOIN_ADVICE: Final = (
+    "If the cluster has other controllers, list them in controller.quorum.bootstrap.servers and remove "
+    "controller.quorum.voters"
+)
 
 
 def recovery_advice(disk: Disk, path: str) -> str:
     """Return advice for the operator when the file at `path` is damaged and no other voter has a copy."""
     directory = disk.full_path(path.rpartition("/")[0])
-    return f"restore the directory {directory} from a backup, or see `blumfeld salvage --help`"
+    return f"restore the directory {directory} from a backup, or see `blumfeld salvage --help`. {JOIN_ADVICE}"
 
 
 class StorageFailed(ExpectedFatalError):

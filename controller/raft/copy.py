@@ -11,17 +11,29 @@ from cluster.storage import read_file, replace_file
 from controller.raft.barrier import StorageCorrupt
 from controller.raft.journal import FILE_BYTES_MAX, Identity, Journal, parse_identity
 from controller.raft.settings import RaftSettings
-from controller.raft.voter import FOUNDING_ID_BYTES_MAX
+from controller.raft.snapshot import SnapshotStore
+from controller.raft.voter import FOUNDING_ID_BYTES_MAX, voter_history
 
 _DIRECTORY: Final = RaftSettings().directory
 JOURNAL: Final = f"{_DIRECTORY}/journal"
 FOUNDING: Final = f"{_DIRECTORY}/founding"
-_OTHER_FILES: Final = (f"{_DIRECTORY}/snapshot", FOUNDING)
+_SNAPSHOT: Final = f"{_DIRECTORY}/snapshot"
+_OTHER_FILES: Final = (_SNAPSHOT, FOUNDING)
 
 
 def read_voter_identity(disk: Disk) -> Identity | None:
     """Return the identity of the voter stored on `disk`, or None if there is none."""
     return parse_identity(read_file(disk, JOURNAL, FILE_BYTES_MAX) or b"")
+
+
+def read_voters(disk: Disk, identity: Identity) -> tuple[int, ...]:
+    """Return the current voters according to the voter on `disk`. Raises StorageCorrupt and StorageFailed. Blocks."""
+    journal = Journal(disk, JOURNAL, identity)
+    try:
+        journal.recover()
+    finally:
+        journal.close()
+    return voter_history(journal, SnapshotStore(disk, _SNAPSHOT, RaftSettings().snapshot_bytes_max).load()).current.ids
 
 
 def read_founding_id(disk: Disk) -> bytes:
@@ -37,8 +49,8 @@ def copy_voter(source: Disk, target: Disk, node_id: int) -> Identity:
     identity = read_voter_identity(source)
     if identity is None:
         raise StorageCorrupt("the source has no readable metadata")
-    if node_id not in identity.voters or node_id == identity.node_id:
-        others = [voter for voter in identity.voters if voter != identity.node_id]
+    others = [voter for voter in read_voters(source, identity) if voter != identity.node_id]
+    if node_id not in others:
         raise StorageCorrupt(f"node {node_id} is not one of the other controllers of this cluster: {others}")
     journal = Journal(source, JOURNAL, identity)
     journal.recover()

@@ -8,6 +8,7 @@ Source: Ongaro's dissertation, 9.6 (preventing disruptions when a server rejoins
 voter's term, because the voter with the more complete log may have an older term.
 """
 
+from collections.abc import Collection, Set
 from typing import Final
 
 from cluster.outage import majority
@@ -18,22 +19,29 @@ from controller.raft.settings import RaftSettings
 
 #: Maximum number of times that the attempt timeout doubles. By then it has reached the normal election timeout.
 _DOUBLINGS_MAX: Final = 10
-#: For this many attempts, a voter with an empty disk needs pre-votes from all connected peers. After that a majority is
-#: enough, so that an unresponsive peer cannot block the bootstrap.
+#: For this many attempts, a voter with an empty disk needs pre-votes from all connected peers. After that it needs a
+#: majority that includes the lowest id, so that not every unresponsive peer can block the bootstrap.
 _UNANIMOUS_ATTEMPTS: Final = 4
 
 
 class Election:
     """Decides when to start elections, based on the library's state. The caller sends the messages."""
 
-    def __init__(self, raft: ControllerRaft, journal: Journal, rng: Rng, settings: RaftSettings, now_ms: int) -> None:
+    def __init__(
+        self,
+        raft: ControllerRaft,
+        journal: Journal,
+        voters: Collection[int],
+        rng: Rng,
+        settings: RaftSettings,
+        now_ms: int,
+    ) -> None:
         self._raft = raft
         self._journal = journal
         self._rng = rng
         self._settings = settings
-        self._peer_count = len(list(raft.peers()))
-        #: The number of peers that form a majority together with this voter.
-        self._majority_of_peers = majority(self._peer_count + 1) - 1
+        self._node_id = journal.identity.node_id
+        self.set_voters(voters)
         #: When, and in which term, this voter last heard from a leader. The time is cleared if that stream breaks.
         self._leader_contact_ms: int | None = None
         self._leader_contact_term = 0
@@ -41,12 +49,22 @@ class Election:
         self._attempts = 0
         #: The peers that granted the current pre-vote; None if no pre-vote is in progress.
         self._granted: set[int] | None = None
-        #: The number of grants that the current pre-vote needs.
-        self._grants_needed = 0
+        #: The peers without whose grant the current pre-vote cannot be won.
+        self._required: Set[int] = frozenset()
         self._has_won_pre_vote = False
         self._term_before_tick = raft.term()
-        first = 0 if not self._peer_count else rng.randint(settings.boot_election_min_ms, settings.boot_election_max_ms)
+        first = rng.randint(settings.boot_election_min_ms, settings.boot_election_max_ms) if self._peers else 0
         raft.set_election_deadline(now_ms + first)
+
+    def set_voters(self, voters: Collection[int]) -> None:
+        self._is_in_set = self._node_id in voters
+        self._peers = frozenset(voters) - {self._node_id}
+        #: The number of peers that form a majority together with this voter.
+        self._majority_of_peers = majority(len(self._peers) + 1) - 1
+
+    @property
+    def may_lead(self) -> bool:
+        return self._is_in_set and self._journal.membership is not VoterMembership.OBSERVER
 
     def on_leader_contact(self, now_ms: int) -> None:
         self._leader_contact_ms = now_ms
@@ -55,9 +73,9 @@ class Election:
         self._granted = None
         self._has_won_pre_vote = False
 
-    def on_connected(self, connected: int, now_ms: int) -> None:
+    def on_connected(self, connected: Set[int], now_ms: int) -> None:
         """Handle a new connection. A new quorum starts its first election as soon as all peers are connected."""
-        if connected == self._peer_count and self._raft.term() == 0:
+        if connected >= self._peers and self._raft.term() == 0:
             deadline_ms = now_ms + self._rng.randint(0, self._settings.bootstrap_election_max_ms)
             self._raft.set_election_deadline(min(self._raft.election_deadline_ms(), deadline_ms))
 
@@ -70,31 +88,37 @@ class Election:
             )
             self._raft.set_election_deadline(min(self._raft.election_deadline_ms(), deadline_ms))
 
-    def before_tick(self, now_ms: int, connected: int) -> bool:
+    def before_tick(self, now_ms: int, connected: Set[int]) -> bool:
         """Return whether to send PreVote requests now. Also stop the library from starting an election without them."""
         raft = self._raft
         self._term_before_tick = raft.term()
-        if raft.is_leader() or not self._peer_count or self._has_won_pre_vote or raft.is_transfer_pending():
+        if not self.may_lead:
+            raft.cancel_transfer()
+        elif raft.is_leader() or not self._peers or self._has_won_pre_vote or raft.is_transfer_pending():
             return False
         if raft.election_deadline_ms() > now_ms:
             return False
         raft.forget_leader()
         # The library starts an election in any tick after the deadline, so move the deadline into the future.
         raft.set_election_deadline(now_ms + self._attempt_timeout_ms())
-        if self._journal.membership is VoterMembership.OBSERVER or connected < self._majority_of_peers:
+        connected = connected & self._peers
+        if not self.may_lead or len(connected) < self._majority_of_peers:
             return False
         self._attempts += 1
         self._granted = set()
-        # Two empty voters are a majority of three, but the third voter may have the log of an existing quorum.
-        needs_all_peers = self._journal.membership is VoterMembership.BLANK and self._attempts <= _UNANIMOUS_ATTEMPTS
-        self._grants_needed = connected if needs_all_peers else self._majority_of_peers
+        self._required = frozenset()
+        if self._journal.membership is VoterMembership.BLANK:
+            # Two empty voters are a majority of three, but the third may have the log of an existing quorum. If a list
+            # of voters was extended by hand, that is usually the lowest id, and it may be down at the moment.
+            lowest = {min(self._peers | {self._node_id})} - {self._node_id}
+            self._required = lowest | connected if self._attempts <= _UNANIMOUS_ATTEMPTS else lowest
         return True
 
     def on_pre_vote_granted(self, peer: int, term: int, now_ms: int) -> None:
-        if self._granted is None or term != self._raft.term() or self._raft.is_leader():
+        if self._granted is None or term != self._raft.term() or self._raft.is_leader() or peer not in self._peers:
             return
         self._granted.add(peer)
-        if len(self._granted) >= self._grants_needed and self._journal.membership is not VoterMembership.OBSERVER:
+        if len(self._granted) >= self._majority_of_peers and self._granted >= self._required and self.may_lead:
             self._granted = None
             self._has_won_pre_vote = True
             self._raft.set_election_deadline(now_ms - 1)

@@ -1,4 +1,4 @@
-"""Track when each follower last responded and was last caught up. Used only for status reports."""
+"""Track when each follower last responded and was last caught up."""
 
 from cluster.seams import VoterState
 
@@ -24,7 +24,11 @@ class FollowerTimes:
         self._responded_ms.clear()
         self._caught_up_ms.clear()
 
-    def state(self, peer: int, match_index: int, now_ms: int) -> VoterState:
+    def forget(self, peer: int) -> None:
+        self._responded_ms.pop(peer, None)
+        self._caught_up_ms.pop(peer, None)
+
+    def state(self, peer: int, match_index: int, now_ms: int, *, is_voter: bool) -> VoterState:
         """Return the state of `peer`. `match_index` is the last entry that it is known to have, or 0."""
         responded_ms, caught_up_ms = self._responded_ms.get(peer), self._caught_up_ms.get(peer)
         return VoterState(
@@ -32,4 +36,5 @@ class FollowerTimes:
             last_index=match_index or None,
             silent_ms=None if responded_ms is None else now_ms - responded_ms,
             behind_ms=None if caught_up_ms is None else now_ms - caught_up_ms,
+            is_voter=is_voter,
         )

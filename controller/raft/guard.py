@@ -38,7 +38,9 @@ METHODS: Final = (
 )
 #: Instance attributes that `overlay` reads or writes; all of them are set by the library's constructor.
 ATTRIBUTES: Final = (
+    "_SyncObj__lastResponseTime",
     "_SyncObj__newAppendEntriesTime",
+    "_SyncObj__otherNodes",
     "_SyncObj__raftCommitIndex",
     "_SyncObj__raftCurrentTerm",
     "_SyncObj__raftElectionDeadline",
@@ -48,6 +50,7 @@ ATTRIBUTES: Final = (
     "_SyncObj__raftMatchIndex",
     "_SyncObj__raftNextIndex",
     "_SyncObj__raftState",
+    "_SyncObj__readonlyNodes",
     "_SyncObj__transferInProgress",
 )
 #: Module globals that are replaced.

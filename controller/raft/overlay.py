@@ -11,6 +11,7 @@ Source: pysyncobj 0.3.17, as pinned by `guard`.
 # ruff: noqa: N802, N803
 
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 from typing import Any, Final, Protocol, overload
 
 from pysyncobj import SyncObj, SyncObjConf
@@ -28,6 +29,11 @@ _LEADER: Final = 2
 
 #: A message in the library's format.
 LibraryMessage = dict[str, Any]
+
+
+@lru_cache(maxsize=1024)
+def _node(node_id: int) -> Any:
+    return Node(node_id)
 
 
 class Hooks(Protocol):
@@ -107,10 +113,12 @@ class _LibraryTransport(Transport):  # type: ignore[misc]
 class ControllerRaft(SyncObj):  # type: ignore[misc]
     """The library's Raft for one voter. Not thread-safe; never starts a thread, opens no file and no socket."""
 
+    _SyncObj__otherNodes: set[Any]
+    _SyncObj__readonlyNodes: set[Any]
+
     def __init__(
         self,
         node_id: int,
-        peers: Iterable[int],
         journal: Journal,
         hooks: Hooks,
         sources: ClockAndRng,
@@ -118,7 +126,6 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
     ) -> None:
         self._hooks = hooks
         self._sources = sources
-        self._nodes = {peer: Node(peer) for peer in sorted(peers)}
         conf = SyncObjConf(
             autoTick=False,
             journalFile=_Log(journal),
@@ -134,7 +141,7 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
             password=None,
         )
         with sources:
-            super().__init__(Node(node_id), list(self._nodes.values()), conf, transport=_LibraryTransport(hooks))
+            super().__init__(_node(node_id), [], conf, transport=_LibraryTransport(hooks))
 
     # Overridden
 
@@ -168,19 +175,33 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
 
     def deliver(self, peer: int, message: LibraryMessage) -> None:
         with self._sources:
-            self._SyncObj__onMessageReceived(self._nodes[peer], message)
+            self._SyncObj__onMessageReceived(_node(peer), message)
 
     def connect(self, peer: int) -> None:
-        self._SyncObj__onNodeConnected(self._nodes[peer])
+        self._SyncObj__onNodeConnected(_node(peer))
 
     def disconnect(self, peer: int) -> None:
-        self._SyncObj__onNodeDisconnected(self._nodes[peer])
+        self._SyncObj__onNodeDisconnected(_node(peer))
+
+    def set_peers(self, voters: Iterable[int], learners: Iterable[int]) -> None:
+        """Set the other voters, and the peers that get the log but do not count towards a majority.
+
+        The library's own membership changes stay off, because it allows two of them in flight. It always counts itself
+        as a voter, so a node outside the set must neither lead nor start an election.
+        """
+        known = self._SyncObj__otherNodes | self._SyncObj__readonlyNodes
+        self._SyncObj__otherNodes = set(map(_node, voters))
+        self._SyncObj__readonlyNodes = set(map(_node, learners))
+        peers = self._SyncObj__otherNodes | self._SyncObj__readonlyNodes
+        for node in known - peers:
+            del self._SyncObj__raftNextIndex[node], self._SyncObj__raftMatchIndex[node]
+            self._SyncObj__lastResponseTime.pop(node, None)
+        for node in peers - known:
+            self._SyncObj__raftNextIndex[node] = self._SyncObj__raftLog[-1].index + 1
+            self._SyncObj__raftMatchIndex[node] = 0
+            self._SyncObj__lastResponseTime[node] = self._sources.now_s()
 
     # State
-
-    def peers(self) -> Iterable[int]:
-        """Return the ids of the peers, sorted."""
-        return self._nodes
 
     def term(self) -> int:
         return int(self._SyncObj__raftCurrentTerm)
@@ -214,6 +235,9 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         """Set the time after which a follower or candidate starts an election in its next tick."""
         self._SyncObj__raftElectionDeadline = self._sources.seconds(at_ms)
 
+    def cancel_transfer(self) -> None:
+        self._SyncObj__transferInProgress = False
+
     def forget_leader(self) -> None:
         self._SyncObj__raftLeader = None
 
@@ -245,18 +269,18 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         self._SyncObj__newAppendEntriesTime = 0.0
 
     def next_index(self, peer: int) -> int:
-        return int(self._SyncObj__raftNextIndex[self._nodes[peer]])
+        return int(self._SyncObj__raftNextIndex[_node(peer)])
 
     def set_next_index(self, peer: int, index: int) -> None:
-        self._SyncObj__raftNextIndex[self._nodes[peer]] = index
+        self._SyncObj__raftNextIndex[_node(peer)] = index
 
     def match_index(self, peer: int) -> int:
         """Return the last index that `peer` has acknowledged to this leader, or 0."""
-        return int(self._SyncObj__raftMatchIndex[self._nodes[peer]])
+        return int(self._SyncObj__raftMatchIndex[_node(peer)])
 
     def forget_match(self, peer: int) -> None:
         """Reset the match index of `peer`, so that its earlier acknowledgements no longer count."""
-        self._SyncObj__raftMatchIndex[self._nodes[peer]] = 0
+        self._SyncObj__raftMatchIndex[_node(peer)] = 0
 
     def skip_to(self, index: int) -> None:
         """Mark everything up to `index` as committed and applied, after a snapshot was restored."""

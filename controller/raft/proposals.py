@@ -12,7 +12,10 @@ from controller.raft.settings import RaftSettings
 
 
 class Proposal:
-    """A command, or a barrier if `command` is None. `on_done` is called once, when `error` or `result` is final."""
+    """A log entry's command with its type byte, or a barrier if `command` is None.
+
+    `on_done` is called once, when `error` or `result` is final.
+    """
 
     __slots__ = ("command", "error", "index", "on_done", "result", "term")
 
@@ -38,6 +41,10 @@ class ProposalTable:
     @property
     def has_appendable(self) -> bool:
         return bool(self._waiting) and len(self._pending) < self._settings.in_flight_max
+
+    def is_waiting(self, command_type: bytes) -> bool:
+        """Return whether a command with this type byte is queued, and not yet in the log."""
+        return any(each.command is not None and each.command[:1] == command_type for each in self._waiting)
 
     def submit(self, proposal: Proposal) -> None:
         if len(self._waiting) >= self._settings.waiting_max:

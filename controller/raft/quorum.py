@@ -6,18 +6,20 @@ recovers from the disk.
 """
 
 import asyncio
+import errno
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
+from functools import partial
 
 from cluster.ids import Endpoint
 from cluster.outage import WarningSchedule, describe_outage, majority
 from cluster.seams import Clock, Disk, Net, NotLeader, Rng, Spawner, StateMachine, UnknownOutcome, VoterState
-from controller.raft.barrier import SALVAGE_ADVICE, Barrier, StorageCorrupt, StorageFailed, sync_each
+from controller.raft.barrier import JOIN_ADVICE, SALVAGE_ADVICE, Barrier, StorageCorrupt, StorageFailed, sync_each
 from controller.raft.journal import VoterMembership
 from controller.raft.proposals import Proposal
 from controller.raft.settings import RaftSettings
 from controller.raft.transport import StreamTransport
-from controller.raft.voter import Role, TransferLeadership, Voter
+from controller.raft.voter import BootstrapAlone, Role, TransferLeadership, Voter
 
 log = logging.getLogger(__name__)
 
@@ -29,7 +31,10 @@ _OBSERVER_EXPLANATION = (
 
 
 class PySyncObjQuorum:
-    """One voter of the quorum `voters`, which includes `node_id`. Addresses may change between runs, but ids may not.
+    """One controller of a quorum.
+
+    `voters` is the configured list. Its ids are the initial voters if the disk is empty, and its addresses override the
+    stored ones. `address` is where others reach this node, unless `voters` says so.
 
     The Net must be named `controller-<node_id>` and must not be started yet. Everything runs on one event loop.
     """
@@ -45,6 +50,7 @@ class PySyncObjQuorum:
         spawner: Spawner,
         state_machine: StateMachine,
         settings: RaftSettings = _DEFAULTS,
+        address: Endpoint | None = None,
     ) -> None:
         self.node_id = node_id
         self._clock = clock
@@ -62,7 +68,7 @@ class PySyncObjQuorum:
         )
         self._transport = StreamTransport(
             node_id=node_id,
-            voters=voters,
+            configured=voters if address is None else {**voters, node_id: address},
             net=net,
             clock=clock,
             rng=rng,
@@ -74,7 +80,9 @@ class PySyncObjQuorum:
         #: The voter's status after the last round, which is durable.
         self._membership = VoterMembership.BLANK
         self._role_callbacks: list[Callable[[], None]] = []
-        self._voters = dict(sorted(voters.items()))
+        self._configured_ids = tuple(sorted(voters))
+        #: The voters that were last written to the process's log.
+        self._logged_ids = self._configured_ids
         self._outage = WarningSchedule()
         self._is_stopping = False
         self._ended = asyncio.Event()
@@ -99,6 +107,33 @@ class PySyncObjQuorum:
     def applied_index(self) -> int:
         return self._voter.applied_index
 
+    @property
+    def voter_ids(self) -> tuple[int, ...]:
+        return self._voter.voters.ids
+
+    @property
+    def stored_voters(self) -> Mapping[int, Endpoint]:
+        return self._voter.voters.addresses
+
+    def addresses(self) -> Mapping[int, Endpoint]:
+        return self._transport.addresses()
+
+    def announced_address(self, node_id: int) -> Endpoint | None:
+        return self._transport.announced_address(node_id)
+
+    def set_contacts(self, contacts: Mapping[int, Endpoint]) -> None:
+        self._transport.set_contacts(contacts)
+
+    def bootstrap_alone(self) -> None:
+        self._voter.on_event(BootstrapAlone())
+        self._wake.set()
+
+    async def transfer_leadership(self) -> None:
+        if self.is_leader and len(self.voter_ids) > 1:
+            self._voter.on_event(TransferLeadership())
+            self._wake.set()
+            await self._wait_until(lambda: not self.is_leader, self._settings.transfer_timeout_ms)
+
     def voter_states(self) -> tuple[VoterState, ...]:
         return self._voter.voter_states()
 
@@ -117,16 +152,13 @@ class PySyncObjQuorum:
         sync_each(self._voter.round())
         if stored and stored != self._voter.founding_id:
             log.warning("raft: %s was damaged and is restored from the journal", self._voter.founding_id_file)
-        self._transport.set_founding_id(self._voter.founding_id)
+        self._transport.set_quorum(self._voter.founding_id, self._voter.voters)
         self._transport.start()
         self._spawner.spawn(self._run(), "raft")
 
     async def stop(self) -> None:
         """Transfer the leadership if possible, then close. Call once, after `start`."""
-        if self.is_leader and len(self._voters) > 1:
-            self._voter.on_event(TransferLeadership())
-            self._wake.set()
-            await self._wait_until(lambda: not self.is_leader, self._settings.transfer_timeout_ms)
+        await self.transfer_leadership()
         self._is_stopping = True
         self._wake.set()
         await self._ended.wait()
@@ -136,14 +168,19 @@ class PySyncObjQuorum:
 
     async def propose(self, command: bytes, timeout_ms: int) -> tuple[int, bytes]:
         """See `Quorum.propose`. Raises ValueError if `command` is longer than `command_bytes_max`."""
-        proposal = await self._propose_and_wait(command, timeout_ms)
+        proposal = await self._propose_and_wait(partial(self._voter.propose, command), timeout_ms)
         return proposal.index, proposal.result
 
     async def barrier(self, timeout_ms: int) -> int:
-        proposal = await self._propose_and_wait(None, timeout_ms)
+        proposal = await self._propose_and_wait(partial(self._voter.propose, None), timeout_ms)
         return proposal.index
 
-    async def _propose_and_wait(self, command: bytes | None, timeout_ms: int) -> Proposal:
+    async def change_voters(self, voters: Mapping[int, Endpoint], timeout_ms: int) -> None:
+        await self._propose_and_wait(partial(self._voter.propose_voters, voters), timeout_ms)
+
+    async def _propose_and_wait(
+        self, submit: Callable[[Callable[[Proposal], None]], Proposal], timeout_ms: int
+    ) -> Proposal:
         if self._is_stopping or self._ended.is_set():
             raise NotLeader(None)
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -156,7 +193,7 @@ class PySyncObjQuorum:
             if not waiter.done():
                 waiter.set_exception(UnknownOutcome(f"no outcome within {timeout_ms} ms"))
 
-        proposal = self._voter.propose(command, on_done)
+        proposal = submit(on_done)
         self._wake.set()
         timer = self._clock.call_later_ms(timeout_ms, on_timeout)
         try:
@@ -177,36 +214,57 @@ class PySyncObjQuorum:
                     voter.on_event(event)
                 voter.set_congested(transport.congested())
                 await _sync_each(voter.round())
-                transport.set_founding_id(voter.founding_id)
-                self._check_foreign_peers(transport.foreign_peers)
+                transport.set_quorum(voter.founding_id, voter.voters)
+                self._check_foreign_peers()
                 transport.send(voter.take_outbox())
                 self._publish_role(voter.role)
                 self._log_status_change()
+                self._log_voters_change()
                 self._log_outage()
                 if voter.is_compaction_due:
                     await _sync_each(voter.compact())
                 if self._clock.now_ms() - scrubbed_ms >= self._settings.scrub_interval_ms:
-                    if voter.has_damaged_files():
-                        log.error("raft: the journal or the snapshot is damaged on disk, and is rewritten from memory")
-                        await _sync_each(voter.rewrite_files())
+                    await self._scrub()
                     scrubbed_ms = self._clock.now_ms()
                 await self._wait_for_work()
         finally:
             voter.abandon_proposals()
             self._ended.set()
 
-    def _check_foreign_peers(self, foreign_peers: Sequence[int]) -> None:
+    async def _scrub(self) -> None:
+        """Verify the journal and the snapshot, and write them again if they are damaged."""
+        try:
+            is_damaged = self._voter.has_damaged_files()
+        except (OSError, StorageFailed) as error:
+            cause = error if isinstance(error, OSError) else error.__cause__
+            if not isinstance(cause, OSError) or cause.errno not in (errno.EMFILE, errno.ENFILE):
+                raise
+            log.warning("raft: the journal and the snapshot are verified later: %s", error)
+            return
+        if is_damaged:
+            log.error("raft: the journal or the snapshot is damaged on disk, and is rewritten from memory")
+            await _sync_each(self._voter.rewrite_files())
+
+    def _check_foreign_peers(self) -> None:
         """Raise StorageCorrupt if a majority has a different founding id, because this voter can never rejoin it."""
-        if 2 * len(foreign_peers) > len(self._voters):
-            others = " and ".join(map(str, foreign_peers))
-            alternative = (
-                "" if self._voter.is_founding_id_confirmed else f"either {self._voter.founding_id_file} is damaged, or "
-            )
+        foreign = self._transport.foreign_majority()
+        if not foreign:
+            return
+        others = " and ".join(map(str, foreign))
+        alternative = (
+            "" if self._voter.is_founding_id_confirmed else f"either {self._voter.founding_id_file} is damaged, or "
+        )
+        if set(foreign) <= set(self.voter_ids):
             raise StorageCorrupt(
                 f"{alternative}controllers {others} bootstrapped a new cluster on empty disks, but controller "
-                f"{self.node_id} "
-                f"has the old cluster's metadata. It is stopping without changing its disk. {SALVAGE_ADVICE}"
+                f"{self.node_id} has the old cluster's metadata. It is stopping without changing its disk. "
+                f"{SALVAGE_ADVICE}"
             )
+        raise StorageCorrupt(
+            f"{alternative}controllers {others} count controller {self.node_id} as a voter of their cluster, but it "
+            f"has the metadata of another one. It is stopping without changing its disk. {JOIN_ADVICE}; "
+            "`blumfeld salvage aside` then lets this node join them, and keeps its present logs"
+        )
 
     async def _wait_for_work(self) -> None:
         if self._voter.has_work:
@@ -231,18 +289,42 @@ class PySyncObjQuorum:
     def _log_status_change(self) -> None:
         before, self._membership = self._membership, self._voter.membership
         if self._membership is VoterMembership.OBSERVER and before is not VoterMembership.OBSERVER:
-            log.warning("raft: this voter has an empty disk in an existing quorum: it cannot vote until caught up")
+            if self.node_id in self.voter_ids:
+                log.warning("raft: this voter has an empty disk in an existing quorum: it cannot vote until caught up")
         elif self._membership is VoterMembership.VOTER and before is VoterMembership.OBSERVER:
-            log.info("raft: this voter has caught up with the quorum and can vote again")
+            can_vote = " and can vote again" if self.node_id in self.voter_ids else ""
+            log.info("raft: this controller has caught up with the quorum%s", can_vote)
+
+    def _log_voters_change(self) -> None:
+        ids = self.voter_ids
+        if ids == self._logged_ids or self.is_joining:
+            return
+        self._logged_ids = ids
+        log.info("raft: the voters are %s", ", ".join(map(str, ids)))
+        if self._configured_ids and ids != self._configured_ids:
+            log.warning(
+                "raft: the voters are %s, whatever the configuration lists: `blumfeld quorum add` and `remove` change "
+                "them. Afterwards update the configuration, or this node may start a new cluster if it loses its disk",
+                ", ".join(map(str, ids)),
+            )
 
     def _log_outage(self) -> None:
         """Warn if the quorum is unavailable. A leader checks too, as it may not know yet that it lost its majority."""
-        unreached = self._transport.unreached()
-        lacks_majority = len(self._voters) - len(unreached) < majority(len(self._voters))
+        ids, unreached = self.voter_ids, self._transport.unreached()
+        if not ids:
+            return
+        lacks_majority = len(ids) - len(unreached) < majority(len(ids))
         duration_ms = self._outage.due(lacks_majority or self.leader_id is None, self._clock.now_ms())
-        if duration_ms is not None:
-            reason = f"; {_OBSERVER_EXPLANATION}" if self._membership is VoterMembership.OBSERVER else ""
-            log.warning("raft: %s%s", describe_outage(self._voters, unreached, duration_ms), reason)
+        if duration_ms is None:
+            return
+        reason = ""
+        if self._membership is VoterMembership.OBSERVER:
+            reason = f"; {_OBSERVER_EXPLANATION}"
+        elif self._membership is VoterMembership.BLANK and ids[0] in unreached:
+            reason = f"; a new cluster starts only with controller {ids[0]}, which may hold an existing one"
+        addresses = self.addresses()
+        voters = {voter: addresses.get(voter, Endpoint("unknown", 0)) for voter in ids}
+        log.warning("raft: %s%s", describe_outage(voters, unreached, duration_ms), reason)
 
     async def _wait_until(self, condition: Callable[[], bool], timeout_ms: int) -> None:
         deadline_ms = self._clock.now_ms() + timeout_ms

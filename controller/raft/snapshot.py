@@ -19,9 +19,13 @@ from controller.raft.barrier import (
     rename_into_place,
     write_temporary,
 )
+from controller.raft.voter_set import VoterSet, decode_voters, encode_voters
 
 _MAGIC: Final = b"BLRAFTS1"
-_HEADER: Final = Struct("<8sIQQQ")  # magic, checksum of the rest, last index, last term, length of the state
+#: In this format the set of voters precedes the state. Releases that cannot change the voters refuse it.
+_MAGIC_WITH_VOTERS: Final = b"BLRAFTS2"
+_HEADER: Final = Struct("<8sIQQQ")  # magic, checksum of the rest, last index, last term, length of the body
+_VOTERS_HEADER: Final = Struct("<QI")  # index of the entry that held the set, length of the set
 _CHECKSUM: Final = Struct("<I")
 _CHECKSUM_AT: Final = 12
 
@@ -33,11 +37,18 @@ class Snapshot:
     last_index: int
     last_term: int
     state: bytes
+    #: None while the log holds no set of voters.
+    voters: VoterSet | None = None
 
 
 def encode_snapshot(snapshot: Snapshot) -> bytes:
     """Return the content of the snapshot file, which is also the format sent to other voters."""
-    head = _HEADER.pack(_MAGIC, 0, snapshot.last_index, snapshot.last_term, len(snapshot.state))
+    magic, prefix = _MAGIC, b""
+    if snapshot.voters is not None:
+        voters = encode_voters(snapshot.voters.addresses)
+        magic, prefix = _MAGIC_WITH_VOTERS, _VOTERS_HEADER.pack(snapshot.voters.index, len(voters)) + voters
+    length = len(prefix) + len(snapshot.state)
+    head = _HEADER.pack(magic, 0, snapshot.last_index, snapshot.last_term, length) + prefix
     checksum = crc32c.crc32c(snapshot.state, crc32c.crc32c(head[_CHECKSUM_AT:]))
     return head[:8] + _CHECKSUM.pack(checksum) + head[_CHECKSUM_AT:] + snapshot.state
 
@@ -47,13 +58,23 @@ def decode_snapshot(data: bytes) -> Snapshot:
     if len(data) < _HEADER.size:
         raise ValueError(f"a snapshot of {len(data)} bytes is shorter than its header")
     magic, checksum, last_index, last_term, length = _HEADER.unpack_from(data)
-    if magic != _MAGIC:
+    if magic not in (_MAGIC, _MAGIC_WITH_VOTERS):
         raise ValueError("not a snapshot")
     if length != len(data) - _HEADER.size:
         raise ValueError(f"the snapshot's state has {len(data) - _HEADER.size} bytes instead of {length}")
     if crc32c.crc32c(memoryview(data)[_CHECKSUM_AT:]) != checksum:
         raise ValueError("the snapshot's checksum is wrong")
-    return Snapshot(last_index=last_index, last_term=last_term, state=data[_HEADER.size :])
+    if magic == _MAGIC:
+        return Snapshot(last_index=last_index, last_term=last_term, state=data[_HEADER.size :])
+    start = _HEADER.size + _VOTERS_HEADER.size
+    if len(data) < start:
+        raise ValueError("the snapshot lacks its set of voters")
+    voters_index, voters_length = _VOTERS_HEADER.unpack_from(data, _HEADER.size)
+    end = start + voters_length
+    if end > len(data) or not 0 < voters_index <= last_index:
+        raise ValueError("the snapshot's set of voters is invalid")
+    voters = decode_voters(data[start:end], voters_index)
+    return Snapshot(last_index=last_index, last_term=last_term, state=data[end:], voters=voters)
 
 
 class SnapshotStore:
@@ -99,9 +120,10 @@ class SnapshotStore:
 
     def save(self, snapshot: Snapshot) -> Barrier:
         """Replace the snapshot atomically. The old snapshot is kept until the new one is durable."""
-        if len(snapshot.state) > self._size_bytes_max:
+        content = encode_snapshot(snapshot)
+        if len(content) > self._size_bytes_max + _HEADER.size:
             raise StorageFailed(f"a state of {len(snapshot.state)} bytes exceeds {self._size_bytes_max}")
-        file = write_temporary(self._disk, self._path, [encode_snapshot(snapshot)])
+        file = write_temporary(self._disk, self._path, [content])
         yield file
         file.close()
         rename_into_place(self._disk, self._path)

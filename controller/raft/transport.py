@@ -1,31 +1,38 @@
-"""The streams between the voters of a quorum.
+"""The streams between the controllers of a quorum.
 
 Each voter has one outgoing stream to every peer, which is reconnected when it breaks, and one incoming stream from it.
 Frames are delivered in order and at most once. A broken stream loses only a suffix of its frames, and the break is
 always reported. All queues are bounded: an incoming stream is paused while too many of its frames are unprocessed, and
 a peer that stops reading is disconnected.
 
-Streams are accepted only from configured voters, identified by their Net name. A peer with a different founding id (the
+A controller connects to the voters, to its contacts, and to every controller that has connected to it, because it may
+not know yet that this one is a voter. Peers are identified by their Net name. A peer with a different founding id (the
 random id chosen when a cluster is bootstrapped) is rejected.
 """
 
 import asyncio
 import logging
+import re
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 
 from google.protobuf.message import DecodeError
 
 from cluster.ids import Endpoint
-from cluster.rpc.raft_pb2 import Frame, Message
-from cluster.seams import Clock, Net, NetError, Rng, Spawner, Stream, Task
+from cluster.outage import majority
+from cluster.rpc.raft_pb2 import Frame, Greeting, Message
+from cluster.seams import Clock, Net, NetError, Rng, Spawner, Stream, Task, Unavailable
 from controller.raft.settings import RaftSettings
 from controller.raft.voter import Connected, Disconnected, Event, IncomingStreamClosed, Received
+from controller.raft.voter_set import VoterSet, initial_set
 
 METHOD = "raft.Raft/Stream"
 
 #: Bytes reserved for a frame's overhead. A single message always fits in a frame.
 _FRAME_RESERVE_BYTES = 1024
+#: The maximum number of controllers outside the set of voters that may be connected.
+_NON_VOTERS_MAX = 32
+_NAME = re.compile(r"controller-(0|[1-9][0-9]{0,9})")
 
 log = logging.getLogger(__name__)
 
@@ -52,24 +59,37 @@ class _Link:
         #: The last connection error.
         self.last_error = "not tried yet"
 
+    def enqueue(self, frame: bytes) -> None:
+        self.queue.append(frame)
+        self.queue_bytes += len(frame)
+        self.wake.set()
+
 
 class _Inbox:
-    """Counts the unprocessed frames from one peer."""
+    """The state of the incoming stream from one peer, and what the peer has said about itself."""
 
     def __init__(self) -> None:
+        self.stream: Stream | None = None
+        #: The number of unprocessed frames.
         self.frames = 0
         self.has_capacity = asyncio.Event()
         self.has_capacity.set()
+        self.founding_id = b""
+        #: None if the peer runs a release that sends no greeting.
+        self.greeting: Greeting | None = None
 
 
 class StreamTransport:
-    """Carries Raft messages over streams. Calls `wake` whenever `take_events` has new events."""
+    """Carries Raft messages over streams. Calls `wake` whenever `take_events` has new events.
+
+    `configured` holds the addresses from the configuration, which override all others, and this node's own address.
+    """
 
     def __init__(
         self,
         *,
         node_id: int,
-        voters: Mapping[int, Endpoint],
+        configured: Mapping[int, Endpoint],
         net: Net,
         clock: Clock,
         rng: Rng,
@@ -84,22 +104,19 @@ class StreamTransport:
         self._spawner = spawner
         self._settings = settings
         self._wake = wake
-        self._endpoints = {peer: voters[peer] for peer in sorted(voters) if peer != node_id}
-        self._names = {voter_name(peer): peer for peer in self._endpoints}
-        self._links = {peer: _Link() for peer in self._endpoints}
-        self._inboxes = {peer: _Inbox() for peer in self._endpoints}
-        self._incoming: dict[int, Stream] = {}
+        self._configured = configured
+        self._voters = initial_set(configured)
+        self._contacts: Mapping[int, Endpoint] = {}
+        self._links: dict[int, _Link] = {}
+        self._inboxes: dict[int, _Inbox] = {}
         self._events: deque[tuple[Event, Stream | None]] = deque()
         self._founding_id = b""
-        #: The last founding id received from each peer.
-        self._peer_founding_ids: dict[int, bytes] = {}
         self._is_running = False
         net.serve_stream(METHOD, self._serve)
 
     def start(self) -> None:
         self._is_running = True
-        for peer, link in self._links.items():
-            link.task = self._spawner.spawn(self._dial(peer, link), f"raft-dial-{peer}")
+        self._update_links()
 
     def stop(self) -> None:
         """Close all streams and stop reconnecting."""
@@ -109,32 +126,87 @@ class StreamTransport:
                 link.task.cancel()
             if link.stream is not None:
                 link.stream.abort()
-        for stream in self._incoming.values():
-            stream.abort()
+        for inbox in self._inboxes.values():
+            if inbox.stream is not None:
+                inbox.stream.abort()
 
-    def set_founding_id(self, founding_id: bytes) -> None:
-        """Set this voter's founding id, send it to the peers, and disconnect peers that have a different one."""
-        if founding_id == self._founding_id:
+    # Peers
+
+    def set_quorum(self, founding_id: bytes, voters: VoterSet) -> None:
+        """Set this node's founding id and voters, tell the peers, and disconnect peers with another founding id."""
+        if founding_id == self._founding_id and voters is self._voters:
             return
-        self._founding_id = founding_id
-        for link in self._links.values():
+        self._founding_id, self._voters = founding_id, voters
+        for peer, link in self._links.items():
             if link.stream is not None:
-                link.queue.append(_founding_id_frame(founding_id))
-                link.queue_bytes += len(link.queue[-1])
-                link.wake.set()
+                link.enqueue(self._greeting_frame(peer))
         for peer in self.foreign_peers:
-            if peer in self._incoming:
-                self._incoming[peer].abort()
+            if (stream := self._inboxes[peer].stream) is not None:
+                stream.abort()
+        self._update_links()
+
+    def set_contacts(self, contacts: Mapping[int, Endpoint]) -> None:
+        """Set the controllers to connect to in addition to the voters."""
+        self._contacts = contacts
+        self._update_links()
 
     @property
     def foreign_peers(self) -> list[int]:
         """The peers with a different founding id, whose logs are unrelated to this voter's."""
-        own = self._founding_id
-        return [
-            peer
-            for peer, founding_id in sorted(self._peer_founding_ids.items())
-            if own and founding_id and founding_id != own
-        ]
+        return [peer for peer, inbox in sorted(self._inboxes.items()) if self._is_foreign(inbox)]
+
+    def foreign_majority(self) -> list[int]:
+        """Return the foreign peers that form the majority of a quorum in which this node is a voter, if any do."""
+        foreign = self.foreign_peers
+        greetings = (self._inboxes[peer].greeting for peer in foreign)
+        for voters in (self._voters.ids, *(greeting.voter_ids for greeting in greetings if greeting is not None)):
+            among = [peer for peer in foreign if peer in voters]
+            if self._node_id in voters and len(among) >= majority(len(voters)):
+                return among
+        return []
+
+    def announced_address(self, peer: int) -> Endpoint | None:
+        """Return the address that `peer` gives for itself, or None if it is not connected or runs an older release."""
+        if peer == self._node_id:
+            return self._configured[peer]
+        inbox = self._inboxes.get(peer)
+        if inbox is None or inbox.stream is None or inbox.greeting is None:
+            return None
+        return Endpoint(inbox.greeting.host, inbox.greeting.port)
+
+    def addresses(self) -> dict[int, Endpoint]:
+        """Return the best known address of this node and of each peer, sorted by id."""
+        candidates = {peer: self._candidates(peer) for peer in sorted({self._node_id, *self._links})}
+        return {peer: addresses[0] for peer, addresses in candidates.items() if addresses}
+
+    def _candidates(self, peer: int) -> list[Endpoint]:
+        """Return the addresses at which `peer` may listen, the most likely first."""
+        if peer in self._configured:
+            return [self._configured[peer]]
+        known = (self.announced_address(peer), self._contacts.get(peer), self._voters.addresses.get(peer))
+        return [address for address in dict.fromkeys(known) if address is not None]
+
+    def _is_foreign(self, inbox: _Inbox) -> bool:
+        return bool(self._founding_id and inbox.founding_id) and inbox.founding_id != self._founding_id
+
+    def _is_wanted(self, peer: int) -> bool:
+        is_known = peer in self._voters.ids or peer in self._contacts or self.announced_address(peer) is not None
+        return self._is_running and is_known and peer != self._node_id
+
+    def _update_links(self) -> None:
+        """Connect to new peers, and disconnect from former ones."""
+        for peer in sorted({*self._voters.ids, *self._contacts, *self._inboxes, *self._links}):
+            link = self._links.get(peer)
+            if link is None and self._is_wanted(peer):
+                link = self._links[peer] = _Link()
+                link.task = self._spawner.spawn(self._dial(peer, link), f"raft-dial-{peer}")
+            elif link is not None and link.stream is not None and not self._is_wanted(peer):
+                link.stream.abort()
+
+    def _greeting_frame(self, peer: int) -> bytes:
+        own = self._configured[self._node_id]
+        greeting = Greeting(receiver_id=peer, host=own.host, port=own.port, voter_ids=self._voters.ids)
+        return Frame(founding=self._founding_id, greeting=greeting).SerializeToString()
 
     # Interface to the voter
 
@@ -144,7 +216,7 @@ class StreamTransport:
         while self._events:
             event, stream = self._events.popleft()
             match event:
-                case Connected(peer):
+                case Connected(peer) if peer in self._links:
                     self._links[peer].reported_stream = stream
                 case Received(peer, _):
                     inbox = self._inboxes[peer]
@@ -161,22 +233,21 @@ class StreamTransport:
         return frozenset(peer for peer, link in self._links.items() if link.queue_bytes > limit)
 
     def unreached(self) -> dict[int, str]:
-        """Return the peers that have no outgoing stream, each with its last error."""
-        return {peer: link.last_error for peer, link in self._links.items() if link.stream is None}
+        """Return the voters that have no outgoing stream, each with its last error."""
+        links = sorted(self._links.items())
+        return {peer: link.last_error for peer, link in links if link.stream is None and peer in self._voters.ids}
 
     def send(self, outbox: Mapping[int, Sequence[Message]]) -> None:
         """Queue the messages of one round. Messages meant for a stream that has since broken are dropped."""
         for peer, messages in outbox.items():
-            link = self._links[peer]
-            if link.stream is None or link.stream is not link.reported_stream:
+            link = self._links.get(peer)
+            if link is None or link.stream is None or link.stream is not link.reported_stream:
                 continue
             for frame in pack_frames(messages, self._net.max_message_bytes):
-                link.queue.append(frame)
-                link.queue_bytes += len(frame)
+                link.enqueue(frame)
             if link.queue_bytes > 4 * self._settings.outbox_bytes_max:
                 log.warning("raft: disconnecting controller %d, which is not reading its messages", peer)
                 link.stream.abort()
-            link.wake.set()
 
     def _report(self, event: Event, stream: Stream | None = None) -> None:
         self._events.append((event, stream))
@@ -185,84 +256,116 @@ class StreamTransport:
     # Incoming
 
     async def _serve(self, name: str, stream: Stream) -> None:
-        peer = self._names.get(name)
-        if peer is None or not self._is_running:
+        match = _NAME.fullmatch(name)
+        if match is None or (peer := int(match[1])) == self._node_id or peer >= 2**31 or not self._is_running:
             log.warning("raft: rejecting %r, which is not a peer in this quorum", name)
             return
-        previous = self._incoming.get(peer)
-        self._incoming[peer] = stream
-        if previous is not None:
-            previous.abort()
-        # The peer is up, so reconnect to it without waiting.
-        self._links[peer].dial_now.set()
         try:
-            await self._read(peer, stream)
+            frame = Frame.FromString(await stream.recv())
+            if (inbox := self._admit(peer, frame)) is not None:
+                await self._read(peer, inbox, stream, frame)
         except NetError:
             pass
         except DecodeError as error:
             log.error("raft: undecodable frame from controller %d: %s", peer, error)
-        finally:
-            if self._incoming.get(peer) is stream:
-                del self._incoming[peer]
-                self._report(IncomingStreamClosed(peer))
 
-    async def _read(self, peer: int, stream: Stream) -> None:
-        inbox = self._inboxes[peer]
-        while self._incoming.get(peer) is stream:
-            data = await stream.recv()
-            while inbox.frames >= self._settings.inbox_frames_max:
-                inbox.has_capacity.clear()
-                await inbox.has_capacity.wait()
-            frame = Frame.FromString(data)
-            if self._incoming.get(peer) is not stream or not self._accepts_founding_id(peer, frame.founding):
+    def _admit(self, peer: int, first: Frame) -> _Inbox | None:
+        """Return the inbox for a new stream from `peer`, or None to reject the stream."""
+        is_voter = peer in self._voters.ids
+        if not (first.greeting.receiver_id == self._node_id if first.HasField("greeting") else is_voter):
+            return None
+        if peer not in self._inboxes:
+            non_voters = {other: inbox for other, inbox in self._inboxes.items() if other not in self._voters.ids}
+            if not is_voter and len(non_voters) >= _NON_VOTERS_MAX:
+                idle = [other for other, inbox in non_voters.items() if inbox.stream is None and not inbox.frames]
+                if not idle:
+                    return None
+                del self._inboxes[idle[0]]
+            self._inboxes[peer] = _Inbox()
+        return self._inboxes[peer]
+
+    async def _read(self, peer: int, inbox: _Inbox, stream: Stream, frame: Frame) -> None:
+        """Replace the stream of `inbox`, and report `frame` and all later ones until the stream ends."""
+        previous, inbox.stream, inbox.greeting = inbox.stream, stream, None
+        if previous is not None:
+            previous.abort()
+        try:
+            if not self._accepts(peer, inbox, frame):
                 return
-            inbox.frames += 1
-            self._report(Received(peer, list(frame.messages)))
+            self._update_links()
+            if peer in self._links:
+                # The peer is up, so reconnect to it without waiting.
+                self._links[peer].dial_now.set()
+            while inbox.stream is stream and self._accepts(peer, inbox, frame):
+                inbox.frames += 1
+                self._report(Received(peer, list(frame.messages)))
+                frame = Frame.FromString(await stream.recv())
+                while inbox.frames >= self._settings.inbox_frames_max:
+                    inbox.has_capacity.clear()
+                    await inbox.has_capacity.wait()
+        finally:
+            if inbox.stream is stream:
+                inbox.stream = None
+                self._report(IncomingStreamClosed(peer))
+                self._update_links()
 
-    def _accepts_founding_id(self, peer: int, founding_id: bytes) -> bool:
-        """Record the founding id that `peer` sent, if any, and return whether to accept its frames."""
-        if founding_id and founding_id != self._peer_founding_ids.get(peer):
-            self._peer_founding_ids[peer] = founding_id
-            if peer in self.foreign_peers:
+    def _accepts(self, peer: int, inbox: _Inbox, frame: Frame) -> bool:
+        """Record what `frame` says about its sender, and return whether to accept the sender's messages."""
+        has_greeting = frame.HasField("greeting")
+        if has_greeting:
+            inbox.greeting = frame.greeting
+        if (has_greeting or frame.founding) and frame.founding != inbox.founding_id:
+            inbox.founding_id = frame.founding
+            if self._is_foreign(inbox):
                 log.error("raft: controller %d has a different founding id, so its messages are ignored", peer)
-                self._wake()
-        return peer not in self.foreign_peers
+        return not self._is_foreign(inbox)
 
     # Outgoing
 
     async def _dial(self, peer: int, link: _Link) -> None:
+        """Keep a stream to `peer` open for as long as it is wanted. Each attempt tries the next of its addresses."""
         settings = self._settings
-        backoff_ms = settings.redial_min_ms
-        while self._is_running:
+        backoff_ms, attempts = settings.redial_min_ms, 0
+        while self._is_wanted(peer):
             link.dial_now.clear()
+            candidates = self._candidates(peer)
             try:
-                stream = await self._net.open(self._endpoints[peer], METHOD, settings.dial_timeout_ms)
+                if not candidates:
+                    raise Unavailable("its address is unknown")
+                address, attempts = candidates[attempts % len(candidates)], attempts + 1
+                stream = await self._net.open(address, METHOD, settings.dial_timeout_ms)
             except NetError as error:
                 link.last_error = str(error)
-                if peer in self._incoming:
-                    # The peer is up, so retry soon. gRPC may keep reporting an old connection error for a while.
-                    backoff_ms = min(backoff_ms, settings.redial_live_peer_max_ms)
-                await self._back_off(link, self._rng.randint(backoff_ms // 2, backoff_ms))
-                backoff_ms = min(2 * backoff_ms, settings.redial_max_ms)
-                continue
-            backoff_ms = settings.redial_min_ms
-            if self._founding_id:
-                link.queue.append(_founding_id_frame(self._founding_id))
-                link.queue_bytes += len(link.queue[-1])
-            link.stream = stream
-            self._report(Connected(peer), stream)
-            try:
-                await self._send_loop(link, stream)
-            except NetError as error:
-                link.last_error = str(error)
-                log.info("raft: stream to controller %d broke: %s", peer, error)
-            finally:
-                stream.abort()
-                link.stream = None
-                link.queue.clear()
-                link.queue_bytes = 0
-                self._report(Disconnected(peer))
+            else:
+                opened_ms = self._clock.now_ms()
+                await self._use(peer, link, stream)
+                if self._clock.now_ms() - opened_ms >= settings.redial_max_ms:
+                    # The peer did not reject the stream, so start with the same address.
+                    backoff_ms, attempts = settings.redial_min_ms, attempts - 1
+            if peer in self._inboxes and self._inboxes[peer].stream is not None:
+                # The peer is up, so retry soon. gRPC may keep reporting an old connection error for a while.
+                backoff_ms = min(backoff_ms, settings.redial_live_peer_max_ms)
             await self._back_off(link, self._rng.randint(backoff_ms // 2, backoff_ms))
+            backoff_ms = min(2 * backoff_ms, settings.redial_max_ms)
+        del self._links[peer]
+
+    async def _use(self, peer: int, link: _Link, stream: Stream) -> None:
+        """Send on `stream` until it breaks."""
+        link.enqueue(self._greeting_frame(peer))
+        link.stream = stream
+        self._report(Connected(peer), stream)
+        self._update_links()
+        try:
+            await self._send_loop(link, stream)
+        except NetError as error:
+            link.last_error = str(error)
+            log.info("raft: stream to controller %d broke: %s", peer, error)
+        finally:
+            stream.abort()
+            link.stream = None
+            link.queue.clear()
+            link.queue_bytes = 0
+            self._report(Disconnected(peer))
 
     async def _send_loop(self, link: _Link, stream: Stream) -> None:
         """Send queued frames until the stream breaks. The peer never sends on it; `recv` only detects the break."""
@@ -290,10 +393,6 @@ class StreamTransport:
             await link.dial_now.wait()
         finally:
             timer.cancel()
-
-
-def _founding_id_frame(founding_id: bytes) -> bytes:
-    return Frame(founding=founding_id).SerializeToString()
 
 
 def pack_frames(messages: Sequence[Message], size_bytes_max: int) -> list[bytes]:

@@ -55,4 +55,4 @@ def _description(config: NodeConfig) -> Iterator[str]:
     yield f"ok: node {config.node_id}, {' and '.join(roles)}, with its data in {config.log_dir}"
     yield from describe_ports(config)
     voters = ", ".join(f"{node_id} at {endpoint}" for node_id, endpoint in sorted(config.voters.items()))
-    yield f"controllers: {voters}"
+    yield f"controllers: {voters or 'asked for at ' + ', '.join(map(str, config.bootstrap_servers))}"

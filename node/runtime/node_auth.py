@@ -94,11 +94,12 @@ class NodeAuth:
                 yield "certificate-expiry", link.tls.watch_expiry()
 
     def credentials(self, peer: Endpoint) -> Credentials | None:
-        if peer in self._config.voters.values():
-            return None if self._to_controllers.protocol == "PLAINTEXT" else self._to_controllers.credentials(None)
+        """Return the credentials for a registered broker at `peer`. Any other peer is a controller."""
         at_endpoint = (broker for broker in self.image().brokers.values() if broker.node_endpoint == peer)
         broker = max(at_endpoint, key=lambda broker: broker.broker_epoch, default=None)
-        return self._to_brokers.credentials(None if broker is None else node_key(broker))
+        if broker is None or peer in self._config.voters.values() or peer in self._config.bootstrap_servers:
+            return None if self._to_controllers.protocol == "PLAINTEXT" else self._to_controllers.credentials(None)
+        return self._to_brokers.credentials(node_key(broker))
 
     def caller(self, host: str, tls: asyncio.BaseTransport | None) -> Caller:
         return _Caller(self, self._inbound_link, host, tls)

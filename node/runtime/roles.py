@@ -17,7 +17,7 @@ from typing import Protocol
 
 import uvloop
 
-from broker.log.log_dir import check_owner
+from broker.log.log_dir import check_owner, claim_directory
 from broker.metadata.link.session import RegistrationRefused
 from broker.network.listener import SecurePort
 from broker.replication.frames import FOLLOW_METHOD
@@ -66,6 +66,8 @@ _M_ARENA_MAX, _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -8, -1, -3
 
 EXIT_FAIL_STOP = 70
 
+_CLUSTER_ID_POLL_S = 0.1
+
 #: The streams that are handled on the event loop instead of by grpcio, which cannot tell a slow peer from a dead one
 #: because its pings queue behind data.
 _STREAMS = (FOLLOW_METHOD, SESSION, WATCH, transport.METHOD)
@@ -99,11 +101,20 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None = None, chann
             is_new=data_owner is None,
         )
         auth.image = lambda: server.image
+        if data_owner is None and not config.is_broker:
+            spawner.spawn(_claim_directory(config, server), "meta-properties")
         if channel is not None:
             channel.serve(partial(_report, config, server), spawner)
         return server
 
     return _run("controller", config, build)
+
+
+async def _claim_directory(config: NodeConfig, server: ControllerServer) -> None:
+    """Write meta.properties on a node without a broker, once the cluster id is known. Kafka's tools read it."""
+    while not server.image.cluster_id:  # noqa: ASYNC110
+        await asyncio.sleep(_CLUSTER_ID_POLL_S)
+    claim_directory(HostDisk(config.log_dir), server.image.cluster_id, config.node_id, SystemRng().uuid())
 
 
 def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: Channel | None = None) -> int:

@@ -20,8 +20,8 @@ from cluster.ids import ZERO_UUID, TopicPartition
 from cluster.seams import Disk
 from cluster.storage import read_file
 from cluster.value_class import value_class
-from controller.raft.barrier import StorageCorrupt
-from controller.raft.copy import copy_voter, read_founding_id, read_voter_identity
+from controller.raft.barrier import StorageCorrupt, StorageDamaged
+from controller.raft.copy import copy_voter, read_founding_id, read_voter_identity, read_voters
 from node.runtime import node_lock
 from node.runtime.roles import CONTROLLER_DIRECTORY
 
@@ -78,13 +78,22 @@ def describe(disk: Disk) -> Iterator[str]:
     """Yield lines that describe the directory's node, cluster, metadata and logs."""
     owner = read_file(disk, names.META_PROPERTIES, 4096)
     yield from () if owner is None else owner.decode(errors="replace").splitlines()
-    voter = read_voter_identity(_metadata_disk(disk))
-    yield "metadata   " + (
-        "none" if voter is None else f"of controller {voter.node_id}, one of {', '.join(map(str, voter.voters))}"
-    )
+    yield f"metadata   {_describe_metadata(_metadata_disk(disk))}"
     for log in stored_logs(disk):
         kind = "set aside" if log.is_stray else "log"
         yield f"{kind:10} {log.partition}  {log.size_bytes:,} bytes  {log.directory}"
+
+
+def _describe_metadata(disk: Disk) -> str:
+    identity = read_voter_identity(disk)
+    if identity is None:
+        return "none"
+    try:
+        voters = read_voters(disk, identity)
+    except StorageDamaged as error:
+        return f"of controller {identity.node_id}, damaged: {error.damage}"
+    role = "one of" if identity.node_id in voters else "an observer of"
+    return f"of controller {identity.node_id}, {role} {', '.join(map(str, voters)) or 'no cluster yet'}"
 
 
 def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:

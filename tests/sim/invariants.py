@@ -10,6 +10,7 @@ begins with the name of its invariant:
 - S10 only eligible replicas join the ISR; S11 a subscribed follower is not considered gone
 - S13 an acknowledged offset is committed; S14 and durable
 - S15 and S16 producer state; S20 voters agree; S22 broker registrations; S23 recovery
+- V1 there are never two majorities of voters
 """
 
 import zlib
@@ -34,6 +35,7 @@ from tests.sim.disk import Medium
 from tests.sim.loop import Process, Violation
 from tests.sim.replicas import Committed, Mirror, StoredBatch
 from tests.unit.controller.invariants import check_image, check_step
+from tests.unit.controller.raft.majorities import Elector, elector_of, two_majorities
 
 _ENVELOPE: Final = codec(CommandEnvelope)
 #: The number of past images kept for comparison with lagging voters.
@@ -129,6 +131,8 @@ class Observer:
         self.lossy_topics: set[str] = set()
         #: Called with the previous and the new image.
         self.image_listeners: list[Callable[[MetadataImage, MetadataImage], None]] = []
+        #: The synced state of each controller's log.
+        self._electors: dict[int, Elector] = {}
         self._by_name: dict[TopicPartition, Committed] = {}
         self.brokers: dict[int, WatchedBroker] = {}
         self._left: dict[tuple[int, TopicIdPartition], Left] = {}
@@ -214,6 +218,11 @@ class Observer:
                 self.count("elections of controllers")
             if self._terms[quorum.term] != node:
                 raise Violation(f"S20: term {quorum.term} is led by {self._terms[quorum.term]} and {node}")
+        voter = quorum._voter
+        if voter.applied_index and not voter._is_busy and (elector := elector_of(voter)) != self._electors.get(node):
+            self._electors[node] = elector
+            if (found := two_majorities(self._electors)) is not None:
+                raise Violation(f"V1: {found}")
         for index, what, image in self._news.pop(node, ()):
             self._judge(node, index, what, image)
 

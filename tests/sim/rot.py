@@ -91,6 +91,8 @@ class Rot:
         return path.rpartition("/")[2].rpartition(".")[2]
 
     def _flip_in_raft(self, machine: Machine) -> str | None:
+        if self._world.scenario.voter_changes_s is not None:
+            return None  # fewer than three voters do not survive the loss of a journal
         path = self._random.choice(_RAFT_FILES)
         inode = machine.media["controller"].find(path)
         others = [

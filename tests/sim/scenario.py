@@ -156,6 +156,8 @@ class Scenario:
     groups: tuple[GroupPlan, ...] = ()
     copying: CopyingPlan | None = None
     sharing: SharePlan | None = None
+    #: The range of the pause between two changes of the voters, or None for no changes.
+    voter_changes_s: tuple[float, float] | None = None
     #: What the leader of the controllers sends when it has nothing to say.
     raft_heartbeat_ms: int = 100
     #: Whether a script brings about unclean elections in a topic of its own.
@@ -164,7 +166,7 @@ class Scenario:
     def describe(self) -> str:
         lines = [
             f"seed {self.seed}: {self.duration_s} s, {self.weather}, syncs {self.sync_s}, {self.properties}",
-            f"  writes {self.pause_s}, chores {self.chores_s}",
+            f"  writes {self.pause_s}, chores {self.chores_s}, changes of voters {self.voter_changes_s}",
         ]
         lines += [
             f"  {each}" for each in (*self.topics, *self.shifting, *self.groups, self.copying, self.sharing) if each
@@ -177,6 +179,8 @@ def draw(seed: int, duration_s: float = 40.0) -> Scenario:
     drawn = _with_disk_faults(draw_without_share_group(seed, duration_s), _disk_faults(seed, duration_s))
     drawn = _with_balancing(drawn) if seed % 4 == 2 else drawn
     drawn = replace(drawn, unclean_elections=seed % 7 == 6)
+    if random.Random(seed * 104_395_301 + 13).random() < 1 / 4:
+        drawn = _with_voter_changes(drawn)
     rng = random.Random(seed * 67_867_967 + 7)
     return _with_share_group(drawn, rng) if rng.random() < 1 / 3 else drawn
 
@@ -277,6 +281,15 @@ def draw_with_unclean_elections(seed: int, duration_s: float = 40.0) -> Scenario
     """The scenario of a seed with unclean elections, and little other load."""
     drawn = draw_without_share_group(seed, duration_s)
     return replace(drawn, unclean_elections=True, groups=(), copying=None, committers=0)
+
+
+def _with_voter_changes(drawn: Scenario) -> Scenario:
+    return replace(drawn, voter_changes_s=random.Random(drawn.seed).choice(((0.0, 0.1), (0.2, 1.0))))
+
+
+def draw_with_voter_changes(seed: int, duration_s: float = 40.0) -> Scenario:
+    """The scenario of a seed with changes of the voters, and without groups or transactions."""
+    return _with_voter_changes(replace(draw_without_share_group(seed, duration_s), groups=(), copying=None))
 
 
 def _disk_faults(seed: int, duration_s: float) -> tuple[Fault, ...]:

@@ -26,6 +26,7 @@ from tests.sim.loop import Process, Violation
 from tests.sim.producers import IdempotentProducer, Producer
 from tests.sim.scenario import CLIENT_MACHINES, Scenario
 from tests.sim.share_workers import ShareGroupLife
+from tests.sim.voter_changes import change_voters
 from tests.sim.world import World
 
 FETCH_WAIT_MS: Final = 500
@@ -181,6 +182,7 @@ class Workload:
         self.copying = Copying(world, self.client, self._run)
         self.share_group: ShareGroupLife | None = None
         self._writing: list[asyncio.Task[Any]] = []
+        self._changing_voters: asyncio.Task[None] | None = None
         self._administering: asyncio.Task[Any] | None = None
         self._number = 0
         self._processes: list[Process] = []
@@ -213,6 +215,9 @@ class Workload:
         if scenario.chores_s is not None:
             client, process = self.client()
             self._administering = self._run(process, Administrator(client, self.partitions).run())
+        if scenario.voter_changes_s is not None:
+            client, process = self.client()
+            self._changing_voters = self._run(process, change_voters(client, scenario.voter_changes_s))
 
     async def start_share_group(self, injector: Injector, timeout_s: float) -> None:
         if self._world.scenario.sharing is not None:
@@ -231,8 +236,9 @@ class Workload:
 
     def end_chores(self) -> None:
         """Stop the admin operations. A request in flight may still be applied."""
-        if self._administering is not None:
-            self._administering.cancel()
+        for task in (self._administering, self._changing_voters):
+            if task is not None:
+                task.cancel()
 
     async def stop_writing(self) -> None:
         """Stop the producers and wait until every write has completed."""

@@ -1,8 +1,10 @@
-"""DescribeQuorum (55): the leader of the controllers, and the replication progress of each voter.
+"""DescribeQuorum (55), AddRaftVoter (80) and RemoveRaftVoter (81): the controllers, and changes of the voters.
 
-Versions 0-2. Version 1 adds the times of the last contact and of being caught up (KIP-836), version 2 the endpoints
-(KIP-853). The log has the name of Kafka's metadata topic. Offsets are indexes of the Raft log, and the high watermark
-follows what the leader has applied. Directory ids are not reported.
+The log has the name of Kafka's metadata topic. Offsets are indexes of the Raft log, and the high watermark follows what
+the leader has applied.
+
+Differs from Kafka: a voter has no directory id, so none is reported and any is accepted. A new voter is stored with the
+address that it announces itself, not with the listeners of the request. Brokers are not listed as observers.
 """
 
 from collections.abc import Mapping
@@ -12,9 +14,15 @@ from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint
-from cluster.metadata.messages import StatusResponse
+from cluster.metadata.features import KRAFT_VERSION, VOTERS_ARE_FIXED
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.messages import ChangeVotersRequest, StatusResponse, VoterStatus
 from cluster.wire.messages.quorum import (
+    ADD_RAFT_VOTER,
     DESCRIBE_QUORUM,
+    REMOVE_RAFT_VOTER,
+    AddRaftVoterRequest,
+    AddRaftVoterResponse,
     DescribeQuorumRequest,
     DescribeQuorumResponse,
     QuorumListener,
@@ -22,6 +30,8 @@ from cluster.wire.messages.quorum import (
     QuorumPartitionDescription,
     QuorumTopic,
     QuorumTopicDescription,
+    RemoveRaftVoterRequest,
+    RemoveRaftVoterResponse,
     ReplicaState,
 )
 
@@ -31,18 +41,27 @@ METADATA_PARTITION: Final = 0
 CONTROLLER_LISTENER: Final = "CONTROLLER"
 #: DescribeQuorum has no timeout field.
 STATUS_TIMEOUT_MS: Final = 5000
+#: The timeout of a removal, which has no such field either, and the upper limit for an addition.
+CHANGE_TIMEOUT_MS: Final = 20_000
 
 
 class Controllers(Protocol):
-    """The part of the controller link that DescribeQuorum uses."""
+    """The part of the controller link that these APIs use."""
 
     @property
-    def voters(self) -> Mapping[int, Endpoint]:
+    def image(self) -> MetadataImage: ...
+
+    @property
+    def addresses(self) -> Mapping[int, Endpoint]:
         """The controllers' addresses, sorted by id."""
         ...
 
     async def quorum_status(self, timeout_ms: int) -> StatusResponse:
         """Return the active controller's status. Raises KafkaError with REQUEST_TIMED_OUT if there is none."""
+        ...
+
+    async def change_voters(self, request: ChangeVotersRequest, timeout_ms: int) -> None:
+        """Add or remove a voter. Raises KafkaError."""
         ...
 
 
@@ -59,6 +78,7 @@ class QuorumApi:
             status = await self._controllers.quorum_status(STATUS_TIMEOUT_MS)
         except KafkaError as error:
             return DescribeQuorumResponse(error_code=error.code, error_message=error.message)
+        addresses = {each.controller_id: each.endpoint for each in status.controllers} or self._controllers.addresses
         return DescribeQuorumResponse(
             topics=[QuorumTopicDescription(topic_name=METADATA_TOPIC, partitions=[_describe_quorum(status)])],
             nodes=[
@@ -66,9 +86,38 @@ class QuorumApi:
                     node_id=voter_id,
                     listeners=[QuorumListener(name=CONTROLLER_LISTENER, host=endpoint.host, port=endpoint.port)],
                 )
-                for voter_id, endpoint in self._controllers.voters.items()
+                for voter_id, endpoint in addresses.items()
             ],
         )
+
+    @serves(ADD_RAFT_VOTER, "0-1")
+    async def add_raft_voter(self, request: AddRaftVoterRequest, context: RequestContext) -> AddRaftVoterResponse:
+        change = ChangeVotersRequest(controller_id=request.voter_id, is_addition=True)
+        error = await self._change(request.cluster_id, change, max(1, min(request.timeout_ms, CHANGE_TIMEOUT_MS)))
+        return AddRaftVoterResponse(error_code=error.code, error_message=error.message or None)
+
+    @serves(REMOVE_RAFT_VOTER, "0")
+    async def remove_raft_voter(
+        self, request: RemoveRaftVoterRequest, context: RequestContext
+    ) -> RemoveRaftVoterResponse:
+        change = ChangeVotersRequest(controller_id=request.voter_id, is_addition=False)
+        error = await self._change(request.cluster_id, change, CHANGE_TIMEOUT_MS)
+        return RemoveRaftVoterResponse(error_code=error.code, error_message=error.message or None)
+
+    async def _change(self, cluster_id: str | None, change: ChangeVotersRequest, timeout_ms: int) -> KafkaError:
+        """Return the outcome, whose code is NONE after a success."""
+        image = self._controllers.image
+        if cluster_id not in (None, image.cluster_id):
+            return KafkaError(ErrorCode.INCONSISTENT_CLUSTER_ID, f"this is cluster {image.cluster_id}")
+        if change.controller_id < 0:
+            return KafkaError(ErrorCode.INVALID_REQUEST, f"{change.controller_id} is not a valid controller id")
+        if not image.features.get(KRAFT_VERSION):
+            return KafkaError(ErrorCode.UNSUPPORTED_VERSION, VOTERS_ARE_FIXED)
+        try:
+            await self._controllers.change_voters(change, timeout_ms)
+        except KafkaError as error:
+            return error.with_traceback(None)
+        return KafkaError(ErrorCode.NONE)
 
 
 def _describe_quorum(status: StatusResponse) -> QuorumPartitionDescription:
@@ -77,15 +126,17 @@ def _describe_quorum(status: StatusResponse) -> QuorumPartitionDescription:
         leader_id=status.node_id,
         leader_epoch=status.term,
         high_watermark=status.applied_index + 1,
-        current_voters=[
-            ReplicaState(
-                replica_id=voter.voter_id,
-                log_end_offset=voter.log_end_offset,
-                last_fetch_timestamp=voter.heard_ms,
-                last_caught_up_timestamp=voter.caught_up_ms,
-            )
-            for voter in status.voters
-        ],
+        current_voters=[_replica_state(voter) for voter in status.voters],
+        observers=[_replica_state(observer) for observer in status.observers],
+    )
+
+
+def _replica_state(voter: VoterStatus) -> ReplicaState:
+    return ReplicaState(
+        replica_id=voter.voter_id,
+        log_end_offset=voter.log_end_offset,
+        last_fetch_timestamp=voter.heard_ms,
+        last_caught_up_timestamp=voter.caught_up_ms,
     )
 
 

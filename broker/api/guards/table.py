@@ -65,7 +65,7 @@ from cluster.wire.messages.log_dirs import ALTER_REPLICA_LOG_DIRS, DESCRIBE_LOG_
 from cluster.wire.messages.metadata import METADATA
 from cluster.wire.messages.offsets import OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH
 from cluster.wire.messages.produce import PRODUCE
-from cluster.wire.messages.quorum import DESCRIBE_QUORUM
+from cluster.wire.messages.quorum import ADD_RAFT_VOTER, DESCRIBE_QUORUM, REMOVE_RAFT_VOTER
 from cluster.wire.messages.quotas import ALTER_CLIENT_QUOTAS, DESCRIBE_CLIENT_QUOTAS
 from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
 from cluster.wire.messages.scram import ALTER_USER_SCRAM_CREDENTIALS, DESCRIBE_USER_SCRAM_CREDENTIALS
@@ -168,6 +168,8 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     ALTER_REPLICA_LOG_DIRS: (require_on_cluster(_ALTER, error_responses.alter_log_dirs_error),),
     DESCRIBE_LOG_DIRS: (require_on_cluster(_DESCRIBE),),
     DESCRIBE_QUORUM: (require_on_cluster(_DESCRIBE),),
+    ADD_RAFT_VOTER: (require_on_cluster(_ALTER),),
+    REMOVE_RAFT_VOTER: (require_on_cluster(_ALTER),),
     UPDATE_FEATURES: (require_on_cluster(_ALTER),),
     UNREGISTER_BROKER: (require_on_cluster(_ALTER),),
     # Backup and restore. Whoever may alter the cluster can grant themselves every other right.

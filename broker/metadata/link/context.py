@@ -1,10 +1,11 @@
 """The settings, dependencies and change notifications that all parts of the controller link share."""
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 
+from broker.metadata.link.addresses import ControllerAddresses
 from cluster.ids import Endpoint, Uuid
-from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
+from cluster.metadata.features import VOTER_CHANGES_MIN_LEVEL
 from cluster.metadata.records import Listener
 from cluster.seams import Clock, Net, Rng
 from cluster.value_class import value_class
@@ -21,7 +22,7 @@ class BrokerIdentity:
     node_endpoint: Endpoint
     rack: str | None = None
     #: The highest feature level that this release supports. It also selects the rules in `controller.machine`.
-    feature_level_max: int = LOG_REPORTS_MIN_LEVEL
+    feature_level_max: int = VOTER_CHANGES_MIN_LEVEL
     previous_broker_epoch: int = -1
     directory_id: Uuid | None = None
     founding_id: Uuid | None = None
@@ -62,15 +63,14 @@ class LinkContext:
         net: Net,
         clock: Clock,
         rng: Rng,
-        voters: Mapping[int, Endpoint],
+        controllers: ControllerAddresses,
         identity: BrokerIdentity,
         settings: LinkSettings,
     ) -> None:
         self.net = net
         self.clock = clock
         self._rng = rng
-        #: The addresses of all controllers, sorted by id.
-        self.voters = dict(sorted(voters.items()))
+        self.controllers = controllers
         self.identity = identity
         self.settings = settings
         #: The waiting tasks, in the order in which they started waiting.

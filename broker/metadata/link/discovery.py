@@ -2,17 +2,12 @@
 
 import asyncio
 import logging
-from collections.abc import Mapping
 
+from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import LinkContext, LinkSettings
+from cluster.controller_status import request_status
 from cluster.ids import Endpoint
-from cluster.metadata.messages import (
-    STATUS,
-    StatusRequest,
-    StatusResponse,
-)
-from cluster.metadata.serde import codec
-from cluster.outage import WarningSchedule, describe_outage
+from cluster.outage import WarningSchedule
 from cluster.seams import Clock, Net, Stream, Unavailable
 
 log = logging.getLogger(__name__)
@@ -21,28 +16,23 @@ log = logging.getLogger(__name__)
 _QUICK_SEARCHES = 10
 
 
-async def request_status(net: Net, controller: Endpoint, timeout_ms: int) -> StatusResponse:
-    """Request a controller's status. Raises Unavailable and ValueError."""
-    request = codec(StatusRequest).encode(StatusRequest())
-    return codec(StatusResponse).decode(await net.call(controller, STATUS, request, timeout_ms))
-
-
-async def discover_cluster_id(net: Net, clock: Clock, voters: Mapping[int, Endpoint], settings: LinkSettings) -> str:
-    """Return the cluster id. Retries until one of the controllers knows it."""
+async def discover_cluster_id(net: Net, clock: Clock, controllers: ControllerAddresses, settings: LinkSettings) -> str:
+    """Return the cluster id. Retries until one of the configured controllers knows it."""
     outage = WarningSchedule(settings.warn_after_ms)
     while True:
-        unreached: dict[int, str] = {}
-        for controller_id, endpoint in voters.items():
+        errors: dict[Endpoint, str] = {}
+        for address in filter(controllers.is_configured, controllers.candidates()):
             try:
-                status = await request_status(net, endpoint, settings.status_timeout_ms)
+                status = await request_status(net, address, settings.status_timeout_ms)
             except (Unavailable, ValueError) as error:
-                unreached[controller_id] = str(error)
+                errors[address] = str(error)
                 continue
+            controllers.on_status(address, status)
             if status.cluster_id:
                 return status.cluster_id
         duration_ms = outage.due(True, clock.now_ms())
         if duration_ms is not None:
-            log.warning("cannot discover the cluster id: %s", describe_outage(voters, unreached, duration_ms))
+            log.warning("cannot discover the cluster id: %s", controllers.describe_outage(errors, duration_ms))
         await clock.sleep_ms(settings.retry_min_ms)
 
 
@@ -82,27 +72,32 @@ class ControllerDiscovery:
         self.controller_id: int | None = None
         #: The open stream of each RPC method, with the id of its controller.
         self._streams: dict[str, tuple[int, Stream]] = {}
-        #: The error from each controller that did not respond during the last search.
-        self._unreached: dict[int, str] = {}
+        #: The error from each address that did not respond during the last search.
+        self._errors: dict[Endpoint, str] = {}
 
     def forget(self, controller_id: int, hint: int | None = None) -> None:
         """Note that `controller_id` is not the active controller, and try `hint` next."""
         if self.controller_id != controller_id:
             return
         self.controller_id = None
-        if hint is not None and hint in self._context.voters and hint != controller_id:
+        if hint is not None and hint in self._context.controllers.all() and hint != controller_id:
             self._set_controller(hint)
         self._context.notify_change()
 
     def describe_outage(self, duration_ms: int) -> str:
         """Describe, for an operator, why no controller has been active for `duration_ms`."""
-        return describe_outage(self._context.voters, dict(sorted(self._unreached.items())), duration_ms)
+        return self._context.controllers.describe_outage(self._errors, duration_ms)
+
+    def address_of(self, controller_id: int) -> Endpoint:
+        """Raises Unavailable if the controller has left the cluster."""
+        address = self._context.controllers.all().get(controller_id)
+        if address is None:
+            raise Unavailable(f"the address of controller {controller_id} is unknown")
+        return address
 
     async def open_stream(self, controller_id: int, method: str) -> Stream:
         """Open a stream that is closed when another controller becomes active. Raises Unavailable."""
-        stream = await self._context.net.open(
-            self._context.voters[controller_id], method, self._settings.open_timeout_ms
-        )
+        stream = await self._context.net.open(self.address_of(controller_id), method, self._settings.open_timeout_ms)
         self._streams[method] = (controller_id, stream)
         return stream
 
@@ -140,10 +135,9 @@ class ControllerDiscovery:
 
     async def _find_active(self) -> int | None:
         """Request the status of all controllers at once, and return the first that reports being active."""
-        requests = [
-            asyncio.ensure_future(self._id_if_active(controller_id, endpoint))
-            for controller_id, endpoint in self._context.voters.items()
-        ]
+        addresses = self._context.controllers.candidates()
+        self._errors = {address: error for address, error in self._errors.items() if address in addresses}
+        requests = [asyncio.ensure_future(self._id_if_active(address)) for address in addresses]
         try:
             for request in asyncio.as_completed(requests):
                 active_id = await request
@@ -155,14 +149,19 @@ class ControllerDiscovery:
                 pending.cancel()
             await asyncio.wait(requests)
 
-    async def _id_if_active(self, controller_id: int, endpoint: Endpoint) -> int | None:
+    async def _id_if_active(self, address: Endpoint) -> int | None:
+        controllers = self._context.controllers
         try:
-            status = await request_status(self._context.net, endpoint, self._settings.status_timeout_ms)
+            status = await request_status(self._context.net, address, self._settings.status_timeout_ms)
         except (Unavailable, ValueError) as error:
-            self._unreached[controller_id] = str(error)
+            self._errors[address] = str(error)
             return None
-        self._unreached.pop(controller_id, None)
-        return controller_id if status.active else None
+        if not controllers.is_configured(address) and status.cluster_id not in ("", self._context.identity.cluster_id):
+            self._errors[address] = "it belongs to another cluster"
+            return None
+        self._errors.pop(address, None)
+        controllers.on_status(address, status)
+        return status.node_id if status.active else None
 
     def _set_controller(self, controller_id: int) -> None:
         log.info("broker %d: the active controller is %d", self._context.identity.broker_id, controller_id)

@@ -15,9 +15,9 @@ async def query_history(context: LinkContext, active_id: int | None, query: Hist
     """Query the active controller, then the others. Raises KafkaError with REQUEST_TIMED_OUT if none responds."""
     request = codec(HistoryQuery).encode(query)
     failures = []
-    for voter_id in sorted(context.voters, key=lambda voter_id: voter_id != active_id):
+    for voter_id, address in sorted(context.controllers.voters().items(), key=lambda item: item[0] != active_id):
         try:
-            data = await context.net.call(context.voters[voter_id], QUERY_HISTORY, request, _TIMEOUT_PER_CONTROLLER_MS)
+            data = await context.net.call(address, QUERY_HISTORY, request, _TIMEOUT_PER_CONTROLLER_MS)
             return codec(HistoryPage).decode(data)
         except (Unavailable, ValueError) as error:
             failures.append(f"controller {voter_id}: {error}")

@@ -128,6 +128,7 @@ class BrokerSession:
                     timer.cancel()
                 incoming = self._start_receiving(stream)
                 self._last_response_ms = self._clock.now_ms()
+                self._context.controllers.on_active_controller(response.controllers)
                 if not response.registered:
                     log.warning("broker %d is not registered with epoch %d", heartbeat.broker_id, self.broker_epoch)
                     self.broker_epoch = -1

@@ -5,15 +5,18 @@ Every retry of a command has the same sequence number, so the controller applies
 
 import logging
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from broker.metadata.link.context import LinkContext
-from broker.metadata.link.discovery import ControllerDiscovery, request_status
+from broker.metadata.link.discovery import ControllerDiscovery
 from broker.metadata.link.watch import MetadataWatch
+from cluster.controller_status import request_status
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import CLIENT_WINDOW, Command, CommandOf, result_type
 from cluster.metadata.messages import (
+    CHANGE_VOTERS,
     SUBMIT,
+    ChangeVotersRequest,
     NotController,
     OutcomeUnknown,
     Overloaded,
@@ -28,6 +31,9 @@ from cluster.seams import Unavailable
 log = logging.getLogger(__name__)
 
 R = TypeVar("R")
+
+#: The timeout of one attempt to change the voters, which takes several commits or an election.
+_VOTER_CHANGE_ATTEMPT_MS: Final = 5000
 
 
 class CommandSubmitter:
@@ -69,9 +75,8 @@ class CommandSubmitter:
         """Return the quorum's status from the active controller. Raises KafkaError with REQUEST_TIMED_OUT."""
 
         async def attempt(controller_id: int, attempt_ms: int) -> StatusResponse | None:
-            endpoint = self._context.voters[controller_id]
             try:
-                status = await request_status(self._context.net, endpoint, attempt_ms)
+                status = await request_status(self._context.net, self._discovery.address_of(controller_id), attempt_ms)
             except (Unavailable, ValueError) as error:
                 log.info("controller %d did not return its status: %s", controller_id, error)
                 self._discovery.forget(controller_id)
@@ -86,6 +91,36 @@ class CommandSubmitter:
         except KafkaError as error:
             outage = self._discovery.describe_outage(timeout_ms)
             raise KafkaError(error.code, f"broker {self._context.identity.broker_id} finds {outage}") from None
+
+    async def change_voters(self, request: ChangeVotersRequest, timeout_ms: int) -> None:
+        """Add or remove a voter, and wait until that is committed. Raises KafkaError.
+
+        An addition is retried while the new voter is catching up. After REQUEST_TIMED_OUT the change may still happen.
+        """
+        data = codec(ChangeVotersRequest).encode(request)
+        already_done = ErrorCode.DUPLICATE_VOTER if request.is_addition else ErrorCode.VOTER_NOT_FOUND
+        may_be_done, obstacle = False, "no controller responded in time"
+
+        async def attempt(controller_id: int, _attempt_ms: int) -> bool | None:
+            nonlocal may_be_done, obstacle
+            remaining_ms = max(1, deadline_ms - self._clock.now_ms())
+            outcome = await self._call(controller_id, CHANGE_VOTERS, data, min(remaining_ms, _VOTER_CHANGE_ATTEMPT_MS))
+            if not isinstance(outcome, AppliedCommand):
+                may_be_done |= isinstance(outcome, OutcomeUnknown)
+                return None
+            result = outcome.result
+            if not isinstance(result, CommandFailed) or (may_be_done and result.error_code is already_done):
+                return True
+            if result.error_code is not ErrorCode.REQUEST_TIMED_OUT:
+                raise KafkaError(result.error_code, result.message)
+            obstacle = result.message
+            return None
+
+        deadline_ms = self._clock.now_ms() + timeout_ms
+        try:
+            await self._retry_on_active(attempt, deadline_ms, "")
+        except KafkaError as error:
+            raise KafkaError(error.code, error.message or obstacle) from None
 
     async def _submit(
         self, command: CommandOf[R], sequence: int, deadline_ms: int, wait_applied: bool
@@ -102,7 +137,10 @@ class CommandSubmitter:
                 wait_applied_ms=wait_ms,
                 timeout_ms=attempt_ms,
             )
-            return await self._attempt(controller_id, request, attempt_ms + wait_ms)
+            outcome = await self._call(
+                controller_id, SUBMIT, codec(SubmitRequest).encode(request), attempt_ms + wait_ms
+            )
+            return outcome if isinstance(outcome, AppliedCommand) else None
 
         return await self._retry_on_active(
             attempt, deadline_ms, f"{type(command).__name__}: no controller responded in time"
@@ -128,24 +166,21 @@ class CommandSubmitter:
             attempts += 1
         raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, timeout_message)
 
-    async def _attempt(self, controller_id: int, request: SubmitRequest, timeout_ms: int) -> AppliedCommand | None:
-        """Send the request to one controller. Returns None if it must be retried."""
-        endpoint = self._context.voters[controller_id]
+    async def _call(
+        self, controller_id: int, method: str, request: bytes, timeout_ms: int
+    ) -> AppliedCommand | NotController | Overloaded | OutcomeUnknown:
+        """Send a request to one controller, and search for another if this one is not active."""
         try:
-            response = await self._context.net.call(endpoint, SUBMIT, codec(SubmitRequest).encode(request), timeout_ms)
+            address = self._discovery.address_of(controller_id)
+            response = await self._context.net.call(address, method, request, timeout_ms)
             outcome = codec(SubmitResponse).decode(response).outcome
         except (Unavailable, ValueError) as error:
             log.info("controller %d did not respond: %s", controller_id, error)
             self._discovery.forget(controller_id)
-            return None
-        match outcome:
-            case AppliedCommand():
-                return outcome
-            case NotController(leader_id=leader_id):
-                self._discovery.forget(controller_id, leader_id)
-            case Overloaded() | OutcomeUnknown():
-                pass
-        return None
+            return OutcomeUnknown()
+        if isinstance(outcome, NotController):
+            self._discovery.forget(controller_id, outcome.leader_id)
+        return outcome
 
     async def _take_sequence(self, deadline_ms: int) -> int:
         """Return the next sequence number, once it fits in the window of results that the controller remembers."""

@@ -77,7 +77,7 @@ def drain(broker: int, throttle: int, dry_run: bool, target: Target) -> None:
 def remove(broker: int, throttle: int, target: Target) -> None:
     """Drain BROKER and unregister it. If it is running, wait until you have stopped it.
 
-    If the node is also a controller, it remains a controller.
+    If the node is also a controller, it remains a voter until `blumfeld quorum remove`.
     """
     from client.cli import failures
     from client.cli.cluster import moves
@@ -93,7 +93,7 @@ def unregister(broker: int, force: bool, target: Target) -> None:
     """Unregister a broker that is permanently gone.
 
     Until then the cluster counts it as down, may place new replicas on it, and uses no feature that it lacks. If the
-    node is also a controller, it remains a controller.
+    node is also a controller, it remains a voter until `blumfeld quorum remove`.
 
     \b
       blumfeld cluster unregister 4

@@ -1,4 +1,4 @@
-"""The schema of DescribeQuorum, which reports the controller quorum's leader and each voter's progress.
+"""The schemas of the APIs that describe the controller quorum and change its voters.
 
 Source: KIP-595, KIP-836 (times), KIP-853 (nodes and directories).
 """
@@ -10,6 +10,9 @@ from cluster.wire.schema import Api, Array, Request, Response, Struct, field, in
 
 #: v1 times of each replica (KIP-836), v2 messages, nodes and directory ids (KIP-853).
 DESCRIBE_QUORUM = Api(55, "DescribeQuorum", versions="0-2", flexible="0+")
+#: v1 lets a controller that adds itself skip the wait for the commit (KIP-1186).
+ADD_RAFT_VOTER = Api(80, "AddRaftVoter", versions="0-1", flexible="0+")
+REMOVE_RAFT_VOTER = Api(81, "RemoveRaftVoter", versions="0", flexible="0+")
 
 
 class DescribeQuorumRequest(Request["DescribeQuorumResponse"], api=DESCRIBE_QUORUM):
@@ -67,3 +70,36 @@ class QuorumListener(Struct):
     name: str = field("2+")
     host: str = field("2+")
     port: uint16 = field("2+")
+
+
+class AddRaftVoterRequest(Request["AddRaftVoterResponse"], api=ADD_RAFT_VOTER):
+    cluster_id: str | None = field("0+", nullable="0+")
+    timeout_ms: int32 = field("0+")
+    voter_id: int32 = field("0+")
+    voter_directory_id: Uuid = field("0+")
+    listeners: Array[VoterListener] = field("0+")
+    ack_when_committed: bool = field("1+", default=True)
+
+
+class VoterListener(Struct):
+    name: str = field("0+")
+    host: str = field("0+")
+    port: uint16 = field("0+")
+
+
+class AddRaftVoterResponse(Response, api=ADD_RAFT_VOTER):
+    throttle_time_ms: int32 = field("0+")
+    error_code: int16 = field("0+")
+    error_message: str | None = field("0+", nullable="0+")
+
+
+class RemoveRaftVoterRequest(Request["RemoveRaftVoterResponse"], api=REMOVE_RAFT_VOTER):
+    cluster_id: str | None = field("0+", nullable="0+")
+    voter_id: int32 = field("0+")
+    voter_directory_id: Uuid = field("0+")
+
+
+class RemoveRaftVoterResponse(Response, api=REMOVE_RAFT_VOTER):
+    throttle_time_ms: int32 = field("0+")
+    error_code: int16 = field("0+")
+    error_message: str | None = field("0+", nullable="0+")

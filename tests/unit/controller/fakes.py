@@ -238,6 +238,23 @@ class FakeQuorum:
     def applied_index(self) -> int:
         return len(self._group.log)
 
+    @property
+    def voter_ids(self):
+        return (self.node_id,)
+
+    @property
+    def stored_voters(self):
+        return {}
+
+    def addresses(self):
+        return {}
+
+    def announced_address(self, node_id):
+        return None
+
+    def set_contacts(self, contacts):
+        pass
+
     def voter_states(self) -> tuple[VoterState, ...]:
         if not self.is_leader:
             return ()

@@ -193,7 +193,7 @@ def test_an_unknown_partition_gets_a_per_partition_error() -> None:
 
 def test_the_last_known_leader_with_a_new_disk_does_not_lead():
     """The broker has no records, and its followers, which have them all, would truncate their logs to match."""
-    world = World(min_insync_replicas=1)
+    world = World(min_insync_replicas=1, rules=4, level=6)
     world.start(1, 2, 3)
     world.create("t", (3, 1, 2))
     for broker_id in (1, 2, 3):

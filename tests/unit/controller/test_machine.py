@@ -228,6 +228,7 @@ def test_a_feature_level_is_raised_only_to_a_known_level_and_never_lowered() -> 
         "transaction.version": 2,
         "share.version": 1,
         "streams.version": 1,
+        "kraft.version": 1,
     }
 
 
@@ -293,8 +294,19 @@ def test_the_first_releases_rules_apply_while_any_of_its_nodes_remains():
     assert world.do(topic).topics[0].error_code is ErrorCode.NONE
 
 
+def test_changes_of_voters_are_enabled_once_every_broker_supports_them_and_for_good():
+    world = World(rules=4)
+    world.rules = 5
+    world.do(registration(3, level=6))
+    assert isinstance(world.run(UpdateFeature(name="kraft.version", level=1)), CommandFailed)
+    world.do(UnregisterBroker(broker_id=3))
+    world.do(UpdateFeature(name="kraft.version", level=1))
+    assert "cannot be lowered" in world.run(UpdateFeature(name="kraft.version", level=0, downgrade=True)).message
+    assert world.run(registration(3, level=6)).error_code == ErrorCode.UNSUPPORTED_VERSION
+
+
 def test_share_groups_stay_off_until_every_broker_supports_them():
-    world = World()
+    world = World(rules=4)
     world.disable_newer_features()
     world.do(replace(registration(3), feature_level_max=5))
     assert isinstance(world.run(UpdateFeature(name="share.version", level=1)), CommandFailed)

@@ -165,7 +165,7 @@ def test_acls_credentials_and_quotas_survive_a_snapshot():
 def test_older_nodes_and_security_records_are_mutually_exclusive():
     """Nodes of earlier releases cannot read these records."""
     old = replace(registration(1), feature_level_max=3)
-    world = World()
+    world = World(rules=4)
     world.disable_newer_features()
     world.do(old)
     assert world.run(CreateAcls(acls=(READ,))).error_code is ErrorCode.UNSUPPORTED_VERSION

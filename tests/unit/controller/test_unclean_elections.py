@@ -10,12 +10,13 @@ from cluster.metadata.commands import ElectionType, ElectLeaders
 from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.log_ends import BrokerLogs, LogEnd, LogReport
 from cluster.metadata.records import NO_LEADER
+from controller.config_rules import RULES
 from tests.unit.controller.world import World, registration
 
 
-def leaderless_world(**configs):
+def leaderless_world(rules=RULES, **configs):
     """Broker 1 was the only in-sync replica of t/0, and is down."""
-    world = World(level=LOG_REPORTS_MIN_LEVEL)
+    world = World(level=LOG_REPORTS_MIN_LEVEL, rules=rules)
     world.start(1, 2, 3)
     world.create("t", (1, 2, 3), **configs)
     world.alter("t", (1,))
@@ -109,7 +110,7 @@ def test_the_controllers_own_election_needs_the_topics_permission_when_it_is_app
 
 
 def test_logs_are_not_compared_while_an_earlier_release_is_registered():
-    world = leaderless_world()
+    world = leaderless_world(rules=4)
     world.do(registration(4, level=LOG_REPORTS_MIN_LEVEL - 1))
     world.do(election(world, {2: (0, 10), 3: (0, 11)}))
     assert world.partition("t").leader == 2

@@ -18,7 +18,7 @@ from cluster.metadata.commands import (
     UnfenceBroker,
     UpdateFeature,
 )
-from cluster.metadata.features import ADJUSTABLE_FEATURES, SHARE_GROUPS_MIN_LEVEL
+from cluster.metadata.features import ADJUSTABLE_FEATURES, VOTER_CHANGES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import CausedRecord, Listener, MetadataEntry, PartitionChangeRecord
 from cluster.metadata.results import AppliedCommand, CommandFailed, CommandResult
@@ -42,7 +42,7 @@ def registration(
     rack: str | None = None,
     cluster_id: str = "",
     directory: int = 0,
-    level: int = SHARE_GROUPS_MIN_LEVEL,
+    level: int = VOTER_CHANGES_MIN_LEVEL,
 ) -> RegisterBroker:
     return RegisterBroker(
         broker_id=broker_id,
@@ -81,7 +81,7 @@ class World:
         #: The value of `Stamp.rules` for new commands.
         self.rules = int(stamp.get("rules", RULES))
         #: The `feature_level_max` of new registrations.
-        self.level = int(stamp.get("level", SHARE_GROUPS_MIN_LEVEL))
+        self.level = int(stamp.get("level", VOTER_CHANGES_MIN_LEVEL))
         self._min_insync = int(stamp.get("min_insync_replicas", 1))
         self._unclean = bool(stamp.get("unclean_leader_election_enable", False))
         assert not isinstance(self.run(Bootstrap(cluster_id=CLUSTER_ID)), CommandFailed)
@@ -119,7 +119,7 @@ class World:
     def disable_newer_features(self):
         """Set the features to 0 that would keep a broker with `feature_level_max` 3 from registering."""
         for name, feature in ADJUSTABLE_FEATURES.items():
-            if feature.broker_level_min > 3:
+            if feature.broker_level_min > 3 and self.image.features.get(name):
                 self.do(UpdateFeature(name=name, level=0, downgrade=True))
 
     def do(self, command: Command) -> CommandResult:

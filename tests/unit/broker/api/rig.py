@@ -201,7 +201,8 @@ class ScriptedController:
         self.script: list[CommandResult | KafkaError] = []
         self.commands: list[CommandOf[Any]] = []
         self.timeouts: list[int] = []
-        self.voters = {1: Endpoint("controller-1", 9093), 2: Endpoint("controller-2", 9093)}
+        self.voter_changes = []
+        self.addresses = {1: Endpoint("controller-1", 9093), 2: Endpoint("controller-2", 9093)}
         #: The status of the active controller, or None if there is no active controller.
         self.status: StatusResponse | None = None
         #: Called with each command before its result is returned, so that a test can apply the command's effect.
@@ -223,6 +224,11 @@ class ScriptedController:
         if self.status is None:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "no controller is active")
         return self.status
+
+    async def change_voters(self, request, timeout_ms):
+        self.voter_changes.append(request)
+        if self.script:
+            raise self.script.pop(0)
 
     def refuse(self, code: ErrorCode, message: str = "no") -> None:
         self.script.append(KafkaError(code, message))

@@ -7,6 +7,7 @@ import pytest
 
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.link import watch
+from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from broker.replication.leaderless import LeaderlessLogs
 from cluster.errors import ErrorCode, KafkaError
@@ -43,7 +44,7 @@ class Broker:
             clock=controllers.clock,
             rng=SimRng(1000 + broker_id),
             spawner=self.spawner,
-            voters=VOTERS,
+            controllers=ControllerAddresses(VOTERS),
             identity=BrokerIdentity(
                 broker_id=broker_id,
                 incarnation_id=Uuid(bytes([broker_id]) * 15 + bytes([life])),

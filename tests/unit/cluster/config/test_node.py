@@ -42,18 +42,20 @@ def config(**values: str) -> NodeConfig:
         ({"controller_quorum_voters": "1@127.0.0.1:9093,1@b:1"}, ("1 is listed twice",)),
         (
             {"process_roles": "broker", "listeners": "PLAINTEXT://127.0.0.1:9092"},
-            ("controller.quorum.voters is unset", "id@host:port"),
+            ("a broker must know its controllers", "controller.quorum.bootstrap.servers="),
         ),
         ({"log_dirs": "/a,/b"}, ("log.dirs names 2 directories",)),
         ({"log_dir": "/a", "metadata_log_dir": "/b"}, ("metadata.log.dir=/b", "remove the key")),
         ({"broker_id": "2"}, ("node.id=1 and broker.id=2 contradict each other",)),
         ({"zookeeper_connect": "zoo:2181"}, ("zookeeper.connect", "controller.quorum.voters=")),
+        ({"controller_quorum_bootstrap_servers": "1@a:9093"}, ("is not host:port", "ids belong only in")),
         (
-            {"controller_quorum_bootstrap_servers": "localhost:9093,b:9093"},
-            ("does not give the node.id", "controller.quorum.voters=1@localhost:9093,ID@b:9093"),
+            {
+                "listeners": "PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093",
+                "controller_quorum_bootstrap_servers": "a:9093",
+            },
+            ("add CONTROLLER://HOST:9093 to advertised.listeners",),
         ),
-        ({"controller_quorum_bootstrap_servers": "a:9093"}, ("controller.quorum.voters=ID@a:9093",)),
-        ({"controller_quorum_bootstrap_servers": "localhost:9094"}, ("controller.quorum.voters=ID@localhost:9094",)),
         ({"blumfeld_cluster_id": "short"}, ("blumfeld.cluster.id", "'short'")),
     ],
 )
@@ -98,6 +100,24 @@ def test_a_single_controller_can_be_configured_by_bootstrap_server(server: str) 
     )
     assert found.voters == {1: Endpoint("127.0.0.1", 9093)}
     assert not found.properties.warnings
+
+
+@pytest.mark.parametrize(
+    ("listeners", "advertised", "own"),
+    [
+        ("CONTROLLER://10.0.0.4:9093", "", "10.0.0.4:9093"),
+        ("CONTROLLER://:9093", "CONTROLLER://d:19093", "d:19093"),
+        ("CONTROLLER://:9093", "PLAINTEXT://d:9092", "d:9093"),
+    ],
+)
+def test_a_controller_with_other_bootstrap_servers_joins_and_tells_them_its_address(listeners, advertised, own):
+    found = config(
+        listeners=f"PLAINTEXT://127.0.0.1:9092,{listeners}",
+        advertised_listeners=advertised,
+        controller_quorum_bootstrap_servers="a:9093,b:9093",
+    )
+    assert (found.voters, found.bootstrap_servers) == ({}, (Endpoint("a", 9093), Endpoint("b", 9093)))
+    assert str(found.controller_address) == own
 
 
 def test_quorum_voters_take_precedence_over_bootstrap_servers() -> None:

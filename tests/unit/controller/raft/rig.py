@@ -9,6 +9,7 @@ import random
 from collections.abc import Callable
 from dataclasses import replace
 
+from cluster.ids import Endpoint
 from cluster.rpc.raft_pb2 import Frame, Message
 from cluster.seams import NotLeader
 from controller.raft.barrier import Barrier
@@ -20,8 +21,13 @@ from controller.raft.voter import Connected, Disconnected, IncomingStreamClosed,
 from tests.fakes.clocks import ReadOnlyClock
 from tests.sim.host import SimRng
 from tests.unit.controller.raft.disk import MemoryDisk
+from tests.unit.controller.raft.majorities import Elector, elector_of, two_majorities
 
 FRAME_BYTES_MAX = 4 * 1024 * 1024
+
+
+def addresses_of(voters) -> dict[int, Endpoint]:
+    return {voter: Endpoint("host", 9000 + voter) for voter in voters}
 
 
 class Violation(AssertionError):
@@ -35,11 +41,17 @@ class Checker:
         self.applied: dict[int, tuple[int, bytes]] = {}
         self.leaders: dict[int, int] = {}
         self.commands: dict[int, list[bytes]] = {}
+        self.electors: dict[int, Elector] = {}
 
     def on_applied(self, node_id: int, index: int, term: int, command: bytes) -> None:
         known = self.applied.setdefault(index, (term, command))
         if known != (term, command):
             raise Violation(f"entry {index}: {(term, command)!r} on {node_id}, {known!r} elsewhere")
+
+    def on_log(self, voter: Voter) -> None:
+        self.electors[voter.node_id] = elector_of(voter)
+        if (found := two_majorities(self.electors)) is not None:
+            raise Violation(found)
 
     def on_role(self, voter: Voter) -> None:
         if voter.role.is_leader:
@@ -114,10 +126,10 @@ class Call:
 
 
 class Rig:
-    """`size` voters, numbered from 1, all started and connected."""
+    """`size` nodes, numbered from 1, all started and connected. All are voters, unless `voters` names some."""
 
     def __init__(
-        self, seed: int = 1, size: int = 3, settings: RaftSettings | None = None, *, is_synced: bool = True
+        self, seed: int = 1, size: int = 3, settings: RaftSettings | None = None, *, is_synced: bool = True, voters=None
     ) -> None:
         self.random = random.Random(seed)
         self.clock = ReadOnlyClock()
@@ -129,9 +141,11 @@ class Rig:
         self.sync_ms = (0, 1)
         self.scatter = True
         self.ids = list(range(1, size + 1))
+        self.initial_voters = self.ids if voters is None else voters
         self.disks = {node_id: MemoryDisk() for node_id in self.ids}
         self.nodes: dict[int, Node] = {}
         self.calls: list[Call] = []
+        self.changes: list[Call] = []
         #: A predicate that selects messages to drop, for faults that a real stream cannot have.
         self.drop: Callable[[int, int, Message], bool] | None = None
         self.sent_messages = 0
@@ -147,7 +161,7 @@ class Rig:
         machine = ListMachine(node_id, self.checker)
         voter = Voter(
             node_id=node_id,
-            voters=self.ids,
+            voters=self.initial_voters if node_id in self.initial_voters else [],
             disk=self.disks[node_id],
             clock=self.clock,
             rng=SimRng(self.random.randrange(1 << 30)),
@@ -160,6 +174,12 @@ class Rig:
             if peer != node_id and peer in self.nodes:
                 self.connect(node_id, peer)
         self._alarm(node, self.clock.time_ms)
+
+    def extend(self, voters: list[int]) -> None:
+        """Configure all nodes with a longer list of voters. The new nodes are not started."""
+        self.ids = self.initial_voters = voters
+        self.disks = {node_id: MemoryDisk() for node_id in voters} | self.disks
+        self._links = {(a, b): Link() for a in voters for b in voters if a != b} | self._links
 
     def crash(self, node_id: int, *, power: bool = False) -> None:
         """Kill the process at its current step. With `power`, also simulate a power loss."""
@@ -178,6 +198,7 @@ class Rig:
         if node_id in self.nodes:
             self.crash(node_id)
         self.disks[node_id].wipe()
+        self.checker.electors.pop(node_id, None)
         self.start(node_id, replace(self.settings, initial=False))
 
     # Links
@@ -312,6 +333,16 @@ class Rig:
         self._alarm(self.nodes[node_id], self.clock.time_ms)
         return call
 
+    def change_voters(self, node_id: int, voters) -> Call:
+        call = Call(None)
+        self.changes.append(call)
+        try:
+            self.voter(node_id).propose_voters(addresses_of(voters), call.on_done)
+        except NotLeader:
+            call.outcome = "NotLeader"
+        self._alarm(self.nodes[node_id], self.clock.time_ms)
+        return call
+
     def inject(self, source: int, target: int, message: Message) -> None:
         """Deliver a message that `source` may never have sent, now."""
         self._event(target, Received(source, [message]))
@@ -364,6 +395,7 @@ class Rig:
     def _after_round(self, node: Node) -> None:
         voter = node.voter
         self.checker.on_role(voter)
+        self.checker.on_log(voter)
         for peer, messages in voter.take_outbox().items():
             self._send(voter.node_id, peer, messages)
         if voter.is_compaction_due:

@@ -3,6 +3,7 @@
 import random
 from collections.abc import Callable
 
+from cluster.outage import majority
 from controller.raft.journal import VoterMembership
 from controller.raft.settings import RaftSettings
 from tests.unit.controller.raft.rig import Rig, Violation
@@ -16,6 +17,7 @@ def storm(
     *,
     size: int = 3,
     is_synced: bool = True,
+    changes_voters: bool = False,
     make_rig: Callable[..., Rig] = Rig,
 ) -> Rig:
     """Run a storm of random faults. Raises Violation if an invariant breaks during the faults or after healing."""
@@ -30,13 +32,17 @@ def storm(
         command_bytes_max=50,
         in_flight_max=rng.choice([4, 256]),
     )
-    rig = make_rig(seed, size, settings, is_synced=is_synced)
+    # A quorum that grows starts with some of the nodes. The stored set overrides this list, also after a wipe.
+    initial = {"voters": list(range(1, rng.choice([2, 3, size]) + 1))} if changes_voters else {}
+    rig = make_rig(seed, size, settings, is_synced=is_synced, **initial)
     rig.scatter = is_synced and rng.random() < 0.5
     rig.sync_ms = rng.choice([(0, 1), (0, 5), (5, 60)])
     down: set[int] = set()
     whole: set[int] = set()
     number = 0
     while rig.clock.time_ms < duration_ms:
+        if changes_voters and rng.random() < 0.3:
+            _change_voters(rig, rng, whole)
         dice = rng.random()
         if dice < 0.55:
             number = _propose(rig, rng, number)
@@ -89,10 +95,27 @@ def _propose(rig: Rig, rng: random.Random, number: int) -> int:
     return number
 
 
+def _change_voters(rig: Rig, rng: random.Random, whole: set[int]) -> None:
+    """Ask any node that considers itself the leader for a change, which may also leave no running majority."""
+    leaders = [node_id for node_id, node in sorted(rig.nodes.items()) if node.voter.role.is_leader]
+    if not leaders:
+        return
+    leader = rng.choice(leaders)
+    whole |= {node_id for node_id in rig.nodes if rig.membership(node_id) is VoterMembership.VOTER}
+    current = rig.voter(leader).voters
+    changed = rng.choice([node_id for node_id in rig.ids if node_id != leader])
+    voters = set(current.ids) ^ {changed} if current.index else set(current.ids)
+    # Voters with empty disks do not count, and only a majority without them can admit them.
+    if voters == set(current.ids) or len(voters & whole) >= majority(len(voters)):
+        rig.change_voters(leader, voters)
+
+
 def _wipe(rig: Rig, rng: random.Random, whole: set[int]) -> None:
     """Wipe one disk, but only after all voters have become full members again."""
     whole |= {node_id for node_id in rig.nodes if rig.membership(node_id) is VoterMembership.VOTER}
-    if rig.nodes and len(whole) == len(rig.ids):
+    # Fewer than three voters do not survive the loss of a disk.
+    is_tolerated = all(len(each.voters) >= 3 for each in rig.checker.electors.values())
+    if rig.nodes and len(whole) == len(rig.ids) and is_tolerated:
         node_id = rng.choice(sorted(rig.nodes))
         whole.discard(node_id)
         rig.wipe(node_id)

@@ -147,9 +147,14 @@ def test_a_zero_length_or_foreign_file_is_refused() -> None:
 def test_another_voters_journal_is_refused() -> None:
     disk = MemoryDisk()
     new_journal(disk)
-    for identity in (Identity(2, (1, 2, 3)), Identity(1, (1, 2, 3, 4))):
-        with pytest.raises(StorageCorrupt, match="belongs to voter 1"):
-            reopened(disk, identity)
+    with pytest.raises(StorageCorrupt, match="belongs to controller 1"):
+        reopened(disk, Identity(2, (1, 2, 3)))
+
+
+def test_the_stored_voters_override_the_configured_ones() -> None:
+    disk = MemoryDisk()
+    new_journal(disk)
+    assert reopened(disk, Identity(1, (1, 2, 3, 4))).identity.voters == (1, 2, 3)
 
 
 def test_a_failed_write_leaves_the_entry_out_of_memory_and_the_journal_unusable() -> None:

@@ -25,8 +25,8 @@ from tests.unit.controller.raft.shell import Fabric, MemoryNet
 class Process:
     """One voter in a process of its own; its disk survives `kill`."""
 
-    def __init__(self, node_id: int, voters: dict[int, Endpoint], fabric: Fabric, disk: MemoryDisk) -> None:
-        self.endpoint = voters[node_id]
+    def __init__(self, node_id, voters, fabric, disk, address=None) -> None:
+        self.endpoint = address or voters[node_id]
         self.name = voter_name(node_id)
         self.failures: list[BaseException] = []
         self.roles: list[tuple[int, int | None, bool]] = []
@@ -44,6 +44,7 @@ class Process:
             self.spawner,
             self.machine,
             RaftSettings(snapshot_entries=50),
+            address,
         )
         quorum = self.quorum
         quorum.on_role_change(lambda: self.roles.append((quorum.term, quorum.leader_id, quorum.is_leader)))
@@ -127,23 +128,23 @@ def test_a_voter_never_joins_a_quorum_that_was_bootstrapped_again_without_it(cap
         await asyncio.sleep(0.5)
         for node_id in cluster.voters:
             await cluster.kill(node_id)
-        before = cluster.disks[1].read("raft/journal")
-        for node_id in (2, 3):
+        before = cluster.disks[3].read("raft/journal")
+        for node_id in (1, 2):
             cluster.disks[node_id].wipe()
             await cluster.start(node_id)
         leader = await cluster.leader()
         await leader.propose(b"new", 1000)
-        await cluster.start(1)
-        survivor = cluster.processes.pop(1)
+        await cluster.start(3)
+        survivor = cluster.processes.pop(3)
         async with asyncio.timeout(10):
             while not survivor.failures:  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
         assert isinstance(survivor.failures[0], StorageCorrupt)
-        assert "controllers 2 and 3 bootstrapped a new cluster" in str(survivor.failures[0])
+        assert "controllers 1 and 2 bootstrapped a new cluster" in str(survivor.failures[0])
         assert "Traceback" not in caplog.text
         await survivor.kill()
         assert all(command.startswith(b"old") for command in survivor.machine.commands)
-        assert cluster.disks[1].read("raft/journal").startswith(before)
+        assert cluster.disks[3].read("raft/journal").startswith(before)
         assert await leader.propose(b"newer", 1000)
         assert all(process.machine.commands[0] == b"new" for process in cluster.processes.values())
 
@@ -427,7 +428,7 @@ def test_messages_queued_before_a_reconnect_are_not_sent_on_the_new_connection()
             net = MemoryNet(voter_name(node_id), fabric)
             transports[node_id] = StreamTransport(
                 node_id=node_id,
-                voters=voters,
+                configured=voters,
                 net=net,
                 clock=LoopClock(),
                 rng=SimRng(node_id),
@@ -441,9 +442,9 @@ def test_messages_queued_before_a_reconnect_are_not_sent_on_the_new_connection()
         await asyncio.sleep(0.5)
         reported = {2: [Message(timeout_now=TimeoutNow(term=1))]}
         transports[1].send(reported)
-        assert transports[1].take_events() == [Connected(2)]
+        assert Connected(2) in transports[1].take_events()
         await asyncio.sleep(0.1)
-        assert transports[2].take_events() == [Connected(1)]
+        assert [event for event in transports[2].take_events() if event != Received(1, [])] == [Connected(1)]
         transports[1].send(reported)
         await asyncio.sleep(0.1)
         assert transports[2].take_events() == [Received(1, reported[2])]
@@ -482,7 +483,7 @@ def test_a_returning_voter_is_reached_soon_despite_connection_backoff() -> None:
         first, second = (
             StreamTransport(
                 node_id=node_id,
-                voters=voters,
+                configured=voters,
                 net=nets[node_id],
                 clock=LoopClock(),
                 rng=SimRng(node_id),
@@ -507,6 +508,71 @@ def test_a_returning_voter_is_reached_soon_despite_connection_backoff() -> None:
         await spawner.cancel_all()
 
     run(main)
+
+
+async def grown_from_one(cluster):
+    """Add voters 2 and 3, which know only their own address and that of voter 1."""
+    leader = await cluster.leader()
+    await leader.propose(b"old", 1000)
+    await leader.change_voters(leader.addresses(), 1000)
+    for node_id in (2, 3):
+        cluster.disks[node_id] = MemoryDisk()
+        address = Endpoint("host", 9000 + node_id)
+        process = cluster.processes[node_id] = Process(node_id, {}, cluster.fabric, cluster.disks[node_id], address)
+        await process.start()
+        process.quorum.set_contacts({1: cluster.voters[1]})
+        await asyncio.sleep(1)
+        assert leader.announced_address(node_id) == address
+        process.quorum.set_contacts({})
+        await leader.change_voters({**leader.stored_voters, node_id: address}, 1000)
+    await asyncio.sleep(1)
+
+
+def test_voters_that_were_added_find_each_other_through_the_log():
+    async def story(cluster):
+        await grown_from_one(cluster)
+        await cluster.kill(1)
+        leader = await cluster.leader()
+        assert (await leader.propose(b"new", 1000))[1] == b"2"
+        await leader.change_voters({node_id: leader.stored_voters[node_id] for node_id in (2, 3)}, 1000)
+        await asyncio.sleep(2)
+        assert list(leader.addresses()) == [2, 3], "a removed voter is no longer dialed"
+
+    scenario(1, story)
+
+
+def test_the_first_voter_stops_if_it_starts_a_new_cluster_with_its_old_list_and_an_empty_disk():
+    async def story(cluster):
+        await grown_from_one(cluster)
+        await cluster.kill(1)
+        await cluster.leader()
+        cluster.disks[1].wipe()
+        await cluster.start(1)
+        first = cluster.processes.pop(1)
+        await asyncio.sleep(0.002)
+        await first.quorum.propose(b"new", 1000)
+        await asyncio.sleep(3)
+        assert "controllers 2 and 3 count controller 1 as a voter" in str(first.failures[0])
+        await first.kill()
+        assert all(process.machine.commands == [b"old"] for process in cluster.processes.values())
+
+    scenario(1, story)
+
+
+def test_a_controller_at_the_address_of_a_former_voter_is_not_taken_for_it():
+    async def story(cluster):
+        await grown_from_one(cluster)
+        await cluster.kill(3)
+        process = cluster.processes[4] = Process(4, {}, cluster.fabric, MemoryDisk(), Endpoint("host", 9003))
+        await process.start()
+        process.quorum.set_contacts({1: cluster.voters[1]})
+        await asyncio.sleep(3)
+        states = {state.voter_id: state for state in (await cluster.leader()).voter_states()}
+        assert states[3].silent_ms is None
+        assert states[4].behind_ms < 200
+        assert not process.quorum.is_joining
+
+    scenario(1, story)
 
 
 def test_an_idle_quorum_does_little_work() -> None:

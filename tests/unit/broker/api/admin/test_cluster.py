@@ -227,6 +227,7 @@ def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
         ("transaction.version", 0, 2),
         ("share.version", 0, 1),
         ("streams.version", 0, 1),
+        ("kraft.version", 0, 1),
     ]
     for offset, level in ((5, 0), (6, 2), (7, 1)):
         broker.controller.image = replace(

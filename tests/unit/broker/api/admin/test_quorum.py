@@ -1,12 +1,21 @@
-"""DescribeQuorum (KIP-595, KIP-836, KIP-853)."""
+"""DescribeQuorum, AddRaftVoter and RemoveRaftVoter (KIP-595, KIP-836, KIP-853)."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from cluster.errors import ErrorCode
-from cluster.metadata.messages import StatusResponse, VoterStatus
-from cluster.wire.messages.quorum import DescribeQuorumRequest, QuorumPartition, QuorumTopic, ReplicaState
+from cluster.ids import ZERO_UUID
+from cluster.metadata.messages import ChangeVotersRequest, StatusResponse, VoterStatus
+from cluster.wire.messages.quorum import (
+    AddRaftVoterRequest,
+    DescribeQuorumRequest,
+    QuorumPartition,
+    QuorumTopic,
+    RemoveRaftVoterRequest,
+    ReplicaState,
+)
 from tests.unit.broker.api.rig import CLUSTER_ID, Broker
 from tests.unit.broker.network.wire_rig import on_loop
 
@@ -71,3 +80,23 @@ async def test_no_active_controller_is_a_top_level_error(tmp_path: Path) -> None
     response = await Broker(tmp_path).await_answer(quorum_request(), 2)
     assert (response.error_code, list(response.topics)) == (ErrorCode.REQUEST_TIMED_OUT, [])
     assert "active" in response.error_message
+
+
+@pytest.mark.parametrize("is_addition", [True, False])
+@on_loop
+async def test_a_change_of_voters_reaches_the_controller_only_if_it_is_valid_and_enabled(tmp_path, is_addition):
+    broker = Broker(tmp_path)
+
+    async def outcome(voter_id=4, cluster_id=CLUSTER_ID):
+        voter = {"cluster_id": cluster_id, "voter_id": voter_id, "voter_directory_id": ZERO_UUID}
+        addition = AddRaftVoterRequest(timeout_ms=1000, listeners=[], **voter)
+        return await broker.await_answer(addition if is_addition else RemoveRaftVoterRequest(**voter), 0)
+
+    assert "blumfeld feature update kraft.version 1" in (await outcome()).error_message
+    broker.controller.image = replace(broker.controller.image, features={"kraft.version": 1})
+    assert (await outcome(cluster_id="other")).error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
+    assert (await outcome(voter_id=-1)).error_code == ErrorCode.INVALID_REQUEST
+    assert (await outcome(cluster_id=None)).error_code == ErrorCode.NONE
+    assert broker.controller.voter_changes == [ChangeVotersRequest(controller_id=4, is_addition=is_addition)]
+    broker.controller.refuse(ErrorCode.VOTER_NOT_FOUND)
+    assert (await outcome()).error_code == ErrorCode.VOTER_NOT_FOUND

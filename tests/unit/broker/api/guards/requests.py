@@ -78,7 +78,13 @@ from cluster.wire.messages.offsets import (
     OffsetFetchRequestTopics,
 )
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from cluster.wire.messages.quorum import DescribeQuorumRequest, QuorumPartition, QuorumTopic
+from cluster.wire.messages.quorum import (
+    AddRaftVoterRequest,
+    DescribeQuorumRequest,
+    QuorumPartition,
+    QuorumTopic,
+    RemoveRaftVoterRequest,
+)
 from cluster.wire.messages.quotas import (
     AlterClientQuotasRequest,
     AlterQuotaEntry,
@@ -434,6 +440,7 @@ def _the_cluster() -> Iterator[VerificationParams]:
         cluster_admin.ReassignableTopic(name=TOPIC, partitions=[cluster_admin.ReassignablePartition(replicas=None)])
     ]
     directory = AlterReplicaLogDir(path="/elsewhere", topics=[AlterReplicaLogDirTopic(name=TOPIC, partitions=[0])])
+    voter = {"cluster_id": "another", "voter_id": 77, "voter_directory_id": Uuid(bytes([7] * 16))}
     metadata = QuorumTopic(topic_name="__cluster_metadata", partitions=[QuorumPartition(partition_index=0)])
     nothing = {
         "resource_type_filter": AclResourceType.TOPIC,
@@ -458,6 +465,8 @@ def _the_cluster() -> Iterator[VerificationParams]:
         (AlterReplicaLogDirsRequest(dirs=[directory]), 2),
         (DescribeLogDirsRequest(topics=None), 4),
         (DescribeQuorumRequest(topics=[metadata]), 1),
+        (AddRaftVoterRequest(timeout_ms=100, listeners=[], **voter), 0),
+        (RemoveRaftVoterRequest(**voter), 0),
         (UpdateFeaturesRequest(feature_updates=[FeatureUpdateKey(feature="x", max_version_level=1)]), 1),
         (cluster_admin.UnregisterBrokerRequest(broker_id=77), 0),
         (DescribeAclsRequest(**nothing), 3),

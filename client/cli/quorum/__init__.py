@@ -1,0 +1,1 @@
+"""`blumfeld quorum`. `command.py` declares the commands; `run.py` implements them and is imported lazily."""
