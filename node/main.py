@@ -11,7 +11,7 @@ COMMANDS = {
     "up": "Start a cluster on this machine.",
     "down": "Stop a local cluster.",
     "run": "Run a command with a temporary cluster.",
-    "node": "Kill, stop, start, pause, cut off a node of a local cluster.",
+    "node": "Add, remove, kill, stop, pause, cut off nodes of a local cluster.",
     "chaos": "Inject faults into a local cluster on a random schedule.",
     "console": "Serve a live web page for any cluster.",
     "watch": "Show nodes, leaders and decisions live in the terminal.",

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 import click
 
+from client.cli.options import reduce_replicas_option, throttle_option
 from node.cli.errors import reporting_errors
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -272,11 +273,42 @@ def down(directory: Path) -> None:
 
 @click.group()
 def node() -> None:
-    """Kill, stop, pause and cut off nodes of a local cluster, to test failures."""
+    """Add and remove nodes of a local cluster; kill, stop, pause and cut them off, to test failures."""
 
 
 _NODE_ID = click.argument("node_id", metavar="N", type=int)
 _DIR = click.option("--dir", "directory", type=PATH, required=True, help="The cluster's directory.")
+
+
+@node.command()
+@click.argument("node_id", metavar="[N]", type=int, required=False)
+@_DIR
+def add(node_id: int | None, directory: Path) -> None:
+    """Add a node to the running cluster, as a broker and a voter. By default it gets the next id.
+
+    It holds only new topics until `blumfeld cluster balance`. To finish an interrupted command, run it with N.
+    """
+    from node.local.cluster import load
+    from node.local.resize import add_node
+
+    with reporting_errors("no node was added"):
+        added = add_node(load(directory), node_id)
+    click.echo(f"node {added} added; give it replicas with: blumfeld cluster balance --dir {directory}")
+
+
+@node.command()
+@_NODE_ID
+@_DIR
+@throttle_option
+@reduce_replicas_option
+def remove(node_id: int, directory: Path, throttle: int, reduce_replicas: bool) -> None:
+    """Remove node N, which may be down: move its replicas to the others, take its vote, and stop it."""
+    from node.local.cluster import load
+    from node.local.resize import remove_node
+
+    with reporting_errors(f"node {node_id} was not removed"):
+        removed = remove_node(load(directory), node_id, throttle=throttle, reduce_replicas=reduce_replicas)
+    click.echo(f"node {node_id} removed; you can delete {removed.directory}")
 
 
 @node.command()

@@ -1,7 +1,7 @@
 """A throwaway certificate authority (CA) for a local cluster (`blumfeld up --tls`).
 
-The CA's private key exists only in memory while the certificates are issued, so it cannot be stolen and no node can be
-added later. Files that contain a private key are readable only by their owner.
+The CA's private key exists only in memory while the certificates are issued, so it cannot be stolen. A node that is
+added later gets a further CA. Files that contain a private key are readable only by their owner.
 """
 
 import ipaddress
@@ -22,13 +22,15 @@ VALID_DAYS = 3650
 _BACKDATED = timedelta(hours=1)
 
 
-def make_certificates(trust_store: Path, key_stores: Mapping[int, Path], host: str) -> None:
+def make_certificates(
+    trust_store: Path, key_stores: Mapping[int, Path], host: str, *, keep_trusted: bool = False
+) -> None:
     """Write a key store for each node (`key_stores` maps node id to file), valid for the IP address `host`.
 
-    The CA certificate, which all nodes trust, is written to `trust_store`.
+    The CA certificate, which all nodes trust, is written to `trust_store`; with `keep_trusted`, after the present ones.
     """
     ca_key = ec.generate_private_key(ec.SECP256R1())
-    name = _name("throwaway CA of a local cluster")
+    name = _name(f"throwaway CA of a local cluster, nodes {min(key_stores)} to {max(key_stores)}")
     ca_certificate = (
         _certificate(name, name, ca_key.public_key())
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
@@ -58,7 +60,11 @@ def make_certificates(trust_store: Path, key_stores: Mapping[int, Path], host: s
             serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
         )
         _write_private(file, private + certificate.public_bytes(serialization.Encoding.PEM))
-    trust_store.write_bytes(ca_certificate.public_bytes(serialization.Encoding.PEM))
+    trusted = trust_store.read_bytes() if keep_trusted else b""
+    # Running nodes reload this file, so they must never see a part of it.
+    temporary = trust_store.with_name(f".{trust_store.name}.{os.getpid()}")
+    temporary.write_bytes(trusted + ca_certificate.public_bytes(serialization.Encoding.PEM))
+    temporary.replace(trust_store)
 
 
 def _name(text: str) -> x509.Name:

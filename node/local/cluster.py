@@ -99,7 +99,8 @@ class LocalCluster:
         for node in self.nodes:
             if node.node_id == node_id:
                 return node
-        raise ClusterError(f"there is no node {node_id} in {self.directory}; it has nodes 1 to {len(self.nodes)}")
+        ids = ", ".join(str(node.node_id) for node in self.nodes)
+        raise ClusterError(f"there is no node {node_id} in {self.directory}; it has nodes {ids}")
 
     def save(self) -> None:
         """Write cluster.json with the current pids."""
@@ -137,7 +138,7 @@ def create(directory: Path, nodes: int, port: int, cluster_id: str, settings: Ma
         if "listeners" in settings:
             # The default advertised.listeners only fits the default listeners.
             del values["advertised.listeners"]
-        _write_properties(node, values | dict(settings))
+        write_properties(node, values | dict(settings))
     cluster.save()
     return cluster
 
@@ -168,12 +169,12 @@ def reconfigure(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
 
 def reconfigure_node(node: LocalNode, settings: Mapping[str, str]) -> None:
     """Set keys in one node's server.properties. Raises ConfigError for an invalid value."""
-    _write_properties(node, node.settings() | dict(settings))
+    write_properties(node, node.settings() | dict(settings))
 
 
 def set_metrics_ports(cluster: LocalCluster, first_port: int) -> None:
-    """Give the nodes consecutive metrics ports. Raises ClusterError if the cluster already uses one of them."""
-    ports = range(first_port, first_port + len(cluster.nodes))
+    """Number the metrics ports like the nodes. Raises ClusterError if the cluster already uses one of them."""
+    ports = [first_port + node.node_id - cluster.nodes[0].node_id for node in cluster.nodes]
     for node in cluster.nodes:
         if node.port in ports or node.port + CONTROLLER_PORT_OFFSET in ports:
             raise ClusterError(f"ports {ports[0]} to {ports[-1]} include one of node {node.node_id}; choose others")
@@ -199,8 +200,12 @@ def secure(cluster: LocalCluster) -> None:
         reconfigure_node(node, settings)
 
 
+def voter_list(cluster: LocalCluster) -> str:
+    """Return the value of controller.quorum.voters."""
+    return ",".join(f"{node.node_id}@{HOST}:{node.port + CONTROLLER_PORT_OFFSET}" for node in cluster.nodes)
+
+
 def _base_properties(cluster: LocalCluster, node: LocalNode) -> dict[str, str]:
-    voters = ",".join(f"{n.node_id}@{HOST}:{n.port + CONTROLLER_PORT_OFFSET}" for n in cluster.nodes)
     replicas = min(3, len(cluster.nodes))
     return {
         "node.id": str(node.node_id),
@@ -208,14 +213,14 @@ def _base_properties(cluster: LocalCluster, node: LocalNode) -> dict[str, str]:
         "blumfeld.cluster.id": cluster.cluster_id,
         "listeners": f"PLAINTEXT://{HOST}:{node.port},CONTROLLER://{HOST}:{node.port + CONTROLLER_PORT_OFFSET}",
         "advertised.listeners": f"PLAINTEXT://{HOST}:{node.port}",
-        "controller.quorum.voters": voters,
+        "controller.quorum.voters": voter_list(cluster),
         "log.dir": str(node.directory / "data"),
         "default.replication.factor": str(replicas),
         "min.insync.replicas": "2" if replicas == 3 else "1",
     }
 
 
-def _write_properties(node: LocalNode, values: Mapping[str, str]) -> None:
+def write_properties(node: LocalNode, values: Mapping[str, str]) -> None:
     """Validate and write server.properties. Raises ConfigError for an invalid value."""
     node_config(BrokerProperties.of(values))
     # Write relative paths, so that the cluster's directory can be moved or copied.
@@ -233,7 +238,7 @@ def _migrate_absolute_paths(node: LocalNode, directory: Path) -> None:
         for key in PATH_KEYS
         if Path(values.get(key, "")).is_relative_to(directory.parent)
     }
-    _write_properties(node, values | migrated)
+    write_properties(node, values | migrated)
 
 
 # Starting and stopping nodes.

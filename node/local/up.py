@@ -188,7 +188,8 @@ def _find_or_create(directory: Path, nodes: int | None, port: int | None, settin
         return create(directory, nodes or DEFAULT_NODES, port or DEFAULT_PORT, cluster_id, settings)
     cluster = load(directory)
     if nodes not in (None, len(cluster.nodes)):
-        raise ClusterError(f"{directory} holds a cluster of {len(cluster.nodes)} nodes, not {nodes}; omit -n")
+        advice = "omit -n; `blumfeld node add` and `remove` change a running cluster"
+        raise ClusterError(f"{directory} holds a cluster of {len(cluster.nodes)} nodes, not {nodes}; {advice}")
     if port not in (None, cluster.nodes[0].port):
         raise ClusterError(f"{directory} holds a cluster on port {cluster.nodes[0].port}, not {port}; omit --port")
     running = [str(node.node_id) for node in cluster.nodes if node.pid is not None]

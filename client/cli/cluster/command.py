@@ -2,7 +2,15 @@
 
 import click
 
-from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options, throttle_option
+from client.cli.options import (
+    HELP_OPTIONS,
+    Target,
+    format_option,
+    parse_assignments,
+    reduce_replicas_option,
+    target_options,
+    throttle_option,
+)
 
 _BROKER = click.argument("broker", type=click.IntRange(0, 2**31 - 1))
 _DRY_RUN = click.option("--dry-run", is_flag=True, help="Only show the plan.")
@@ -73,8 +81,9 @@ def drain(broker: int, throttle: int, dry_run: bool, target: Target) -> None:
 @cluster.command()
 @_BROKER
 @throttle_option
+@reduce_replicas_option
 @target_options
-def remove(broker: int, throttle: int, target: Target) -> None:
+def remove(broker: int, throttle: int, reduce_replicas: bool, target: Target) -> None:
     """Drain BROKER and unregister it. If it is running, wait until you have stopped it.
 
     If the node is also a controller, it remains a voter until `blumfeld quorum remove`.
@@ -82,7 +91,7 @@ def remove(broker: int, throttle: int, target: Target) -> None:
     from client.cli import failures
     from client.cli.cluster import moves
 
-    failures.run(moves.remove(target, broker, throttle=throttle))
+    failures.run(moves.remove(target, broker, throttle=throttle, reduce_replicas=reduce_replicas))
 
 
 @cluster.command()

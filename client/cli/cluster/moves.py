@@ -7,7 +7,7 @@ it. The only state is the list of drained brokers, which automatic balancing mus
 import asyncio
 import sys
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -68,26 +68,60 @@ async def balance(target: Target, *, throttle: int, dry_run: bool) -> None:
 async def drain(target: Target, broker: int, *, throttle: int, dry_run: bool) -> None:
     def plan(state: _ClusterState) -> list[Move]:
         if broker not in state.racks and broker not in state.down:
-            raise CommandFailed(f"there is no broker {broker} -> list them: blumfeld cluster status", EXIT_NOT_FOUND)
+            raise _no_such_broker(broker)
         return plan_drain(state.placements, state.racks, broker)
 
     await _plan_and_move(target, plan, throttle, dry_run=dry_run, drained=lambda listed, _: listed | {broker})
 
 
-async def remove(target: Target, broker: int, *, throttle: int) -> None:
-    await drain(target, broker, throttle=throttle, dry_run=False)
-    async with Admin(target.config()) as admin:
-        if await _is_in_service(admin, broker):
-            echo(
-                f"broker {broker} is empty; stop it now, as it would register again (waiting; Ctrl-C ends this)",
-                err=True,
+async def remove(
+    target: Target,
+    broker: int,
+    *,
+    throttle: int,
+    reduce_replicas: bool = False,
+    retire: Callable[[], Awaitable[None]] | None = None,
+) -> None:
+    """Drain a broker, and unregister it once it has stopped. `retire` stops it; without that, the user must."""
+
+    def plan(state: _ClusterState) -> list[Move]:
+        others = (state.racks.keys() | state.down) - {broker}
+        surplus = [each for each in state.placements if others and others | {broker} <= set(each.replicas)]
+        if not reduce_replicas and surplus:
+            topic = surplus[0].partition.topic
+            raise PlanError(
+                f"{topic} has a replica on every broker -> add a broker, or accept fewer replicas: --reduce-replicas"
             )
+        skipped = {each.partition for each in surplus}
+        moves = plan_drain([each for each in state.placements if each.partition not in skipped], state.racks, broker)
+        # Internal topics regain their replicas on any broker in service, so these are dropped after it has stopped.
+        if broker not in state.racks:
+            moves += [Move(each, tuple(other for other in each.replicas if other != broker)) for each in surplus]
+        return moves
+
+    async with Admin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        state = await _read_state(admin)
+        is_known = broker in state.racks or broker in state.down
+        if not is_known and retire is None:
+            raise _no_such_broker(broker)
+        await _plan_and_move(target, plan, throttle, dry_run=False)
+        if retire is not None:
+            await retire()
+        elif await _is_in_service(admin, broker):
+            echo(f"stop broker {broker} now, as it would register again (waiting; Ctrl-C ends this)", err=True)
+        if broker in state.racks:
             while await _is_in_service(admin, broker):  # noqa: ASYNC110
                 await asyncio.sleep(_POLL_S)
             # It may have received replicas of new topics in the meantime.
-            await drain(target, broker, throttle=throttle, dry_run=False)
-        await admin.unregister_broker(broker)
+            await _plan_and_move(target, plan, throttle, dry_run=False)
+        if is_known:
+            await admin.unregister_broker(broker)
     echo(f"unregistered broker {broker}")
+
+
+def _no_such_broker(broker: int) -> CommandFailed:
+    return CommandFailed(f"there is no broker {broker} -> list them: blumfeld cluster status", EXIT_NOT_FOUND)
 
 
 async def set_replica_count(target: Target, topic: str, replica_count: int, *, throttle: int) -> None:

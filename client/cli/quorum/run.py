@@ -22,7 +22,7 @@ async def status(target: Target, style: str) -> None:
         for role, group in (("voter", quorum.voters), ("observer", quorum.observers))
         for each in group
     ]
-    echo(f"{tolerance(quorum)}; controller {quorum.leader_id} is active in epoch {quorum.epoch}")
+    echo(f"{describe_size(quorum)}; controller {quorum.leader_id} is active in epoch {quorum.epoch}")
     echo(table(("CONTROLLER", "ROLE", "ADDRESS", "STATE", "LAG"), rows))
 
 
@@ -33,17 +33,17 @@ async def add(target: Target, controller: int, listener: str | None) -> None:
         if all(each.node_id != controller for each in (*quorum.voters, *quorum.observers)):
             echo(f"waiting for controller {controller} to connect", err=True)
         await admin.add_voter(controller, listener=listener, timeout_ms=target.timeout_ms)
-        echo(f"added controller {controller}: {tolerance(await admin.describe_quorum())}")
+        echo(f"added controller {controller}: {describe_size(await admin.describe_quorum())}")
 
 
 async def remove(target: Target, controller: int) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         await admin.remove_voter(controller, timeout_ms=target.timeout_ms)
-        echo(f"removed controller {controller}: {tolerance(await admin.describe_quorum())}")
+        echo(f"removed controller {controller}: {describe_size(await admin.describe_quorum())}")
 
 
-def tolerance(quorum: QuorumDescription) -> str:
+def describe_size(quorum: QuorumDescription) -> str:
     """Say how many voters there are, and how many of them the quorum needs."""
     size = len(quorum.voters)
     needed = majority(size)

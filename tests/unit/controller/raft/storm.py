@@ -115,7 +115,8 @@ def _wipe(rig: Rig, rng: random.Random, whole: set[int]) -> None:
     whole |= {node_id for node_id in rig.nodes if rig.membership(node_id) is VoterMembership.VOTER}
     # Fewer than three voters do not survive the loss of a disk.
     is_tolerated = all(len(each.voters) >= 3 for each in rig.checker.electors.values())
-    if rig.nodes and len(whole) == len(rig.ids) and is_tolerated:
+    is_changing = any(call.outcome is None for call in rig.changes[-1:])
+    if rig.nodes and len(whole) == len(rig.ids) and is_tolerated and not is_changing:
         node_id = rng.choice(sorted(rig.nodes))
         whole.discard(node_id)
         rig.wipe(node_id)

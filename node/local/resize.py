@@ -1,0 +1,153 @@
+"""Adds nodes to a running local cluster and removes them. An interrupted command can be run again to finish."""
+
+from dataclasses import replace
+from itertools import count
+from pathlib import Path
+
+from client.admin.admin import Admin
+from client.cli import failures
+from client.cli.cluster import moves
+from client.cli.options import Target
+from client.cli.quorum.run import describe_size
+from client.cli.terminal import echo
+from cluster.config.quorum import VOTERS
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import Endpoint
+from cluster.metadata.features import KRAFT_VERSION, VOTERS_ARE_FIXED
+from node.local import faults
+from node.local.cluster import (
+    CONTROLLER_PORT_OFFSET,
+    HOST,
+    NODES_MAX,
+    ClusterError,
+    LocalCluster,
+    LocalNode,
+    reconfigure,
+    voter_list,
+    write_properties,
+)
+from node.local.secure_clients import client_settings, has_secure_clients, rewrite_client_files
+from node.runtime.serving import check_port
+
+_TIMEOUT_MS = 60_000
+_METRICS_LISTENER = "blumfeld.metrics.listener"
+
+
+def add_node(cluster: LocalCluster, node_id: int | None) -> int:
+    """Create and start a node, make it a voter, and return its id. Raises ClusterError and OSError."""
+    failures.run(_check_voters_can_change(cluster))
+    if node_id is None:
+        node_id = next(each for each in count(cluster.nodes[-1].node_id + 1) if not _directory(cluster, each).exists())
+    if all(node.node_id != node_id for node in cluster.nodes):
+        cluster = _create_node(cluster, node_id)
+    node = cluster.node(node_id)
+    if node.pid is None:
+        faults.apply(cluster, "start", node_id)
+    echo(f"node {node_id} is up at {HOST}:{node.port}")
+    failures.run(_change_voter(cluster, node_id, is_addition=True))
+    _save(cluster)
+    return node_id
+
+
+def remove_node(cluster: LocalCluster, node_id: int, *, throttle: int, reduce_replicas: bool) -> LocalNode:
+    """Move a node's replicas and its vote away, stop it, and return it. Its directory stays. Raises ClusterError."""
+    node = cluster.node(node_id)
+    rest = replace(cluster, nodes=tuple(each for each in cluster.nodes if each is not node))
+    if not rest.nodes:
+        raise ClusterError(f"node {node_id} is the only node; stop it with: blumfeld down --dir {cluster.directory}")
+    failures.run(_check_voters_can_change(cluster))
+
+    async def retire() -> None:
+        await _change_voter(cluster, node_id, is_addition=False)
+        if node.pid is not None:
+            faults.stop(node)
+
+    target = _target(rest)
+    failures.run(moves.remove(target, node_id, throttle=throttle, reduce_replicas=reduce_replicas, retire=retire))
+    _save(rest)
+    return node
+
+
+def _directory(cluster: LocalCluster, node_id: int) -> Path:
+    return cluster.directory / f"node-{node_id}"
+
+
+def _create_node(cluster: LocalCluster, node_id: int) -> LocalCluster:
+    """Write the files of a node that is configured like the first one, and return the cluster with it."""
+    first = cluster.nodes[0]
+    shift = node_id - first.node_id
+    node = LocalNode(node_id, first.port + shift, _directory(cluster, node_id))
+    if not 1 <= node_id <= NODES_MAX or not 0 < node.port <= 65535 - CONTROLLER_PORT_OFFSET:
+        raise ClusterError(f"a node has an id from 1 to {NODES_MAX}, and ports up to 65535; choose another id")
+    if (node.directory / "data").exists():
+        raise ClusterError(f"{node.directory} holds a removed node; delete that directory, or choose another id")
+    grown = replace(cluster, nodes=tuple(sorted((*cluster.nodes, node), key=lambda each: each.node_id)))
+    values = first.settings() | {
+        "node.id": str(node_id),
+        "log.dir": str(node.directory / "data"),
+        VOTERS: voter_list(grown),
+    }
+    config = first.config()
+    ports = [
+        first.port,
+        first.port + CONTROLLER_PORT_OFFSET,
+        *([config.metrics_bind.port] if config.metrics_bind else []),
+    ]
+    if [each.bind.port for each in config.listeners] != [first.port]:
+        raise ClusterError("this cluster has listeners of its own; start further nodes with: blumfeld serve")
+    for port in ports:
+        check_port(f"node {node_id}", Endpoint(HOST, port + shift))
+    for key in values.keys() & {"listeners", "advertised.listeners", _METRICS_LISTENER}:
+        addresses = (text.rpartition(":") for text in values[key].split(",") if text)
+        values[key] = ",".join(f"{start}:{int(port) + shift}" for start, _, port in addresses)
+    node.directory.mkdir(exist_ok=True)
+    if (first.directory / "node.pem").exists():
+        # Imported late because only certificate generation needs this library.
+        from node.local.certificate_authority import make_certificates
+
+        key_store = node.directory / "node.pem"
+        make_certificates(cluster.directory / "ca.pem", {node_id: key_store}, HOST, keep_trusted=True)
+        values["ssl.keystore.location"] = str(key_store)
+        echo(f"{cluster.directory / 'ca.pem'} has a further authority; copy it again to clients that keep a copy")
+    node.properties_file.touch(mode=first.properties_file.stat().st_mode & 0o777)
+    write_properties(node, values)
+    (node.directory / "data").mkdir()
+    grown.save()
+    if has_secure_clients(cluster.directory):
+        rewrite_client_files(grown)
+    return grown
+
+
+def _save(cluster: LocalCluster) -> None:
+    """Write the cluster's present nodes to all of its files."""
+    reconfigure(cluster, {VOTERS: voter_list(cluster)})
+    cluster.save()
+    if has_secure_clients(cluster.directory):
+        rewrite_client_files(cluster)
+
+
+def _target(cluster: LocalCluster) -> Target:
+    return Target(
+        bootstrap_servers=cluster.bootstrap_servers,
+        timeout_ms=_TIMEOUT_MS,
+        settings={},
+        file_settings=client_settings(cluster.directory) or {},
+    )
+
+
+async def _check_voters_can_change(cluster: LocalCluster) -> None:
+    if all(node.pid is None for node in cluster.nodes):
+        raise ClusterError(f"no node is running; start them: blumfeld up --dir {cluster.directory} --detach")
+    async with Admin(_target(cluster).config()) as admin:
+        if not any(each.name == KRAFT_VERSION and each.level for each in await admin.describe_features()):
+            raise ClusterError(VOTERS_ARE_FIXED)
+
+
+async def _change_voter(cluster: LocalCluster, node_id: int, *, is_addition: bool) -> None:
+    async with Admin(_target(cluster).config()) as admin:
+        try:
+            await (admin.add_voter if is_addition else admin.remove_voter)(node_id)
+        except KafkaError as error:
+            if error.code not in (ErrorCode.DUPLICATE_VOTER, ErrorCode.VOTER_NOT_FOUND):
+                raise
+        echo(f"the quorum has {describe_size(await admin.describe_quorum())}")
