@@ -62,6 +62,10 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(last_release, tmp_path,
                     assert admin.describe_history(topic="orders")[0].text == "topic orders was created"
                 before = len(load.times)
                 wait_for(lambda before=before: len(load.times) > before + 30 or None, "writes to every partition")
+                enabled = blumfeld("feature", "update", "kraft.version", "1", "--dir", str(tmp_path), check=False)
+                assert (enabled.returncode == 0) == (node_id == 3), "voters can change once all nodes are upgraded"
+            assert "2 voters" in blumfeld("quorum", "remove", "1", "--dir", str(tmp_path)).stdout
+            assert "3 voters" in blumfeld("quorum", "add", "1", "--dir", str(tmp_path)).stdout
         load.check()
         assert cluster.logs().count("other nodes reach this broker") == 3
         assert "Traceback" not in cluster.logs()

@@ -1,0 +1,171 @@
+"""Controllers are added and removed under load, with real processes that are killed meanwhile."""
+
+import json
+import os
+import signal
+import subprocess
+import time
+from contextlib import contextmanager, suppress
+
+from blumfeld.sync import Admin
+from node.local.cluster import load
+from node.local.free_ports import free_ports
+from tests.e2e.harness import BLUMFELD, Cluster, Load, blumfeld, read_all, running_cluster, wait_for
+
+
+def quorum_of(bootstrap):
+    with Admin(bootstrap_servers=bootstrap) as admin:
+        quorum = admin.describe_quorum()
+    return [each.node_id for each in quorum.voters], [each.node_id for each in quorum.observers]
+
+
+def with_a_kill(directory, victim, delay_s, *arguments):
+    """Run a command while `victim` is killed and started again. An interrupted command is run once more."""
+    arguments = (*arguments, "--dir", str(directory))
+    cluster = Cluster(load(directory))
+    with subprocess.Popen([*BLUMFELD, *arguments], stdout=subprocess.DEVNULL) as command:
+        time.sleep(delay_s)
+        cluster.kill(victim)
+        time.sleep(0.3)
+        cluster.start(victim)
+        if command.wait(90):
+            blumfeld(*arguments)
+    blumfeld("cluster", "status", "--wait", "--timeout", "60s", "--dir", str(directory))
+
+
+def test_one_node_grows_to_five_and_shrinks_to_three_with_a_kill_in_every_step(tmp_path):
+    with running_cluster(tmp_path, nodes=1, port_count=5) as first:
+        first.create_topic("orders", partitions=3, replicas=1)
+        with Load(first.bootstrap, "orders", 3, per_second=100) as writes:
+            for node_id, delay_s in ((2, 0.5), (3, 1.0), (4, 1.5), (5, 2.0)):
+                with_a_kill(tmp_path, node_id - 1, delay_s, "node", "add", str(node_id))
+                if node_id == 3:
+                    blumfeld("topic", "alter", "orders", "--replicas", "3", "--dir", str(tmp_path))
+                    blumfeld("topic", "alter", "orders", "--set", "min.insync.replicas=2", "--dir", str(tmp_path))
+            assert quorum_of(first.bootstrap) == ([1, 2, 3, 4, 5], [])
+            with_a_kill(tmp_path, 3, 0.8, "node", "remove", "1")
+            with_a_kill(tmp_path, 4, 1.5, "node", "remove", "2")
+            cluster = Cluster(load(tmp_path))
+            cluster.kill(3)
+            before = len(writes.times)
+            wait_for(lambda: len(writes.times) > before + 30 or None, "writes to the two nodes that were added last")
+        assert quorum_of(cluster.bootstrap) == ([3, 4, 5], [])
+        assert not writes.failed
+        writes.check_stored(read_all(cluster.bootstrap, "orders", 3))
+    assert not any("Traceback" in file.read_text() for file in tmp_path.glob("node-*/node.log"))
+
+
+class Nodes:
+    """Nodes that are started with `blumfeld serve`. Node n has the n-th client port and the n-th controller port."""
+
+    def __init__(self, directory):
+        self.directory = directory
+        self.port = free_ports(6) - 1
+        self.processes = {}
+
+    def client_address(self, node_id):
+        return f"127.0.0.1:{self.port + node_id}"
+
+    def controller_address(self, node_id):
+        return f"127.0.0.1:{self.port + 100 + node_id}"
+
+    def start(self, node_id, roles, *settings):
+        listeners = {
+            "broker": f"PLAINTEXT://{self.client_address(node_id)}",
+            "controller": f"CONTROLLER://{self.controller_address(node_id)}",
+        }
+        file = self.directory / f"{node_id}.properties"
+        lines = (
+            f"node.id={node_id}",
+            f"process.roles={roles}",
+            f"log.dirs={self.directory}/{node_id}",
+            "controller.listener.names=CONTROLLER",
+            "listeners=" + ",".join(listeners[role] for role in roles.split(",")),
+            *settings,
+        )
+        file.write_text("\n".join(lines))
+        with (self.directory / f"{node_id}.log").open("ab") as log:
+            command = [*BLUMFELD, "serve", "--no-environment", str(file)]
+            self.processes[node_id] = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
+
+    def kill(self, node_id):
+        process = self.processes.pop(node_id)
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+    def log(self, node_id):
+        return (self.directory / f"{node_id}.log").read_text()
+
+    def bootstrap_servers(self, *node_ids):
+        return "controller.quorum.bootstrap.servers=" + ",".join(map(self.controller_address, node_ids))
+
+    def voters(self, *node_ids):
+        return "controller.quorum.voters=" + ",".join(f"{each}@{self.controller_address(each)}" for each in node_ids)
+
+    def wait_for_quorum(self, broker_id, voters, observers=()):
+        def is_reached():
+            done = blumfeld("quorum", "status", "--format", "json", "-b", self.client_address(broker_id), check=False)
+            found = json.loads(done.stdout or "{}")
+            ids = [[each["id"] for each in found.get(group, ())] for group in ("voters", "observers")]
+            return ids == [list(voters), list(observers)] or None
+
+        wait_for(is_reached, f"voters {voters} and observers {observers}", 60)
+
+
+@contextmanager
+def served_nodes(directory):
+    nodes = Nodes(directory)
+    try:
+        yield nodes
+        assert not any("Traceback" in file.read_text() for file in directory.glob("*.log"))
+    finally:
+        for node_id in list(nodes.processes):
+            nodes.kill(node_id)
+
+
+def test_controllers_start_from_bootstrap_servers_and_a_broker_follows_while_all_of_them_are_replaced(tmp_path):
+    with served_nodes(tmp_path) as nodes:
+        servers, joins = nodes.bootstrap_servers(1, 2, 3), "controller.quorum.auto.join.enable=true"
+        for node_id in (1, 2, 3):
+            nodes.start(node_id, "controller", servers, joins)
+        nodes.start(6, "broker", nodes.bootstrap_servers(1))
+        broker = ("-b", nodes.client_address(6))
+        nodes.wait_for_quorum(6, [1, 2, 3])
+        blumfeld("topic", "create", "before", *broker)
+
+        nodes.kill(1)
+        refused = blumfeld("quorum", "remove", "2", *broker, check=False)
+        assert "start or remove 1 first" in refused.stderr
+        nodes.start(4, "controller", servers)
+        assert "4 voters, of which 3 must run" in blumfeld("quorum", "add", "4", *broker).stdout
+        for node_id in (1, 2, 3):
+            blumfeld("quorum", "remove", str(node_id), *broker)
+        time.sleep(1.5)
+        nodes.wait_for_quorum(6, [4], observers=[2, 3])
+        assert "controller 2 is not a voter" in blumfeld("cluster", "status", *broker).stdout
+
+        for node_id in (2, 3, 4):
+            nodes.kill(node_id)
+        nodes.start(4, "controller", servers)
+        blumfeld("topic", "create", "after", *broker)
+        assert "before" in blumfeld("topic", "list", *broker).stdout
+
+
+def test_extending_the_list_of_a_single_node_creates_no_second_cluster(tmp_path):
+    with served_nodes(tmp_path) as nodes:
+        both = "broker,controller"
+        nodes.start(1, both, nodes.voters(1))
+        nodes.wait_for_quorum(1, [1])
+        blumfeld("topic", "create", "kept", "-b", nodes.client_address(1))
+        nodes.kill(1)
+        for node_id in (2, 3):
+            nodes.start(node_id, both, nodes.voters(1, 2, 3))
+        wait_for(lambda: "a new cluster starts only with controller 1" in nodes.log(2) or None, "the reason to wait")
+        nodes.start(1, both, nodes.voters(1, 2, 3))
+        nodes.wait_for_quorum(2, [1], observers=[2, 3])
+        for node_id in (2, 3):
+            blumfeld("quorum", "add", str(node_id), "-b", nodes.client_address(2))
+        nodes.kill(1)
+        nodes.wait_for_quorum(3, [1, 2, 3])
+        assert "kept" in blumfeld("topic", "list", "-b", nodes.client_address(3)).stdout
