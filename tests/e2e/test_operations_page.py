@@ -27,6 +27,7 @@ def run_section(directory, heading):
     ("heading", "expected"),
     [
         ("Adding and removing brokers", "unregistered broker 4"),
+        ("Adding and removing controllers", "node 1 removed"),
         ("Automatic balancing", "broker 4 has been out of service for 5 s"),
         ("A partition without a leader", "all from offset 2 on: broker 4 is down"),
         ("A full disk", "clicks/0 begins at offset 0"),

@@ -10,7 +10,7 @@ from tests.e2e.harness import blumfeld, read_all, running_cluster
 
 @pytest.fixture
 def survivor(tmp_path):
-    """A cluster whose nodes 2 and 3 restarted with empty disks, while node 1 is stopped and has all the data."""
+    """A cluster whose nodes 1 and 2 restarted with empty disks, while node 3 is stopped and has all the data."""
     with running_cluster(tmp_path / "lab") as cluster:
         cluster.create_topic("orders", partitions=2)
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all"})
@@ -19,10 +19,10 @@ def survivor(tmp_path):
         assert producer.flush(20) == 0
         del producer  # it would auto-create the topic in the new cluster
         blumfeld("down", "--dir", str(tmp_path / "lab"))
-        for node_id in (2, 3):
+        for node_id in (1, 2):
             shutil.rmtree(cluster.node(node_id).directory / "data")
             (cluster.node(node_id).directory / "data").mkdir()
-        cluster.start(2, 3)
+        cluster.start(1, 2)
         yield cluster
 
 
@@ -37,16 +37,16 @@ def data(cluster, node_id):
 
 
 def test_a_node_with_more_metadata_than_the_quorum_refuses_to_join_and_keeps_its_data(survivor):
-    refused = blumfeld("node", "start", "1", "--dir", str(survivor.local.directory), check=False)
+    refused = blumfeld("node", "start", "3", "--dir", str(survivor.local.directory), check=False)
     assert refused.returncode != 0
     assert "bootstrapped again" in refused.stderr or "has the old cluster's metadata" in refused.stderr
     assert "blumfeld salvage" in refused.stderr
-    assert "Traceback" not in survivor.local.node(1).log_file.read_text()
+    assert "Traceback" not in survivor.local.node(3).log_file.read_text()
 
     # Recover by giving the other nodes this node's metadata.
     blumfeld("down", "--dir", str(survivor.local.directory))
-    for node_id in (2, 3):
-        blumfeld("salvage", "metadata", data(survivor, 1), data(survivor, node_id), "--node", str(node_id))
+    for node_id in (1, 2):
+        blumfeld("salvage", "metadata", data(survivor, 3), data(survivor, node_id), "--node", str(node_id))
     survivor.start(1, 2, 3)
     blumfeld("topic", "elect", "orders", "--unclean", "--dir", str(survivor.local.directory))
     survivor.wait_full_isr("orders")
@@ -54,17 +54,17 @@ def test_a_node_with_more_metadata_than_the_quorum_refuses_to_join_and_keeps_its
 
 
 def test_a_node_joins_the_new_cluster_with_its_logs_set_aside_and_their_records_are_restored(survivor):
-    blumfeld("salvage", "aside", data(survivor, 1))
-    survivor.start(1)
+    blumfeld("salvage", "aside", data(survivor, 3))
+    survivor.start(3)
     directory = str(survivor.local.directory)
     health = blumfeld("cluster", "status", "--dir", directory, check=False)
     assert health.returncode == 10
-    assert "broker 1 keeps 2 logs that the metadata does not know" in health.stdout
-    missing = blumfeld("salvage", "records", data(survivor, 1), "--dir", directory, check=False)
+    assert "broker 3 keeps 2 logs that the metadata does not know" in health.stdout
+    missing = blumfeld("salvage", "records", data(survivor, 3), "--dir", directory, check=False)
     assert "blumfeld topic create orders -p 2" in missing.stderr
     survivor.create_topic("orders", partitions=2)
-    back = blumfeld("salvage", "records", data(survivor, 1), "--dir", directory).stdout
+    back = blumfeld("salvage", "records", data(survivor, 3), "--dir", directory).stdout
     assert "orders-0: " in back
     assert values(survivor) == [b"%d" % number for number in range(500)]
-    again = blumfeld("salvage", "records", data(survivor, 1), "--dir", directory).stdout
+    again = blumfeld("salvage", "records", data(survivor, 3), "--dir", directory).stdout
     assert again.count("already has records") == 2

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from tests.e2e.test_voters import served_nodes
+from tests.interop.clients import CLIENTS
 from tests.interop.programs import ProgramFailed, run_main
 from tests.interop.runs import need
 
@@ -12,7 +13,7 @@ QUORUM = "org.apache.kafka.tools.MetadataQuorumCommand"
 
 
 def test_a_controller_is_added_and_removed(tmp_path):
-    need("java")
+    need(CLIENTS["console"].missing())
     with served_nodes(tmp_path) as nodes:
         nodes.start(1, "broker,controller")
         nodes.start(2, "controller", nodes.bootstrap_servers(1))

@@ -46,6 +46,8 @@ REQUIRED: Final = (
     "groups commit STALE_MEMBER_EPOCH",
     "groups loaded with members",
     "leaderless",
+    "voters added",
+    "voters removed",
     "produce KAFKA_STORAGE_ERROR",
     "produce NOT_ENOUGH_REPLICAS",
     "produce NOT_LEADER_OR_FOLLOWER",

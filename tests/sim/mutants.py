@@ -62,8 +62,11 @@ from controller import brokers, isr
 from controller.clients import ClientTable
 from controller.raft import quorum
 from controller.raft.barrier import Barrier
+from controller.raft.election import Election
 from controller.raft.journal import Journal, VoterMembership
+from controller.raft.overlay import ControllerRaft
 from controller.raft.voter import Voter
+from controller.raft.voter_set import VoterHistory, initial_set
 from tests.sim import balancing_mutants as balancing
 from tests.sim.disk import Inode, SimFile
 from tests.sim.run import run
@@ -75,6 +78,7 @@ from tests.sim.scenario import (
     draw_with_groups,
     draw_with_share_group,
     draw_with_unclean_elections,
+    draw_with_voter_changes,
     draw_without_share_group,
 )
 
@@ -397,6 +401,48 @@ def votes_are_forgotten_with_the_process(patch: Patch) -> None:
     patch.setattr(Journal, "set_meta", set_meta)
 
 
+# Changes of the voters.
+
+
+def changes_of_voters_overlap(patch: Patch) -> None:
+    patch.setattr(Voter, "_may_change_voters", lambda self: self._raft.is_leader())
+
+
+def a_new_leader_changes_the_voters_at_once(patch: Patch) -> None:
+    patch.setattr(Voter, "_may_change_voters", lambda self: self._raft.is_leader() and self._are_voters_committed())
+
+
+def followers_keep_their_old_voters(patch: Patch) -> None:
+    changed = Voter._on_log_changed
+    patch.setattr(Voter, "_on_log_changed", lambda self, index: self._raft.is_leader() and changed(self, index))
+
+
+def a_truncated_set_of_voters_stays_in_effect(patch: Patch) -> None:
+    reload = VoterHistory.reload
+    patch.setattr(VoterHistory, "reload", lambda self, index: reload(self, max(index, self.current.index + 1)))
+
+
+def snapshots_omit_the_voters(patch: Patch) -> None:
+    patch.setattr(VoterHistory, "trim", lambda self, _index: initial_set(self.current.ids))
+
+
+def learners_count_as_voters(patch: Patch) -> None:
+    set_peers = ControllerRaft.set_peers
+    patch.setattr(ControllerRaft, "set_peers", lambda self, voters, others: set_peers(self, [*voters, *others], []))
+
+
+def removed_voters_start_elections(patch: Patch) -> None:
+    patch.setattr(Election, "may_lead", property(lambda self: self._journal.membership is not VoterMembership.OBSERVER))
+
+
+def a_removed_voter_gets_its_removal_at_once(patch: Patch) -> None:
+    def send_to_all(self: Voter) -> None:
+        for peer in self._connected.intersection(self._peers + self._learners):
+            self._replication.send_to(peer)
+
+    patch.setattr(Voter, "on_append_due", send_to_all)
+
+
 # Coordinators.
 
 
@@ -535,6 +581,7 @@ def transactions_may_stay_open_for_ever(patch: Patch) -> None:
     patch.setattr(TransactionShard, "_set_timer", lambda *_arguments: None)
 
 
+_VOTERS: Final = "tests/unit/controller/raft/test_voter_changes.py"
 _PARTITION: Final = "tests/unit/broker/replication/test_partition.py"
 
 
@@ -748,6 +795,22 @@ MUTANTS: Final = (
     Mutant(balancing.only_the_first_active_controller_balances, ("B5",), draw=draw_with_balancing),
     Mutant(balancing.an_unclean_election_takes_the_first_live_replica, ("U1",), draw=draw_with_unclean_elections),
     Mutant(balancing.brokers_report_their_logs_without_the_last_epoch, ("U1",), draw=draw_with_unclean_elections),
+    Mutant(changes_of_voters_overlap, test=f"{_VOTERS}::test_only_one_change_is_in_flight"),
+    Mutant(
+        a_new_leader_changes_the_voters_at_once,
+        test=f"{_VOTERS}::test_a_new_leader_changes_nothing_before_it_has_committed_in_its_term",
+    ),
+    Mutant(followers_keep_their_old_voters, ("V1",), draw=draw_with_voter_changes),
+    Mutant(
+        a_truncated_set_of_voters_stays_in_effect,
+        test=f"{_VOTERS}::test_a_set_counts_once_it_is_appended_and_is_undone_when_it_is_truncated",
+    ),
+    Mutant(snapshots_omit_the_voters, ("V1",), draw=draw_with_voter_changes),
+    Mutant(learners_count_as_voters, test=f"{_VOTERS}::test_a_learner_copies_the_log_but_neither_counts_nor_leads"),
+    Mutant(removed_voters_start_elections, ("S20", "V1", "fail-stop"), draw=draw_with_voter_changes),
+    Mutant(
+        a_removed_voter_gets_its_removal_at_once, test=f"{_VOTERS}::test_the_leader_of_an_uncommitted_removal_can_fail"
+    ),
     Mutant(commits_are_taken_of_any_generation, ("S19",), draw=draw_with_groups),
     Mutant(commits_are_taken_of_anybody, ("S19",), draw=draw_with_groups),
     Mutant(groups_are_loaded_without_their_members, ("S19",), draw=draw_with_groups),

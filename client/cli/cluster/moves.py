@@ -99,13 +99,17 @@ async def remove(
             moves += [Move(each, tuple(other for other in each.replicas if other != broker)) for each in surplus]
         return moves
 
+    async def empty() -> None:
+        await _plan_and_move(target, plan, throttle, dry_run=False, drained=lambda listed, _: listed | {broker})
+
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         state = await _read_state(admin)
         is_known = broker in state.racks or broker in state.down
         if not is_known and retire is None:
             raise _no_such_broker(broker)
-        await _plan_and_move(target, plan, throttle, dry_run=False)
+        if is_known:
+            await empty()
         if retire is not None:
             await retire()
         elif await _is_in_service(admin, broker):
@@ -114,7 +118,7 @@ async def remove(
             while await _is_in_service(admin, broker):  # noqa: ASYNC110
                 await asyncio.sleep(_POLL_S)
             # It may have received replicas of new topics in the meantime.
-            await _plan_and_move(target, plan, throttle, dry_run=False)
+            await empty()
         if is_known:
             await admin.unregister_broker(broker)
     echo(f"unregistered broker {broker}")

@@ -19,6 +19,7 @@ from cluster.metadata.commands import (
 )
 from cluster.metadata.features import BALANCING_MIN_LEVEL
 from cluster.metadata.records import ResourceType
+from controller.config_rules import RULES
 from controller.move_policy import BrokerTimes, next_step
 from tests.unit.controller.world import World, registration
 
@@ -30,9 +31,9 @@ ROTATIONS = ((1, 2, 3), (2, 3, 1), (3, 1, 2))
 class Cluster(World):
     """Brokers 1 to 3 and a topic t, with automatic balancing at its default settings."""
 
-    def __init__(self, *replicas, racks=None, **configs):
+    def __init__(self, *replicas, racks=None, rules=RULES, **configs):
         self.times, self.now_ms = None, 0
-        super().__init__(level=BALANCING_MIN_LEVEL)
+        super().__init__(level=BALANCING_MIN_LEVEL, rules=rules)
         self.start(1, 2, 3, racks=racks)
         self.create("t", *(replicas or ROTATIONS * 4), **configs)
         self.configure(ENABLE, "true")
@@ -269,7 +270,7 @@ def test_a_broker_in_a_new_rack_gets_a_replica_of_each_partition_that_lacks_a_ra
 
 
 def test_nothing_moves_while_an_earlier_release_is_registered():
-    cluster = Cluster()
+    cluster = Cluster(rules=4)
     cluster.start(4)
     command = cluster.plan(SETTLE_MS)
     cluster.do(registration(5, level=BALANCING_MIN_LEVEL - 1))

@@ -29,7 +29,7 @@ _MILLISECOND = datetime.timedelta(milliseconds=1)
 _KAFKA_PYTHON_MODULES = ("admin", "consumer", "metadata", "producer", "sasl")
 
 #: API keys that kafka-python has no messages for.
-_UNKNOWN_TO_KAFKA_PYTHON = {38, 39, 40, 41, 64, 68, 69, *range(76, 80), *range(83, 93)}
+_UNKNOWN_TO_KAFKA_PYTHON = {38, 39, 40, 41, 64, 68, 69, *range(76, 82), *range(83, 93)}
 _TABLES: list[type[Request[Any]] | type[Response]] = [
     message for api in APIS.values() if api.key < EXPORT_METADATA.key for message in (api.request, api.response)
 ]
