@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from contextlib import suppress
 
 import pytest
 
@@ -450,6 +451,20 @@ def test_an_epoch_checkpoint_that_was_unreadable_at_the_start_is_rewritten_altho
         brokers[0].start()
         await settle(brokers)
         assert brokers[0].files("epoch-checkpoint")[0].read("", 0, 1000) == content
+
+    run(scene)
+
+
+@pytest.mark.parametrize("cut", range(2, 20, 2))
+def test_damage_just_below_a_truncation_is_found_before_anything_changes(cut):
+    async def scene():
+        brokers, _ = three_replicas()
+        brokers[0].flip(cut - 2)
+        # A truncation at the start of a segment need not read the damaged batch.
+        with suppress(LogCorrupt):
+            brokers[0].log.truncate_to(cut + 1)
+        await settle(brokers)
+        assert brokers[0].log.truncate_to(cut) == cut
 
     run(scene)
 
