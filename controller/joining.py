@@ -73,7 +73,8 @@ class Joining:
                 quorum.set_contacts({})
                 if self.is_pending:
                     await self._join(quorum.leader_id)
-            elif not self._is_voter() or not quorum.addresses().keys() >= set(quorum.voter_ids):
+            else:
+                # A voter searches too, because the addresses in its log may all be outdated.
                 await self._search()
 
     def _is_voter(self) -> bool:

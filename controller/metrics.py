@@ -35,6 +35,8 @@ class ControllerMetrics:
         )
         quorum = self._quorum
         state = "leader" if quorum.is_leader else "unattached" if quorum.leader_id is None else "follower"
+        if state == "follower" and quorum.node_id not in quorum.voter_ids:
+            state = "observer"
         prefix = "kafka_server_raftmetrics_"
         yield Metric(f"{prefix}current_state", "gauge", "The role in the quorum.", ("current_state",), [(state, 1)])
         leader_id = -1 if quorum.leader_id is None else quorum.leader_id

@@ -247,7 +247,7 @@ class PySyncObjQuorum:
 
     def _check_foreign_peers(self) -> None:
         """Raise StorageCorrupt if a majority has a different founding id, because this voter can never rejoin it."""
-        foreign = self._transport.foreign_majority()
+        foreign = self._transport.foreign_majority(has_initial_voters=self._voter.has_initial_voters)
         if not foreign:
             return
         others = " and ".join(map(str, foreign))

@@ -7,7 +7,7 @@ a peer that stops reading is disconnected.
 
 A controller connects to the voters, to its contacts, and to every controller that has connected to it, because it may
 not know yet that this one is a voter. Peers are identified by their Net name. A peer with a different founding id (the
-random id chosen when a cluster is bootstrapped) is rejected.
+random id chosen when a cluster is bootstrapped) is rejected, and so is a second process with a connected peer's id.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ from collections.abc import Callable, Mapping, Sequence
 from google.protobuf.message import DecodeError
 
 from cluster.ids import Endpoint
-from cluster.outage import majority
+from cluster.outage import WarningSchedule, majority
 from cluster.rpc.raft_pb2 import Frame, Greeting, Message
 from cluster.seams import Clock, Net, NetError, Rng, Spawner, Stream, Task, Unavailable
 from controller.raft.settings import RaftSettings
@@ -47,6 +47,8 @@ class _Link:
 
     def __init__(self) -> None:
         self.stream: Stream | None = None
+        #: Where `stream` leads.
+        self.address: Endpoint | None = None
         #: The last stream reported to the voter. Messages meant for it must not be sent on a newer stream.
         self.reported_stream: Stream | None = None
         self.queue: deque[bytes] = deque()
@@ -77,6 +79,8 @@ class _Inbox:
         self.founding_id = b""
         #: None if the peer runs a release that sends no greeting.
         self.greeting: Greeting | None = None
+        #: Schedules the warnings about another process with this peer's id.
+        self.duplicates = WarningSchedule()
 
 
 class StreamTransport:
@@ -155,10 +159,14 @@ class StreamTransport:
         """The peers with a different founding id, whose logs are unrelated to this voter's."""
         return [peer for peer, inbox in sorted(self._inboxes.items()) if self._is_foreign(inbox)]
 
-    def foreign_majority(self) -> list[int]:
-        """Return the foreign peers that form the majority of a quorum in which this node is a voter, if any do."""
+    def foreign_majority(self, *, has_initial_voters: bool) -> list[int]:
+        """Return the foreign peers that form the majority of a quorum in which this node is a voter, if any do.
+
+        Once this node's voters have changed, the peers' own set does not count: they may be former voters that started
+        a new cluster from an outdated list.
+        """
         foreign = self.foreign_peers
-        greetings = (self._inboxes[peer].greeting for peer in foreign)
+        greetings = (self._inboxes[peer].greeting for peer in foreign if has_initial_voters)
         for voters in (self._voters.ids, *(greeting.voter_ids for greeting in greetings if greeting is not None)):
             among = [peer for peer in foreign if peer in voters]
             if self._node_id in voters and len(among) >= majority(len(voters)):
@@ -183,7 +191,9 @@ class StreamTransport:
         """Return the addresses at which `peer` may listen, the most likely first."""
         if peer in self._configured:
             return [self._configured[peer]]
-        known = (self.announced_address(peer), self._contacts.get(peer), self._voters.addresses.get(peer))
+        link = self._links.get(peer)
+        connected = link.address if link is not None and link.stream is not None else None
+        known = (connected, self.announced_address(peer), self._contacts.get(peer), self._voters.addresses.get(peer))
         return [address for address in dict.fromkeys(known) if address is not None]
 
     def _is_foreign(self, inbox: _Inbox) -> bool:
@@ -282,7 +292,18 @@ class StreamTransport:
                     return None
                 del self._inboxes[idle[0]]
             self._inboxes[peer] = _Inbox()
-        return self._inboxes[peer]
+        inbox, present = self._inboxes[peer], self.announced_address(peer)
+        claimed = Endpoint(first.greeting.host, first.greeting.port)
+        if first.HasField("greeting") and present not in (None, claimed):
+            # If the peer has moved, its old stream breaks within seconds, and a later attempt succeeds.
+            if inbox.duplicates.due(True, self._clock.now_ms()) is not None:
+                log.error(
+                    "raft: controller %d runs at %s, so the one at %s is refused: give that one its own node.id",
+                    *(peer, present, claimed),
+                )
+            return None
+        inbox.duplicates.due(False, self._clock.now_ms())
+        return inbox
 
     async def _read(self, peer: int, inbox: _Inbox, stream: Stream, frame: Frame) -> None:
         """Replace the stream of `inbox`, and report `frame` and all later ones until the stream ends."""
@@ -337,7 +358,7 @@ class StreamTransport:
             except NetError as error:
                 link.last_error = str(error)
             else:
-                opened_ms = self._clock.now_ms()
+                link.address, opened_ms = address, self._clock.now_ms()
                 await self._use(peer, link, stream)
                 if self._clock.now_ms() - opened_ms >= settings.redial_max_ms:
                     # The peer did not reject the stream, so start with the same address.

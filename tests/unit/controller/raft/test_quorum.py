@@ -559,6 +559,69 @@ def test_the_first_voter_stops_if_it_starts_a_new_cluster_with_its_old_list_and_
     scenario(1, story)
 
 
+def test_a_voter_goes_on_if_removed_voters_start_a_new_cluster_with_their_old_list_and_empty_disks():
+    async def story(cluster):
+        await asyncio.sleep(1)
+        # Only voter 3 can win the next election, because only it has the last entry.
+        if (first := await cluster.leader()).node_id != 3:
+            await cluster.kill(3 - first.node_id)
+            await first.propose(b"old", 1000)
+            await cluster.kill(first.node_id)
+            await cluster.start(3 - first.node_id)
+            await cluster.leader()
+            await cluster.start(first.node_id)
+        leader = await cluster.leader()
+        await leader.propose(b"old", 1000)
+        for remaining in ((1, 2, 3), (2, 3), (3,)):
+            await leader.change_voters({node_id: cluster.voters[node_id] for node_id in remaining}, 1000)
+        for node_id in cluster.voters:
+            await cluster.kill(node_id)
+        for node_id in (1, 2):
+            cluster.disks[node_id].wipe()
+            await cluster.start(node_id)
+        await (await cluster.leader()).propose(b"new", 1000)
+        await cluster.start(3)
+        await asyncio.sleep(5)
+        assert cluster.processes[3].failures == []
+        await cluster.processes[3].quorum.propose(b"more", 1000)
+        assert cluster.processes[3].machine.commands[0] == b"old"
+
+    scenario(3, story)
+
+
+def test_a_second_process_with_the_id_of_a_running_voter_is_refused(caplog):
+    async def story(cluster):
+        await grown_from_one(cluster)
+        leader = await cluster.leader()
+        twin = cluster.processes[4] = Process(3, {}, cluster.fabric, MemoryDisk(), Endpoint("other", 9003))
+        await twin.start()
+        twin.quorum.set_contacts({1: cluster.voters[1]})
+        for _ in range(1000):
+            await asyncio.sleep(0.01)
+            assert leader.announced_address(3) == Endpoint("host", 9003)
+
+    scenario(1, story)
+    assert caplog.text.count("controller 3 runs at host:9003, so the one at other:9003 is refused") == 1
+
+
+def test_a_controller_that_announces_an_unreachable_address_is_known_by_the_one_that_works():
+    async def main():
+        fabric, reachable = Fabric(), Endpoint("host", 9001)
+        first = Process(1, {1: reachable}, fabric, MemoryDisk(), Endpoint("127.0.0.1", 9001))
+        first.endpoint = reachable
+        second = Process(2, {}, fabric, MemoryDisk(), Endpoint("host", 9002))
+        for process in (first, second):
+            await process.start()
+        second.quorum.set_contacts({1: reachable})
+        await asyncio.sleep(1)
+        second.quorum.set_contacts({})
+        assert second.quorum.addresses()[1] == reachable
+        for process in (first, second):
+            await process.kill()
+
+    run(main)
+
+
 def test_a_controller_at_the_address_of_a_former_voter_is_not_taken_for_it():
     async def story(cluster):
         await grown_from_one(cluster)
