@@ -10,10 +10,12 @@ from collections.abc import Collection, Mapping
 from dataclasses import field
 from typing import Final
 
+from cluster.config.addresses import LOOPBACK_HOSTS, is_loopback
 from cluster.config.environment import read_environment
 from cluster.config.image_security import image_security, without_jaas_option
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.node import PROTOCOLS
+from cluster.config.quorum import BOOTSTRAP_SERVERS, VOTERS
 from cluster.config.values import ConfigError, did_you_mean
 from cluster.topic_names import is_legal_name
 from cluster.value_class import value_class
@@ -109,6 +111,7 @@ def container_settings(
             settings, settings.get("advertised.listeners") if derived else None
         )
     advertised = _advertised(settings, listeners, _own_host(settings) or hostname, is_kafka_config)
+    advertised = _with_controller(settings, listeners, advertised, hostname)
     if advertised != settings.get("advertised.listeners", ""):
         values["advertised.listeners"] = advertised
     security = image_security(environment, settings, *_protocols(settings, listeners), files or {})
@@ -127,12 +130,33 @@ def _listeners(settings: Mapping[str, str], advertised: str | None) -> str:
             found.append(f"{name}://0.0.0.0:{port}")
     if "controller" in roles:
         port = _own_voter(settings).rpartition(":")[2] or "9093"
-        controllers = settings.get("controller.quorum.voters") or settings.get(
-            "controller.quorum.bootstrap.servers", ""
-        )
-        is_single_controller = len(_split_commas(controllers)) < 2
-        found.append(f"{next(iter(names), 'CONTROLLER')}://{'127.0.0.1' if is_single_controller else '0.0.0.0'}:{port}")
+        host = "0.0.0.0" if _has_other_controllers(settings) else "127.0.0.1"
+        found.append(f"{next(iter(names), 'CONTROLLER')}://{host}:{port}")
     return ",".join(found)
+
+
+def _has_other_controllers(settings: Mapping[str, str]) -> bool:
+    if VOTERS in settings:
+        return len(_split_commas(settings[VOTERS])) > 1
+    advertised = _split_listeners(settings.get("advertised.listeners", ""))
+    own = {*LOOPBACK_HOSTS, "[::1]", *(host for _, host, _ in advertised)}
+    hosts = [text.rpartition(":")[0] for text in _split_commas(settings.get(BOOTSTRAP_SERVERS, ""))]
+    return len(hosts) > 1 or not own.issuperset(hosts)
+
+
+def _with_controller(settings: Mapping[str, str], listeners: str, advertised: str, hostname: str) -> str:
+    """Return `advertised`, with the container's host name for a controller that could not tell others its address."""
+    has_host = any(not is_loopback(host) for _, host, _ in _split_listeners(advertised))
+    if VOTERS in settings or has_host or not _has_other_controllers(settings):
+        return advertised
+    names = _split_commas(settings.get("controller.listener.names", "CONTROLLER").upper())
+    unadvertised = set(names) - {name.upper() for name, _, _ in _split_listeners(advertised)}
+    added = [
+        f"{name}://{hostname}:{port}"
+        for name, host, port in _split_listeners(listeners)
+        if name.upper() in unadvertised and host in ("", *_WILDCARD_HOSTS)
+    ]
+    return ",".join((*_split_commas(advertised), *added))
 
 
 def _own_voter(settings: Mapping[str, str]) -> str:

@@ -54,6 +54,31 @@ def listeners(config: NodeConfig) -> list[str]:
     ]
 
 
+@pytest.mark.parametrize(
+    ("servers", "bind", "announced"),
+    [
+        ("a:9093", "0.0.0.0:9093", "b:9093"),
+        ("a:9093,b:9093", "0.0.0.0:9093", "b:9093"),
+        ("localhost:9093", "127.0.0.1:9093", "localhost:9093"),
+        ("b:9093", "127.0.0.1:9093", "b:9093"),
+    ],
+)
+def test_a_controller_can_be_reached_if_its_bootstrap_servers_name_another(servers, bind, announced):
+    config = node(
+        KAFKA_PROCESS_ROLES="broker,controller",
+        KAFKA_ADVERTISED_LISTENERS="PLAINTEXT://b:9092",
+        KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=servers,
+    )
+    assert (str(config.controller_bind), str(config.controller_address)) == (bind, announced)
+
+
+@pytest.mark.parametrize("listeners", [{}, {"KAFKA_LISTENERS": "CONTROLLER://:9093"}])
+@pytest.mark.parametrize("servers", ["a:9093", "a:9093,b:9093"])
+def test_a_dedicated_controller_with_bootstrap_servers_announces_its_host_name(servers, listeners):
+    config = node(KAFKA_PROCESS_ROLES="controller", KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=servers, **listeners)
+    assert str(config.controller_address) == "c0ffee:9093"
+
+
 def test_an_unconfigured_container_advertises_localhost() -> None:
     config = node()
     assert listeners(config) == ["PLAINTEXT 0.0.0.0:9092 localhost:9092"]
