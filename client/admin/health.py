@@ -29,6 +29,8 @@ _UNCHECKED_REASONS: Final = {
 class ControllerState(StrEnum):
     ACTIVE = "active"
     STANDBY = "standby"
+    #: Up to date, but not a voter.
+    OBSERVING = "observing"
     CATCHING_UP = "catching up"
     DOWN = "down"
     #: The cluster does not report when its controllers last responded.
@@ -108,6 +110,14 @@ class Health:
             else [(voter, controller_state(voter, quorum)) for voter in quorum.voters]
         )
 
+    def observers(self) -> list[tuple[Voter, ControllerState]]:
+        """Return each controller that is not a voter, with its state."""
+        quorum = self.quorum
+        if isinstance(quorum, KafkaError):
+            return []
+        # Apache Kafka lists its brokers as observers too, but without an address.
+        return [(each, controller_state(each, quorum)) for each in quorum.observers if each.endpoint is not None]
+
     def leader_count(self, node_id: int) -> int:
         return sum(partition.leader_id == node_id for partition in self.partitions)
 
@@ -144,12 +154,9 @@ class Health:
 
     def warnings(self) -> list[str]:
         """Return one sentence for each thing that is not a problem yet, but will become one."""
-        observers = () if isinstance(self.quorum, KafkaError) else self.quorum.observers
-        # Apache Kafka lists its brokers as observers too, but without an address.
         return [
             f"controller {each.node_id} is not a voter: stop it, or run `blumfeld quorum add {each.node_id}`"
-            for each in observers
-            if each.endpoint is not None
+            for each, _ in self.observers()
         ] + [
             f"the disk of broker {node_id} is nearly full: {each.usable_bytes >> 20:,} MiB are left"
             for node_id, dirs in self.log_dirs.items()
@@ -231,7 +238,7 @@ def controller_state(voter: Voter, quorum: QuorumDescription) -> ControllerState
         return ControllerState.DOWN
     if voter.behind_ms is None or voter.behind_ms - voter.silent_ms > _CONTROLLER_LAG_MS_MAX:
         return ControllerState.CATCHING_UP
-    return ControllerState.STANDBY
+    return ControllerState.OBSERVING if voter in quorum.observers else ControllerState.STANDBY
 
 
 add_former_names(__name__)

@@ -33,6 +33,18 @@ def restart_advice(folder: Path) -> str | None:
     )
 
 
+def with_live_authorities(settings: dict[str, str], folder: Path) -> dict[str, str]:
+    """Replace the copy of `folder`'s certificate authorities in `settings` by their file, which `node add` extends."""
+    key, file = "ssl.truststore.certificates", folder.absolute() / "ca.pem"
+    try:
+        is_copy = settings.get(key, "").strip() == file.read_text().strip()
+    except (OSError, ValueError):
+        return settings
+    if not is_copy:
+        return settings
+    return {name: value for name, value in settings.items() if name != key} | {"ssl.truststore.location": str(file)}
+
+
 def has_own_cluster_file(folder: Path, user_id: int) -> bool:
     """Return whether `folder` contains a local cluster's file that this user owns.
 

@@ -9,7 +9,7 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
 from client.admin.admin import Admin
@@ -88,6 +88,9 @@ class Monitor:
             self._details.cancel()
             await asyncio.wait([self._details])
         await self._admin.close()
+
+    def set_bootstrap_servers(self, servers: tuple[Endpoint, ...]) -> None:
+        self._config = self._cluster.config = replace(self._config, bootstrap_servers=servers)
 
     def hurry(self) -> None:
         """Sample now, and more often for a few seconds, because a change is expected."""

@@ -68,7 +68,7 @@ class Snapshot:
     def nodes(self) -> list[NodeRow]:
         health = self.health
         brokers = {broker.node_id: broker for broker in (*health.cluster.brokers, *health.cluster.fenced)}
-        controllers = {voter.node_id: (voter, state) for voter, state in health.controllers()}
+        controllers = {voter.node_id: (voter, state) for voter, state in (*health.observers(), *health.controllers())}
         partitions, missing = health.partitions, health.missing_brokers
         leads = Counter(partition.leader_id for partition in partitions)
         holds = Counter(replica for partition in partitions for replica in partition.replicas)

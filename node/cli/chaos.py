@@ -94,6 +94,8 @@ def _run(
         injected = []
         try:
             for fault, node_id in each.faults:
+                if cluster.node(node_id).removal_marker_file.exists() or not cluster.node(node_id).directory.exists():
+                    continue
                 faults.apply(cluster, fault, node_id)
                 injected.append((REMEDIES[fault], node_id))
                 log(fault, node_id)
@@ -113,4 +115,4 @@ def _undo(cluster: LocalCluster, remedies: list[tuple[str, int]]) -> None:
         if remedy != "start":
             faults.apply(cluster, remedy, node_id)
     start_nodes(cluster, [cluster.node(node_id) for remedy, node_id in remedies if remedy == "start"])
-    cluster.save()
+    cluster.reloaded().save()

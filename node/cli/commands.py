@@ -291,7 +291,7 @@ def add(node_id: int | None, directory: Path) -> None:
     from node.local.cluster import load
     from node.local.resize import add_node
 
-    with reporting_errors("no node was added"):
+    with reporting_errors("the node cannot be added"):
         added = add_node(load(directory), node_id)
     click.echo(f"node {added} added; give it replicas with: blumfeld cluster balance --dir {directory}")
 

@@ -13,6 +13,7 @@ from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
 from client.monitor.monitor import Monitor
 from client.network.client import Cluster
 from node.console.load import LoadRunner
+from node.local.cluster import ClusterError, load
 
 #: The monitor stops when no page has asked for its data for this long.
 _IDLE_S: Final = 15.0
@@ -76,6 +77,21 @@ class Session:
                 self._is_current.clear()
                 self._viewed.clear()
                 await self._viewed.wait()
+            self._follow_local_nodes()
             await self.monitor.sample()
             self._is_current.set()
             await self.monitor.wait_for_next_sample()
+
+    def _follow_local_nodes(self) -> None:
+        """Bootstrap from the present nodes of a local cluster, as those known at the start may have been removed."""
+        if self.local_directory is None:
+            return
+        try:
+            servers = load(self.local_directory).bootstrap_servers
+        except (ClusterError, OSError):
+            return
+        if servers != self.bootstrap_servers:
+            self.bootstrap_servers = servers
+            self._config["bootstrap.servers"] = self._admin_config["bootstrap.servers"] = servers
+            self._cluster.config = client_config(self._admin_config)
+            self.monitor.set_bootstrap_servers(self._cluster.config.bootstrap_servers)

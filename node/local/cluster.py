@@ -72,6 +72,11 @@ class LocalNode:
         return self.directory / "paused"
 
     @property
+    def removal_marker_file(self) -> Path:
+        """`node remove` creates this file before it stops the node."""
+        return self.directory / "removed"
+
+    @property
     def pid(self) -> int | None:
         """The node's pid, which is also its process group id, or None if it is not running."""
         return node_lock.owner(self.directory / "data")
@@ -101,6 +106,13 @@ class LocalCluster:
                 return node
         ids = ", ".join(str(node.node_id) for node in self.nodes)
         raise ClusterError(f"there is no node {node_id} in {self.directory}; it has nodes {ids}")
+
+    def reloaded(self) -> "LocalCluster":
+        """Return the cluster with the nodes that it has now, as another process may have added or removed some."""
+        try:
+            return load(self.directory)
+        except (ClusterError, OSError):
+            return self
 
     def save(self) -> None:
         """Write cluster.json with the current pids."""

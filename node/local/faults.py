@@ -108,4 +108,4 @@ ACTIONS: Final[Mapping[str, Action]] = {
 def apply(cluster: LocalCluster, action: str, node_id: int) -> None:
     """Run one of ACTIONS and update cluster.json. Raises ClusterError and OSError."""
     ACTIONS[action].run(cluster, cluster.node(node_id))
-    cluster.save()
+    cluster.reloaded().save()

@@ -1,5 +1,7 @@
 """Adds nodes to a running local cluster and removes them. An interrupted command can be run again to finish."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
@@ -41,31 +43,47 @@ def add_node(cluster: LocalCluster, node_id: int | None) -> int:
     if all(node.node_id != node_id for node in cluster.nodes):
         cluster = _create_node(cluster, node_id)
     node = cluster.node(node_id)
-    if node.pid is None:
-        faults.apply(cluster, "start", node_id)
-    echo(f"node {node_id} is up at {HOST}:{node.port}")
-    failures.run(_change_voter(cluster, node_id, is_addition=True))
-    _save(cluster)
+    node.removal_marker_file.unlink(missing_ok=True)
+    with _advice_if_unfinished(cluster, node_id):
+        if node.pid is None:
+            faults.apply(cluster, "start", node_id)
+        echo(f"node {node_id} is up at {HOST}:{node.port}")
+        failures.run(_change_voter(cluster, node_id, is_addition=True))
+        _save(cluster.reloaded())
     return node_id
 
 
 def remove_node(cluster: LocalCluster, node_id: int, *, throttle: int, reduce_replicas: bool) -> LocalNode:
     """Move a node's replicas and its vote away, stop it, and return it. Its directory stays. Raises ClusterError."""
     node = cluster.node(node_id)
-    rest = replace(cluster, nodes=tuple(each for each in cluster.nodes if each is not node))
+    rest = _without(cluster, node)
     if not rest.nodes:
         raise ClusterError(f"node {node_id} is the only node; stop it with: blumfeld down --dir {cluster.directory}")
     failures.run(_check_voters_can_change(cluster))
 
     async def retire() -> None:
         await _change_voter(cluster, node_id, is_addition=False)
+        node.removal_marker_file.touch()
         if node.pid is not None:
             faults.stop(node)
 
     target = _target(rest)
     failures.run(moves.remove(target, node_id, throttle=throttle, reduce_replicas=reduce_replicas, retire=retire))
-    _save(rest)
+    _save(_without(cluster.reloaded(), node))
     return node
+
+
+def _without(cluster: LocalCluster, node: LocalNode) -> LocalCluster:
+    return replace(cluster, nodes=tuple(each for each in cluster.nodes if each.node_id != node.node_id))
+
+
+@contextmanager
+def _advice_if_unfinished(cluster: LocalCluster, node_id: int) -> Iterator[None]:
+    try:
+        yield
+    except BaseException:
+        echo(f"node {node_id} exists; to finish: blumfeld node add {node_id} --dir {cluster.directory}", err=True)
+        raise
 
 
 def _directory(cluster: LocalCluster, node_id: int) -> Path:

@@ -248,7 +248,9 @@ def _monitor(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQ
         received = signals.wait(60.0)
         for pid, code in reap():
             node = nodes.pop(pid, None)
-            if node is not None and node.pid is None:
+            if node is not None and node.removal_marker_file.exists():
+                click.echo(f"node {node.node_id} was stopped by `blumfeld node remove`")
+            elif node is not None and node.pid is None:
                 click.echo(
                     f"node {node.node_id} exited ({describe_exit(code)}); "
                     f"start it again with: blumfeld node start {node.node_id} --dir {cluster.directory}"
@@ -256,6 +258,6 @@ def _monitor(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQ
         if received in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             click.echo("stopping")
             stop_console(cluster)
-            for node_id in stop_all(cluster):
+            for node_id in stop_all(cluster.reloaded()):
                 click.echo(f"node {node_id} did not stop in time and was killed")
             return

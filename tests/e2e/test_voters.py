@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from blumfeld.sync import Admin
 from node.local.cluster import load
 from node.local.free_ports import free_ports
+from tests.e2e.consoles import Console
 from tests.e2e.harness import BLUMFELD, Cluster, Load, blumfeld, read_all, running_cluster, wait_for
 
 
@@ -152,6 +153,18 @@ def test_controllers_start_from_bootstrap_servers_and_a_broker_follows_while_all
         assert "before" in blumfeld("topic", "list", *broker).stdout
 
 
+def test_voters_that_all_have_new_addresses_find_each_other_through_the_bootstrap_servers(tmp_path):
+    with served_nodes(tmp_path) as nodes:
+        for _ in range(2):
+            for node_id, roles in ((1, "broker,controller"), (2, "controller")):
+                nodes.start(node_id, roles, nodes.bootstrap_servers(1, 2), "controller.quorum.auto.join.enable=true")
+            nodes.wait_for_quorum(1, [1, 2])
+            port = free_ports(6) - 1
+            for node_id in (1, 2):
+                nodes.kill(node_id)
+            nodes.port = port
+
+
 def test_extending_the_list_of_a_single_node_creates_no_second_cluster(tmp_path):
     with served_nodes(tmp_path) as nodes:
         both = "broker,controller"
@@ -169,3 +182,35 @@ def test_extending_the_list_of_a_single_node_creates_no_second_cluster(tmp_path)
         nodes.kill(1)
         nodes.wait_for_quorum(3, [1, 2, 3])
         assert "kept" in blumfeld("topic", "list", "-b", nodes.client_address(3)).stdout
+
+
+def test_a_foreground_up_and_its_console_follow_when_its_only_node_is_replaced(tmp_path):
+    options = ("--secure", "-n", "1", "--port", str(free_ports(2)), "--console-port=0")
+    directory = ("--dir", str(tmp_path))
+    with subprocess.Popen([*BLUMFELD, "up", *options, *directory], stdout=subprocess.PIPE, text=True) as up:
+        try:
+            console = Console(next(line for line in up.stdout if line.startswith("console:")))
+
+            def wait_for_nodes(*expected):
+                def is_shown():
+                    nodes = console.get("overview")["nodes"]
+                    found = tuple((each["id"], each.get("broker"), each.get("controller")) for each in nodes)
+                    return found == expected or None
+
+                wait_for(is_shown, f"the nodes {expected}")
+
+            wait_for_nodes((1, "in service", "active"))
+            blumfeld("node", "add", *directory)
+            blumfeld("quorum", "remove", "2", *directory)
+            wait_for_nodes((1, "in service", "active"), (2, "in service", "observing"))
+            assert "controller 2 is not a voter" in blumfeld("doctor", *directory).stdout
+            blumfeld("node", "add", "2", *directory)
+            blumfeld("node", "remove", "1", *directory)
+            wait_for_nodes((2, "in service", "active"))
+            assert console.get("status")["bootstrap_servers"] == load(tmp_path).bootstrap_servers
+            up.terminate()
+            assert "node 1 was stopped by `blumfeld node remove`" in up.stdout.read()
+            assert load(tmp_path).node(2).pid is None
+        finally:
+            up.terminate()
+            blumfeld("down", *directory)

@@ -28,6 +28,9 @@ def health_findings(health: Health) -> Iterator[Finding]:
 
 
 def _controller_findings(health: Health) -> Iterator[Finding]:
+    for observer, _ in health.observers():
+        advice = f"stop it, or run: blumfeld quorum add {observer.node_id}"
+        yield Finding(Severity.WARNING, "controllers", f"controller {observer.node_id} is not a voter", advice)
     states = [state for _, state in health.controllers()]
     working = sum(state not in (ControllerState.DOWN, ControllerState.CATCHING_UP) for state in states)
     if working == majority(len(states)):
