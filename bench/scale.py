@@ -48,7 +48,7 @@ from cluster.metadata.commands import (
 )
 from cluster.metadata.commands import NewTopic as NewTopicOf
 from cluster.metadata.delta import delta_of
-from cluster.metadata.features import SHARE_GROUPS_MIN_LEVEL
+from cluster.metadata.features import VOTER_CHANGES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import WatchUpdate
 from cluster.metadata.records import Listener
@@ -426,7 +426,7 @@ class Controller:
                 rack=None,
                 previous_broker_epoch=-1,
                 directory_id=Uuid(b"d" * 16),
-                feature_level_max=SHARE_GROUPS_MIN_LEVEL,
+                feature_level_max=VOTER_CHANGES_MIN_LEVEL,
             )
         )
         assert isinstance(result, BrokerRegistered)

@@ -1,6 +1,7 @@
 """The quorum's public interface, on an event loop with streams and waiting callers."""
 
 import asyncio
+import errno
 from collections.abc import Awaitable, Callable
 
 import pytest
@@ -634,6 +635,21 @@ def test_a_controller_at_the_address_of_a_former_voter_is_not_taken_for_it():
         assert states[3].silent_ms is None
         assert states[4].behind_ms < 200
         assert not process.quorum.is_joining
+
+    scenario(1, story)
+
+
+def test_a_voter_without_file_descriptors_verifies_its_files_later(caplog, monkeypatch):
+    def no_descriptors(*_arguments, **_options):
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    async def story(cluster):
+        leader = await cluster.leader()
+        await leader.propose(b"a", 1000)
+        monkeypatch.setattr(cluster.disks[1], "open", no_descriptors)
+        await asyncio.sleep(RaftSettings().scrub_interval_ms / 1000 + 1)
+        assert "verified later" in caplog.text
+        assert (await leader.propose(b"b", 1000))[1] == b"2"
 
     scenario(1, story)
 

@@ -60,6 +60,7 @@ class ImmediateController:
 @on_loop
 async def test_commands_that_an_older_controller_cannot_read_are_rejected() -> None:
     controller = ImmediateController()
+    controller.world = World(rules=4)
     controller.world.disable_newer_features()
     controller.world.do(replace(registration(1), feature_level_max=3))
     controller.submit = None
