@@ -1,9 +1,9 @@
 """Checks the batches of a backup before a leader appends them at their original offsets.
 
-The topic's settings do not apply: the batches were accepted once, and compaction may have changed them since. Records
-are not decoded, except for transaction markers, which the log itself reads.
+The topic's settings do not apply: the batches were accepted once, and compaction may have changed them since.
 """
 
+from itertools import islice
 from typing import Final
 
 from broker.log.partition_log import PartitionLog
@@ -11,17 +11,22 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
 from cluster.records.batch import BatchHeader
 from cluster.records.compression import CompressionType
-from cluster.records.record import decode_records, parse_end_txn_marker
+from cluster.records.record import decode_records, iterate_shapes, parse_end_txn_marker, records_payload
+from cluster.records.survey import survey_records
 
 #: Higher offsets would leave later appends too little room.
 _OFFSET_MAX: Final = 2**62
+#: Limits the memory for the headers of one request. The chunks of a restore have fewer batches.
+_BATCHES_MAX: Final = 2**16
 
 
 def check_restored(
     batches: bytearray, previous_end_offset: int, log_start_offset: int
 ) -> list[tuple[int, BatchHeader]]:
     """Return the position and header of each batch. Raises KafkaError unless all are sound and in order."""
-    checked = list(batch.iterate_batches(batches))
+    checked = list(islice(batch.iterate_batches(batches), _BATCHES_MAX + 1))
+    if len(checked) > _BATCHES_MAX:
+        raise KafkaError(ErrorCode.RECORD_LIST_TOO_LARGE, f"a request may restore at most {_BATCHES_MAX} batches")
     if not checked or previous_end_offset < 0 or log_start_offset < 0:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "a restore needs a batch, and offsets that are not negative")
     end_offset = previous_end_offset
@@ -36,10 +41,27 @@ def check_restored(
             raise KafkaError(
                 ErrorCode.INVALID_RECORD, f"the batch at offset {header.base_offset} is malformed or out of order"
             )
-        if header.is_control:
-            parse_end_txn_marker(decode_records(batches, header, position))
+        if header.record_count:
+            _check_records(batches, header, position)
         end_offset = header.next_offset
     return checked
+
+
+def _check_records(batches: bytearray, header: BatchHeader, position: int) -> None:
+    """Raise KafkaError unless consumers, compaction and recovery can decode the records."""
+    if header.is_control:
+        if header.record_count > 1:
+            raise KafkaError(ErrorCode.INVALID_RECORD, "a control batch must have exactly one control record")
+        parse_end_txn_marker(decode_records(batches, header, position))
+    payload = records_payload(batches, header, position)
+    if header.record_count == header.last_offset_delta + 1:
+        survey_records(payload, header.record_count)
+        return
+    previous = -1
+    for shape in iterate_shapes(payload, header.record_count):
+        if not previous < shape.offset_delta <= header.last_offset_delta:
+            raise KafkaError(ErrorCode.INVALID_RECORD, f"the records from offset {header.base_offset} are out of order")
+        previous = shape.offset_delta
 
 
 def count_stored(log: PartitionLog, checked: list[tuple[int, BatchHeader]], previous_end_offset: int) -> int:

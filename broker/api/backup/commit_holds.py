@@ -2,10 +2,12 @@
 
 The response waits until the commits that were accepted before are complete. While all brokers hold commits, every
 transaction is therefore committed in all of its partitions or in none. A backup reads the end offsets in that moment.
-Producers get a retriable error, and can go on writing and aborting. A hold expires by itself. Ending it succeeds only
-if it has lasted until then and no coordinator has moved.
+Writes and aborts go on. A commit waits instead of getting a retriable error, as clients limit their retries and back
+off between them. A hold expires by itself. Ending it succeeds only if it has lasted until then and no coordinator of
+any kind has moved, whose groups or transactions the backup could otherwise miss.
 """
 
+import asyncio
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
@@ -14,19 +16,17 @@ from broker.requests.registry import ApiTable, Handle, serves
 from broker.requests.responses import HandlerResult, RequestContext, await_response
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
-from cluster.seams import Clock
-from cluster.topic_names import TRANSACTION_STATE
-from cluster.wire.messages.backup import HOLD_COMMITS, HoldCommitsRequest, HoldCommitsResponse
+from cluster.seams import Clock, Timer
+from cluster.topic_names import INTERNAL_TOPICS
+from cluster.wire.messages.backup import HOLD_COMMITS, HOLD_MS_MAX, HoldCommitsRequest, HoldCommitsResponse
 from cluster.wire.messages.transactions import (
     END_TXN,
     LIST_TRANSACTIONS,
     EndTxnRequest,
-    EndTxnResponse,
     ListTransactionsRequest,
     ListTransactionsResponse,
 )
 
-HOLD_MS_MAX: Final = 10_000
 HOLDS_MAX: Final = 16
 _POLL_MS: Final = 5
 #: How often the coordinators are asked whether their transactions have ended.
@@ -36,8 +36,8 @@ _ENDING: Final = ("PrepareCommit", "PrepareAbort")
 
 
 class _Hold(NamedTuple):
-    until_ms: int
-    #: The leader epochs of the transaction log's partitions when the hold began.
+    expiry: Timer
+    #: The leader epochs of the internal topics' partitions when the hold began.
     coordinator_epochs: list[int]
 
 
@@ -46,19 +46,25 @@ class CommitHoldsApi:
         self._images = images
         self._clock = clock
         self._holds: dict[Uuid, _Hold] = {}
+        #: When the present series of overlapping holds must end.
+        self._until_ms = 0
+        self._released = asyncio.Event()
         self._list_transactions: Handle | None = None
 
     def install(self, table: ApiTable) -> None:
-        """Make the table's EndTxn, if it has one, reject commits during a hold. Call this before it is guarded."""
+        """Make the table's EndTxn, if it has one, delay commits during a hold. Call this before it is guarded."""
         end_txn = table.get(END_TXN.key)
         if end_txn is None:
             return
 
+        async def commit_later(request: EndTxnRequest, context: RequestContext) -> Any:
+            while self._holds:
+                await self._released.wait()
+            return await await_response(end_txn.handle(request, context))
+
         def handle(request: EndTxnRequest, context: RequestContext) -> HandlerResult[Any]:
-            if self._holds:
-                self._expire()
             if self._holds and request.committed:
-                return EndTxnResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+                return commit_later(request, context)
             return end_txn.handle(request, context)
 
         table[END_TXN.key] = replace(end_txn, handle=handle)
@@ -66,15 +72,20 @@ class CommitHoldsApi:
 
     @serves(HOLD_COMMITS, "0")
     def hold_commits(self, request: HoldCommitsRequest, context: RequestContext) -> HandlerResult[HoldCommitsResponse]:
-        self._expire()
         if request.duration_ms == 0:
             return self._end(request.hold_id)
         if not 0 < request.duration_ms <= HOLD_MS_MAX:
             return _error(ErrorCode.INVALID_REQUEST, f"commits can be held for at most {HOLD_MS_MAX} ms")
         if len(self._holds) >= HOLDS_MAX:
             return _error(ErrorCode.THROTTLING_QUOTA_EXCEEDED, f"{HOLDS_MAX} other backups are holding commits")
-        hold = _Hold(self._clock.now_ms() + request.duration_ms, self._coordinator_epochs())
-        self._holds.setdefault(request.hold_id, hold)
+        now_ms = self._clock.now_ms()
+        if not self._holds:
+            self._until_ms = now_ms + HOLD_MS_MAX
+            self._released.clear()
+        if request.hold_id not in self._holds:
+            until_ms = min(now_ms + request.duration_ms, self._until_ms)
+            timer = self._clock.call_later_ms(until_ms - now_ms, lambda: self._release(request.hold_id))
+            self._holds[request.hold_id] = _Hold(timer, self._coordinator_epochs())
         return self._wait_for_ending_transactions(context)
 
     async def _wait_for_ending_transactions(self, context: RequestContext) -> HoldCommitsResponse:
@@ -95,20 +106,24 @@ class CommitHoldsApi:
         return _error(ErrorCode.CONCURRENT_TRANSACTIONS, "a transaction is still waiting for its markers")
 
     def _end(self, hold_id: Uuid) -> HoldCommitsResponse:
-        hold = self._holds.pop(hold_id, None)
+        hold = self._holds.get(hold_id)
+        self._release(hold_id)
         if hold is None:
             return _error(ErrorCode.REQUEST_TIMED_OUT, "the hold on commits has expired")
         if hold.coordinator_epochs != self._coordinator_epochs():
-            return _error(ErrorCode.NOT_COORDINATOR, "a transaction coordinator moved while commits were held")
+            return _error(ErrorCode.NOT_COORDINATOR, "a coordinator moved while commits were held")
         return HoldCommitsResponse()
 
-    def _expire(self) -> None:
-        now_ms = self._clock.now_ms()
-        self._holds = {hold_id: hold for hold_id, hold in self._holds.items() if now_ms < hold.until_ms}
+    def _release(self, hold_id: Uuid) -> None:
+        hold = self._holds.pop(hold_id, None)
+        if hold is not None:
+            hold.expiry.cancel()
+        if not self._holds:
+            self._released.set()
 
     def _coordinator_epochs(self) -> list[int]:
-        topic = self._images.image.topic(TRANSACTION_STATE)
-        return [] if topic is None else [partition.leader_epoch for partition in topic.partitions]
+        topics = map(self._images.image.topic, sorted(INTERNAL_TOPICS))
+        return [partition.leader_epoch for topic in topics if topic is not None for partition in topic.partitions]
 
 
 def _error(code: ErrorCode, message: str) -> HoldCommitsResponse:

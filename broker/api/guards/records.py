@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from broker.api.guards.access import AccessControl
-from broker.api.guards.common import error_message_for, guarded, require_on_each, topic, topic_or_id
+from broker.api.guards.common import error_message_for, guarded, require_on_each, top_level_error, topic, topic_or_id
 from broker.requests.registry import Handle
 from broker.requests.responses import CloseConnection, HandlerResult, RequestContext
 from broker.security.authorizer import CLUSTER, Resource, Subject
@@ -14,6 +14,7 @@ from cluster.records.batch import FLAGS_AT, TRANSACTIONAL_BIT
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.topic_names import is_legal_name
 from cluster.wire.codec import records_view
+from cluster.wire.messages.backup import RestoreBatchesRequest
 from cluster.wire.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, FetchTopic, PartitionData
 from cluster.wire.messages.list_offsets import (
     EpochEndOffset,
@@ -251,3 +252,16 @@ def _legal_topic(image: MetadataImage, item: DescribeProducersTopic) -> Resource
 describe_producers: Final = require_on_each(
     AclOperation.READ, _legal_topic, "topics", "topics", _describe_producers_error
 )
+
+
+def restore_batches(
+    access: AccessControl, handle: Handle, request: RestoreBatchesRequest, context: RequestContext
+) -> HandlerResult[Any]:
+    """The request appends records and moves the log start offset, so it requires WRITE and DELETE on the topic."""
+    found = access.image.topics.get(request.topic_id)
+    if found is None:
+        return top_level_error(request, ErrorCode.UNKNOWN_TOPIC_ID)
+    for operation in (AclOperation.WRITE, AclOperation.DELETE):
+        if not access.allows(context, operation, (AclResourceType.TOPIC, found.name)):
+            return top_level_error(request, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    return handle(request, context)

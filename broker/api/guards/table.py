@@ -86,6 +86,8 @@ from cluster.wire.messages.transactions import (
 from cluster.wire.schema import Api
 
 _ALTER: Final = AclOperation.ALTER
+#: Kafka, too, shows stored credentials and hands out blocks of producer ids only with CLUSTER_ACTION.
+_BACKUP: Final = (require_on_cluster(_ALTER), require_on_cluster(AclOperation.CLUSTER_ACTION))
 _DESCRIBE: Final = AclOperation.DESCRIBE
 _READ_GROUP: Final = require(AclOperation.READ, AclResourceType.GROUP, "group_id")
 _WRITE_IN_TRANSACTION: Final = require(AclOperation.WRITE, AclResourceType.TRANSACTIONAL_ID, "transactional_id")
@@ -172,11 +174,11 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     REMOVE_RAFT_VOTER: (require_on_cluster(_ALTER),),
     UPDATE_FEATURES: (require_on_cluster(_ALTER),),
     UNREGISTER_BROKER: (require_on_cluster(_ALTER),),
-    # Backup and restore. Whoever may alter the cluster can grant themselves every other right.
-    backup.EXPORT_METADATA: (require_on_cluster(_ALTER),),
-    backup.HOLD_COMMITS: (require_on_cluster(_ALTER),),
-    backup.RESTORE_METADATA: (require_on_cluster(_ALTER),),
-    backup.RESTORE_BATCHES: (require_on_cluster(_ALTER),),
+    # Backup and restore.
+    backup.EXPORT_METADATA: _BACKUP,
+    backup.HOLD_COMMITS: _BACKUP,
+    backup.RESTORE_METADATA: _BACKUP,
+    backup.RESTORE_BATCHES: (*_BACKUP, records.restore_batches),
     # Users, ACLs and quotas.
     DESCRIBE_ACLS: (require_on_cluster(_DESCRIBE),),
     CREATE_ACLS: (require_on_cluster(_ALTER, error_responses.create_acls_error),),

@@ -22,6 +22,8 @@ class ExportMetadataResponse(Response, api=EXPORT_METADATA):
 
 
 HOLD_COMMITS = Api(21001, "HoldCommits", versions="0", flexible="0+")
+#: The longest that commits are held, also by overlapping holds. Kafka Streams gives a transaction 10 seconds.
+HOLD_MS_MAX = 4000
 
 
 class HoldCommitsRequest(Request["HoldCommitsResponse"], api=HOLD_COMMITS):

@@ -12,10 +12,12 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import MetadataSnapshot
-from cluster.records.batch import CONTROL_BIT, parse_header
-from cluster.records.record import assemble
-from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from cluster.records.batch import CONTROL_BIT, HEADER_SIZE, parse_header
+from cluster.records.record import assemble, build_empty_batch
+from cluster.security.acls import AclOperation, AclResourceType
+from cluster.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
 from cluster.wire.messages.backup import (
+    HOLD_MS_MAX,
     ExportMetadataRequest,
     HoldCommitsRequest,
     RestoreBatchesRequest,
@@ -30,9 +32,13 @@ from cluster.wire.messages.transactions import (
     ListTransactionsResponse,
 )
 from tests.fakes.clocks import ManualClock
+from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
 from tests.unit.broker.api.rig import Broker, cluster_image, commit, partition_image, topic_id
+from tests.unit.broker.network.wire_rig import on_loop
 from tests.unit.broker.replication.rig import Stream, content, image, replica
 from tests.unit.client.backup.rig import batch_at
+
+RECORD = batch_at(0, "a")[HEADER_SIZE:]
 
 
 def test_an_export_has_no_secret_of_the_nodes_but_tells_clusters_with_one_id_apart(tmp_path):
@@ -46,6 +52,25 @@ def test_an_export_has_no_secret_of_the_nodes_but_tells_clusters_with_one_id_apa
         assert [each.key for each in snapshot.configs] == ["message.max.bytes"]
         fingerprints.add(response.fingerprint)
     assert len(fingerprints) == 2
+
+
+@on_loop
+async def test_alter_on_the_cluster_neither_reads_credentials_nor_writes_records(tmp_path):
+    broker = GuardedBroker(tmp_path, ("t",))
+    await broker.start()
+    restore = RestoreBatchesRequest(topic_id=topic_id("t"))
+    requests = (ExportMetadataRequest(), RestoreMetadataRequest(), restore)
+
+    async def codes(operation, kind=AclResourceType.CLUSTER, name="kafka-cluster"):
+        rights.append(entry("alice", operation, kind, name))
+        broker.allow(*rights)
+        return [(await broker.answer("alice", request, 0)).error_code for request in requests]
+
+    rights, denied = [], ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    assert set(await codes(AclOperation.ALTER)) == {ErrorCode.CLUSTER_AUTHORIZATION_FAILED}
+    assert await codes(AclOperation.CLUSTER_ACTION) == [0, 0, denied]
+    assert await codes(AclOperation.WRITE, AclResourceType.TOPIC, "t") == [0, 0, denied]
+    assert denied not in await codes(AclOperation.DELETE, AclResourceType.TOPIC, "t")
 
 
 def test_malformed_credentials_are_rejected(tmp_path):
@@ -107,7 +132,13 @@ def test_a_repeated_request_appends_only_what_a_new_leader_lacks(pair, kept):
         (batch_at(1, "b") + batch_at(2, "damaged")[:-1] + b"\xff", 1),
         (batch_at(2**62, "too high"), 1),
         (assemble(parse_header(batch_at(1, "b"))._replace(attributes=CONTROL_BIT), b"no marker"), 1),
+        (assemble(parse_header(batch_at(1, "b")), b"no record"), 1),
+        (assemble(parse_header(batch_at(1, "b"))._replace(attributes=1), b"not gzip"), 1),
+        (assemble(parse_header(batch_at(1, "b"))._replace(last_offset_delta=5), b"no record"), 1),
+        (assemble(parse_header(batch_at(1, "b", "c"))._replace(last_offset_delta=5), RECORD * 2), 1),
+        (b"".join(build_empty_batch(offset, offset + 1, 0) for offset in range(1, 2**16 + 2)), 1),
     ],
+    ids=lambda value: str(len(value)) if isinstance(value, bytes | bytearray) else None,
 )
 def test_batches_that_do_not_continue_the_log_or_are_unsound_change_nothing(pair, batches, previous_end_offset):
     leader = pair[0]
@@ -141,27 +172,52 @@ class Coordinators(ManualClock):
         names = self.ending.pop(0) if len(self.ending) > 1 else self.ending[0]
         return ListTransactionsResponse(transaction_states=[ListedTransaction(transactional_id=each) for each in names])
 
-    def send(self, request):
+    async def ask(self, request):
         result = self._table[request.api.key].handle(request, RequestContext(0, "", "", ""))
-        return asyncio.run(await_response(result)).error_code
+        return (await await_response(result)).error_code
+
+    def send(self, request):
+        return asyncio.run(self.ask(request))
 
 
-def test_a_hold_rejects_commits_but_not_aborts_until_it_ends_or_expires():
-    broker, held = Coordinators(), ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    assert broker.send(HoldCommitsRequest(duration_ms=10_001)) == ErrorCode.INVALID_REQUEST
-    assert broker.send(HoldCommitsRequest(duration_ms=1000)) == 0
-    assert [broker.send(EndTxnRequest(committed=committed)) for committed in (True, False)] == [held, 0]
-    assert broker.send(HoldCommitsRequest()) == broker.send(EndTxnRequest(committed=True)) == 0
-    broker.send(HoldCommitsRequest(duration_ms=1000))
-    broker.advance(1000)
-    assert broker.send(EndTxnRequest(committed=True)) == 0
-    assert broker.send(HoldCommitsRequest()) == ErrorCode.REQUEST_TIMED_OUT
+async def is_waiting(task):
+    for _ in range(5):
+        await asyncio.sleep(0)
+    return not task.done()
 
 
-def test_a_hold_does_not_count_if_a_coordinator_moved():
+@on_loop
+async def test_a_hold_delays_commits_but_not_aborts_until_it_ends():
     broker = Coordinators()
+    assert await broker.ask(HoldCommitsRequest(duration_ms=HOLD_MS_MAX + 1)) == ErrorCode.INVALID_REQUEST
+    assert await broker.ask(HoldCommitsRequest(duration_ms=1000)) == 0
+    committing = asyncio.create_task(broker.ask(EndTxnRequest(committed=True)))
+    assert await broker.ask(EndTxnRequest(committed=False)) == 0
+    assert await is_waiting(committing)
+    assert await broker.ask(HoldCommitsRequest()) == await committing == 0
+
+
+@on_loop
+async def test_holds_that_overlap_and_are_never_ended_delay_a_commit_no_longer_than_the_limit():
+    broker, second = Coordinators(), Uuid(b"2" * 16)
+    await broker.ask(HoldCommitsRequest(duration_ms=1000))
+    committing = asyncio.create_task(broker.ask(EndTxnRequest(committed=True)))
+    broker.advance(999)
+    await broker.ask(HoldCommitsRequest(hold_id=second, duration_ms=HOLD_MS_MAX))
+    broker.advance(HOLD_MS_MAX - 1000)
+    assert await is_waiting(committing)
+    broker.advance(1)
+    assert not await is_waiting(committing)
+    assert await committing == 0
+    assert await broker.ask(HoldCommitsRequest(hold_id=second)) == ErrorCode.REQUEST_TIMED_OUT
+
+
+@pytest.mark.parametrize("topic", sorted(INTERNAL_TOPICS))
+def test_a_hold_does_not_count_if_a_coordinator_moved(topic):
+    broker = Coordinators()
+    broker.image = cluster_image({topic: [partition_image()]})
     broker.send(HoldCommitsRequest(duration_ms=1000))
-    broker.image = cluster_image({TRANSACTION_STATE: [partition_image(2, epoch=6)]})
+    broker.image = cluster_image({topic: [partition_image(2, epoch=6)]})
     assert broker.send(HoldCommitsRequest()) == ErrorCode.NOT_COORDINATOR
 
 
