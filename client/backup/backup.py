@@ -3,19 +3,30 @@
 If a log is compacted or truncated between the cut and its copy, the run takes another cut and copies what is new then.
 """
 
+import errno
 from collections.abc import Mapping
 from dataclasses import replace
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from client.admin.admin import ConfigResource, ResourceType
 from client.backup.calls import BackupAdmin
 from client.backup.cut import Cut, take_cut
 from client.backup.folder import Folder
-from client.backup.manifest import BackupError, Manifest, PartitionCopy, user_partitions, user_topics
+from client.backup.manifest import (
+    BackupError,
+    Manifest,
+    PartitionCopy,
+    only_partitions,
+    only_topics,
+    user_partitions,
+    user_topics,
+)
 from client.backup.partition_copier import PartitionCopier
 from client.backup.progress import Progress, work_through
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
+from cluster.storage import FULL
 
 _CUTS_MAX: Final = 10
 #: A copy of a compacted log below this size is not replaced just because it has grown.
@@ -24,33 +35,56 @@ _COMPACTED_BYTES_MIN: Final = 64 * 2**20
 _Copies = dict[TopicIdPartition, PartitionCopy]
 
 
+class DeletedTopics(NamedTuple):
+    """Topics of the previous backup that the cluster no longer has, and the folder that now holds them."""
+
+    topics: set[str]
+    path: Path
+
+
 class BackupResult(NamedTuple):
     manifest: Manifest
     #: The size of the files that this run added.
     copied_bytes: int
+    deleted: DeletedTopics | None
 
 
 async def back_up(admin: BackupAdmin, folder: Folder, progress: Progress, *, full: bool = False) -> BackupResult:
     """With `full`, no file of the previous backup is reused. Raises BackupError, KafkaError and OSError."""
     fingerprint, metadata = await admin.export_metadata()
+    await admin.check_releases()
     with folder.for_writing() as previous:
         if previous is not None and previous.fingerprint != fingerprint:
             raise BackupError(
                 f"{folder.path} holds the backup of another cluster, with the id {previous.metadata.cluster_id} "
                 f"(this one has {metadata.cluster_id}) -> choose a new folder"
             )
-        folder.remove_unused(previous)
         try:
             manifest = await _copy(admin, folder, progress, None if full else previous)
-        except BaseException:
-            folder.remove_unused(previous)
-            raise
-        if manifest.fingerprint != fingerprint:
-            raise BackupError("the bootstrap servers belong to more than one cluster -> name only one with -b")
-        folder.commit(manifest)
+            if manifest.fingerprint != fingerprint:
+                raise BackupError("the bootstrap servers belong to more than one cluster -> name only one with -b")
+            deleted = None if previous is None else _keep_deleted(folder, previous, manifest)
+            folder.commit(manifest)
+        except OSError as error:
+            if error.errno not in (*FULL, errno.EFBIG):
+                raise
+            kept = "" if previous is None else "; its previous backup is still usable"
+            raise BackupError(
+                f"cannot write to {folder.path}: {error.strerror}{kept} -> free some space, and run this again"
+            ) from None
     old = {file for copy in (previous.partitions.values() if previous else ()) for file in copy.files}
     new = (file for copy in manifest.partitions.values() for file in copy.files if file not in old)
-    return BackupResult(manifest, sum(file.size_bytes for file in new))
+    return BackupResult(manifest, sum(file.size_bytes for file in new), deleted)
+
+
+def _keep_deleted(folder: Folder, previous: Manifest, manifest: Manifest) -> DeletedTopics | None:
+    """The folder may hold the only copy of a topic that was deleted by mistake, so a run never removes one."""
+    names = {
+        name.topic
+        for key, name in user_partitions(previous.metadata)
+        if key not in manifest.partitions and previous.partitions[key].files
+    }
+    return DeletedTopics(names, folder.keep_deleted(only_topics(previous, names))) if names else None
 
 
 async def _copy(admin: BackupAdmin, folder: Folder, progress: Progress, previous: Manifest | None) -> Manifest:
@@ -135,11 +169,7 @@ def _manifest(cut: Cut, copies: _Copies) -> Manifest:
         key: replace(copies[key], first_size_bytes=copies[key].first_size_bytes or copies[key].size_bytes)
         for key, _ in user_partitions(cut.metadata)
     }
-    groups = {
-        group_id: replace(group, offsets=offsets)
-        for group_id, group in cut.groups.items()
-        if (offsets := {key: at for key, at in group.offsets.items() if key in cut.ends})
-    }
+    groups = only_partitions(cut.groups, cut.ends)
     return Manifest(
         fingerprint=cut.fingerprint, taken_ms=cut.taken_ms, metadata=cut.metadata, partitions=partitions, groups=groups
     )

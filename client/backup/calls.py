@@ -10,7 +10,7 @@ from client.backup.folder import CHUNK_BYTES
 from client.backup.manifest import BackupError, GroupOffsets
 from client.errors import failure
 from client.network.client import Cluster
-from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC
+from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Deadline
 from client.offsets import OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
@@ -46,20 +46,36 @@ class BackupAdmin(Admin):
     async def export_metadata(self, node_id: int | None = None) -> tuple[str, MetadataImage]:
         """Return the cluster's fingerprint, and its metadata without brokers."""
         deadline = self._cluster.deadline()
+        return await self._cluster.retrying(lambda: self._export(node_id, deadline), deadline)
+
+    async def _export(self, node_id: int | None, deadline: Deadline) -> tuple[str, MetadataImage]:
         try:
-            response = await self._cluster.retrying(
-                lambda: self._call(node_id, ExportMetadataRequest(), deadline), deadline
-            )
+            response = await self._call(node_id, ExportMetadataRequest(), deadline)
         except KafkaError as error:
             if error.code is ErrorCode.UNSUPPORTED_VERSION:
-                raise BackupError("backup and restore need Blumfeld 0.3 or later on every broker") from None
+                broker = "a broker" if node_id is None else f"broker {node_id}"
+                raise BackupError(
+                    f"{broker} is Apache Kafka or an earlier release: backup and restore need Blumfeld 0.3 or later "
+                    "on every broker -> upgrade first"
+                ) from None
             raise
         if response.error_code:
-            raise failure(response.error_code, "backup and restore need Alter on the cluster", response.error_message)
+            subject = "backup and restore need Alter and ClusterAction on the cluster"
+            raise failure(response.error_code, subject, response.error_message)
         try:
             return response.fingerprint, image_of(codec(MetadataSnapshot).decode(bytes(response.snapshot)))
         except ValueError as error:
             raise failure(ErrorCode.CORRUPT_MESSAGE, "the cluster's metadata", str(error)) from None
+
+    async def check_releases(self) -> None:
+        """Raise BackupError if a running broker lacks the APIs for backups."""
+
+        async def attempt() -> None:
+            for broker in (await self.describe_cluster()).brokers:
+                await self._export(broker.node_id, deadline)
+
+        deadline = self._cluster.deadline()
+        await self._cluster.retrying(attempt, deadline, _READ_RETRIABLE)
 
     async def hold_commits(self, node_ids: Collection[int], hold_id: Uuid, duration_ms: int, timeout_ms: int) -> None:
         """Begin a hold on these brokers, or end it if `duration_ms` is 0. All are asked even if one fails."""

@@ -19,11 +19,11 @@ from client.offsets import EARLIEST, LATEST, OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import MetadataImage
-from cluster.topic_names import TRANSACTION_STATE
+from cluster.topic_names import INTERNAL_TOPICS
+from cluster.wire.messages.backup import HOLD_MS_MAX
 
 #: How long commits may be held in the first attempt. The time doubles whenever it was too short.
 _HOLD_MS_FIRST: Final = 1000
-_HOLD_MS_MAX: Final = 8000
 _RELEASE_TIMEOUT_MS: Final = 2000
 _RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {ErrorCode.REQUEST_TIMED_OUT, ErrorCode.CONCURRENT_TRANSACTIONS}
 
@@ -53,6 +53,7 @@ async def take_cut(admin: BackupAdmin) -> Cut:
         await _offsets(admin, metadata, LATEST)
         await admin.list_groups()
         brokers = [broker.node_id for broker in (await admin.describe_cluster()).brokers]
+        _check_coordinators(metadata, brokers)
         began_ms = cluster.clock.now_ms()
         try:
             return await _read_during_hold(admin, brokers, hold_ms)
@@ -60,7 +61,7 @@ async def take_cut(admin: BackupAdmin) -> Cut:
             # Let producers commit for as long as they were held.
             pause_ms = min(cluster.clock.now_ms() - began_ms, hold_ms)
             if error.code is ErrorCode.REQUEST_TIMED_OUT:
-                hold_ms = min(2 * hold_ms, _HOLD_MS_MAX)
+                hold_ms = min(2 * hold_ms, HOLD_MS_MAX)
             raise
 
     return await cluster.retrying(attempt, cluster.deadline(), _RETRIABLE)
@@ -72,9 +73,7 @@ async def _read_during_hold(admin: BackupAdmin, brokers: Sequence[int], hold_ms:
         async with asyncio.timeout(hold_ms / 1000):
             await admin.hold_commits(brokers, hold_id, hold_ms, hold_ms)
             fingerprint, metadata = await admin.export_metadata(next(iter(brokers), None))
-            transactions = metadata.topic(TRANSACTION_STATE)
-            if transactions is not None and any(each.leader not in brokers for each in transactions.partitions):
-                raise failure(ErrorCode.COORDINATOR_NOT_AVAILABLE, TRANSACTION_STATE)
+            _check_coordinators(metadata, brokers)
             groups = await admin.all_group_offsets()
             ends = await _offsets(admin, metadata, LATEST)
     except (KafkaError, TimeoutError) as error:
@@ -87,6 +86,13 @@ async def _read_during_hold(admin: BackupAdmin, brokers: Sequence[int], hold_ms:
     await admin.hold_commits(brokers, hold_id, 0, _RELEASE_TIMEOUT_MS)
     starts = await _offsets(admin, metadata, EARLIEST)
     return Cut(fingerprint=fingerprint, taken_ms=taken_ms, metadata=metadata, groups=groups, ends=ends, starts=starts)
+
+
+def _check_coordinators(metadata: MetadataImage, brokers: Sequence[int]) -> None:
+    """A coordinator that is missing would not hold its commits, or its groups would be left out without an error."""
+    for topic in map(metadata.topic, sorted(INTERNAL_TOPICS)):
+        if topic is not None and any(each.leader not in brokers for each in topic.partitions):
+            raise failure(ErrorCode.COORDINATOR_NOT_AVAILABLE, topic.name, "a partition has no leader")
 
 
 async def _offsets(

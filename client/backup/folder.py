@@ -2,6 +2,7 @@
 
     FOLDER/manifest         see `manifest`
     FOLDER/batches/*.log    record batches in Kafka's format
+    FOLDER/deleted/TIME/    a folder like this one, with the topics that were deleted after the run at TIME
 
 A run adds batch files, syncs them, replaces the manifest, and only then removes the files that it no longer names. The
 manifest therefore always describes a complete backup.
@@ -12,8 +13,10 @@ import fcntl
 import hashlib
 import os
 import secrets
+import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
@@ -86,6 +89,7 @@ class Folder:
 
     def __init__(self, path: Path) -> None:
         self.path = path
+        self.deleted = path / "deleted"
         self._batches = path / _BATCHES
 
     @contextmanager
@@ -101,13 +105,31 @@ class Folder:
     @contextmanager
     def for_writing(self) -> Iterator[Manifest | None]:
         """Create the folder if necessary, lock it, and yield the manifest of its backup, if it has one."""
-        self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        _make_directory(self.path)
         with self._locked(fcntl.LOCK_EX):
             manifest = self._read_manifest()
-            if manifest is None and set(os.listdir(self.path)) - {_BATCHES, _NEW_MANIFEST, "lost+found"}:
+            if manifest is None and self._has_foreign_files():
                 raise BackupError(f"{self.path} has other files and no backup -> choose an empty or a new folder")
             self._batches.mkdir(mode=0o700, exist_ok=True)
-            yield manifest
+            try:
+                self._remove_unused(manifest)
+                yield manifest
+            except BaseException:
+                # The failure may have come before or after the manifest was replaced.
+                with suppress(OSError):
+                    self._remove_unused(self._read_manifest())
+                raise
+
+    def _has_foreign_files(self) -> bool:
+        """Return whether the folder has anything but what an unfinished first run leaves."""
+        names = set(os.listdir(self.path))
+        if _NEW_MANIFEST in names:
+            with (self.path / _NEW_MANIFEST).open("rb") as file:
+                if not MAGIC.startswith(file.read(len(MAGIC)).rstrip(b"\0")):
+                    return True
+        if _BATCHES in names and not all(map(BATCH_FILE_NAME.fullmatch, os.listdir(self._batches))):
+            return True
+        return bool(names - {_BATCHES, _NEW_MANIFEST, "lost+found"})
 
     @contextmanager
     def _locked(self, mode: int) -> Iterator[None]:
@@ -125,8 +147,7 @@ class Folder:
         path = self.path / _MANIFEST
         try:
             with path.open("rb") as file:
-                start = file.read(len(MAGIC))
-                return parse_manifest(start + file.read() if start == MAGIC else start)
+                return parse_manifest(file)
         except FileNotFoundError:
             return None
         except ValueError as error:
@@ -140,19 +161,31 @@ class Folder:
     def commit(self, manifest: Manifest) -> None:
         """Make `manifest`, whose files are synced, the folder's backup."""
         _sync_directory(self._batches)
-        (self.path / _NEW_MANIFEST).unlink(missing_ok=True)
         with _create(self.path / _NEW_MANIFEST) as file:
             file.write(render_manifest(manifest))
             file.flush()
             os.fsync(file.fileno())
         (self.path / _NEW_MANIFEST).replace(self.path / _MANIFEST)
-        _sync_directory(self.path)
-        self.remove_unused(manifest)
+        self._remove_unused(manifest)
 
-    def remove_unused(self, manifest: Manifest | None) -> None:
-        """Remove the batch files that `manifest` does not name."""
-        copies = () if manifest is None else manifest.partitions.values()
-        for name in set(os.listdir(self._batches)) - {file.name for copy in copies for file in copy.files}:
+    def keep_deleted(self, manifest: Manifest) -> Path:
+        """Make a backup of its own of `manifest`, whose files are in this folder, and return its path."""
+        taken = datetime.fromtimestamp(manifest.taken_ms // 1000, UTC)
+        kept = Folder(self.deleted / f"{taken:%Y%m%dT%H%M%S}.{manifest.taken_ms % 1000:03}Z")
+        with kept.for_writing():
+            for name in _file_names(manifest):
+                # A file that is missing here is reported when the kept backup is checked.
+                if (self._batches / name).exists() and not (kept._batches / name).exists():
+                    _link_or_copy(self._batches / name, kept._batches / name)
+            kept.commit(manifest)
+        return kept.path
+
+    def _remove_unused(self, manifest: Manifest | None) -> None:
+        """Remove the files that `manifest`, the folder's present one, does not name."""
+        # After a power loss, an earlier manifest must not come back without its files.
+        _sync_directory(self.path)
+        (self.path / _NEW_MANIFEST).unlink(missing_ok=True)
+        for name in set(os.listdir(self._batches)) - (set() if manifest is None else _file_names(manifest)):
             if BATCH_FILE_NAME.fullmatch(name):
                 (self._batches / name).unlink()
 
@@ -215,6 +248,29 @@ def _read_whole_batches(source: BinaryIO) -> bytes:
         return data
     source.seek(start + end)
     return data[:end]
+
+
+def _file_names(manifest: Manifest) -> set[str]:
+    return {file.name for copy in manifest.partitions.values() for file in copy.files}
+
+
+def _link_or_copy(source: Path, target: Path) -> None:
+    try:
+        os.link(source, target)
+    except OSError:
+        # Some file systems have no hard links.
+        with source.open("rb") as original, _create(target) as copy:
+            shutil.copyfileobj(original, copy)
+            copy.flush()
+            os.fsync(copy.fileno())
+
+
+def _make_directory(path: Path) -> None:
+    """Durably create `path` and its missing parents."""
+    for each in reversed((path, *path.parents)):
+        if not each.is_dir():
+            each.mkdir(mode=0o700, exist_ok=True)
+            _sync_directory(each.parent)
 
 
 def _create(path: Path) -> BinaryIO:

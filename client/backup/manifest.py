@@ -1,4 +1,4 @@
-"""The manifest of a backup: everything but the records, and the files that hold those. No I/O.
+"""The manifest of a backup: everything but the records, and the files that hold those.
 
 Its first line is `blumfeld-backup <format> <SHA-256 of the rest>`, and the rest is JSON.
 """
@@ -7,13 +7,15 @@ import base64
 import hashlib
 import json
 import re
-from collections.abc import Iterator, Mapping
-from dataclasses import asdict, dataclass, fields
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import asdict, dataclass, fields, replace
+from io import BufferedIOBase
 from typing import Any, Final, TypeVar
 
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicIdPartition, TopicPartition, format_uuid, parse_uuid
 from cluster.metadata.image import MetadataImage, TopicImage
+from cluster.metadata.records import ResourceType
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import MetadataSnapshot, image_of, snapshot_of
 from cluster.topic_names import INTERNAL_TOPICS
@@ -24,6 +26,7 @@ FORMAT: Final = 1
 MAGIC: Final = b"blumfeld-backup "
 BATCH_FILE_NAME: Final = re.compile(r"[0-9a-f]{24}\.log")
 _FIRST_LINE: Final = re.compile(MAGIC + rb"([0-9]{1,9}) ([0-9a-f]{64})\n")
+_FIRST_LINE_BYTES_MAX: Final = 100
 
 
 class BackupError(Exception):
@@ -94,6 +97,36 @@ def user_partitions(metadata: MetadataImage) -> Iterator[tuple[TopicIdPartition,
             yield TopicIdPartition(topic.topic_id, number), TopicPartition(topic.name, number)
 
 
+def only_topics(manifest: Manifest, names: Collection[str]) -> Manifest:
+    """Return the manifest without the other topics, their configs and their group offsets."""
+    metadata = manifest.metadata
+    topic_ids = {name: topic_id for name, topic_id in metadata.topic_ids.items() if name in names}
+    metadata = replace(
+        metadata,
+        topic_ids=topic_ids,
+        topics={topic_id: metadata.topics[topic_id] for topic_id in topic_ids.values()},
+        configs={
+            key: each for key, each in metadata.configs.items() if key[0] is not ResourceType.TOPIC or key[1] in names
+        },
+    )
+    partitions = dict(user_partitions(metadata))
+    return replace(
+        manifest,
+        metadata=metadata,
+        partitions={key: manifest.partitions[key] for key in partitions},
+        groups=only_partitions(manifest.groups, set(partitions.values())),
+    )
+
+
+def only_partitions(groups: Mapping[str, GroupOffsets], keys: Collection[TopicPartition]) -> dict[str, GroupOffsets]:
+    """Return the groups that have offsets in these partitions, with only those offsets."""
+    return {
+        group_id: replace(group, offsets=offsets)
+        for group_id, group in groups.items()
+        if (offsets := {key: at for key, at in group.offsets.items() if key in keys})
+    }
+
+
 def render_manifest(manifest: Manifest) -> bytes:
     content = {
         "fingerprint": manifest.fingerprint,
@@ -116,18 +149,21 @@ def render_manifest(manifest: Manifest) -> bytes:
     return b"%s%d %s\n%s" % (MAGIC, FORMAT, hashlib.sha256(body).hexdigest().encode(), body)
 
 
-def parse_manifest(data: bytes) -> Manifest:
-    """Raises ValueError, with the reason, unless `data` is a whole and consistent manifest."""
-    first_line = _FIRST_LINE.match(data)
+def parse_manifest(file: BufferedIOBase) -> Manifest:
+    """Raises ValueError, with the reason, unless `file` holds a whole and consistent manifest."""
+    first_line = _FIRST_LINE.match(file.readline(_FIRST_LINE_BYTES_MAX))
     if first_line is None:
         raise ValueError("it does not begin like a manifest")
     if int(first_line[1]) != FORMAT:
         raise ValueError(f"it has format {int(first_line[1])}, and this release reads format {FORMAT}")
-    body = data[first_line.end() :]
-    if hashlib.sha256(body).hexdigest().encode() != first_line[2]:
+    digest = hashlib.sha256()
+    while part := file.read(2**16):
+        digest.update(part)
+    if digest.hexdigest().encode() != first_line[2]:
         raise ValueError("its checksum does not match")
+    file.seek(first_line.end())
     try:
-        manifest = _manifest(json.loads(body))
+        manifest = _manifest(json.loads(file.read()))
     except (KeyError, TypeError, RecursionError) as error:
         raise ValueError(f"it is malformed ({type(error).__name__}: {error})") from None
     if manifest.partitions.keys() != {key for key, _ in user_partitions(manifest.metadata)}:

@@ -63,6 +63,7 @@ class Restore:
     async def prepare(self) -> None:
         """Check the cluster and the whole backup, without changing anything."""
         await self._check_is_new()
+        await self._admin.check_releases()
         await self._check_authorizer()
         self._plan_topics(len((await self._admin.describe_cluster()).brokers))
         await self._create_topics(validate_only=True)
@@ -136,8 +137,8 @@ class Restore:
             self.notes.append(f"aborted {count(len(producers), 'transaction')} that the backup found open")
         if expired:
             self.notes.append(
-                f"retention is about to delete whole partitions of {_some(expired)}, which are older than retention.ms "
-                "-> to keep them, restore with --set retention.ms=-1"
+                f"retention is about to delete whole partitions of {some_of(expired)}, which are older than "
+                "retention.ms -> to keep them, restore into a new cluster with --set retention.ms=-1"
             )
 
     # Topics and configs.
@@ -160,7 +161,7 @@ class Restore:
                 )
             )
         if reduced:
-            self.notes.append(f"reduced to {count(brokers, 'replica')}, one for each broker: {_some(reduced)}")
+            self.notes.append(f"reduced to {count(brokers, 'replica')}, one for each broker: {some_of(reduced)}")
 
     async def _create_topics(self, *, validate_only: bool = False) -> None:
         for topics in _in_requests(self._topics):
@@ -217,7 +218,7 @@ class Restore:
             ):
                 await self._admin.restore_metadata(credentials=some)
         if kept := existing & {each.user for each in credentials}:
-            self.notes.append(f"kept the passwords that the new cluster already had for: {_some(kept)}")
+            self.notes.append(f"kept the passwords that the new cluster already had for: {some_of(kept)}")
 
 
 def _in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
@@ -246,6 +247,6 @@ def _raise_first(errors: Iterable[KafkaError | None]) -> None:
             raise error
 
 
-def _some(names: set[str], shown: int = 5) -> str:
+def some_of(names: set[str], shown: int = 5) -> str:
     """List the first few names, and count the others."""
     return ", ".join(sorted(names)[:shown]) + (f" and {len(names) - shown:,} more" if len(names) > shown else "")

@@ -326,6 +326,35 @@ def assemble(header: BatchHeader, payload: Buffer) -> bytearray:
     return out
 
 
+def trim_batch(buffer: Buffer, header: BatchHeader, position: int, base_offset: int) -> bytearray:
+    """Return the batch at `position` without its offsets below `base_offset`, which must lie within it.
+
+    The other records keep their offsets, times and sequences. Raises the errors of `decode_records`.
+    """
+    shift = base_offset - header.base_offset
+    assert 0 <= shift <= header.last_offset_delta
+    payload = records_payload(buffer, header, position) if header.record_count else b""
+    kept, timestamps = bytearray(), []
+    shapes = iterate_shapes(payload, header.record_count)
+    for shape, (start, end) in zip(shapes, _iterate_spans(payload, header.record_count), strict=True):
+        if shape.offset_delta >= shift:
+            _, offset_at = decode_varint(payload, start + 1)
+            _, key_at = decode_varint(payload, offset_at)
+            body = b"".join((payload[start:offset_at], encode_varint(shape.offset_delta - shift), payload[key_at:end]))
+            kept += encode_varint(len(body)) + body
+            timestamps.append(header.base_timestamp + shape.timestamp_delta)
+    trimmed = header._replace(
+        base_offset=base_offset, last_offset_delta=header.last_offset_delta - shift, record_count=len(timestamps)
+    )
+    if header.base_sequence != batch.NO_SEQUENCE:
+        trimmed = trimmed._replace(base_sequence=header._replace(last_offset_delta=shift).last_sequence)
+    if not timestamps:
+        return assemble(trimmed._replace(attributes=header.attributes & ~batch.COMPRESSION_MASK), b"")
+    if header.timestamp_type is TimestampType.CREATE_TIME:
+        trimmed = trimmed._replace(max_timestamp=max(timestamps))
+    return assemble(trimmed, compress(CompressionType(header.compression), kept))
+
+
 def build_batch(
     records: Iterable[NewRecord],
     *,

@@ -198,7 +198,7 @@ class Source:
             blumfeld("topic", "delete", "again", "-b", cluster.bootstrap)
             cluster.create_topic("again", replicas=2)
             write(config, "again", range(1000, 1200), **IDEMPOTENT)
-            blumfeld(*command)
+            assert "has deleted again" in blumfeld(*command).stdout
             self.unchanged_run = blumfeld(*command).stdout
             self.bounds, self.settings = bounds(config, ALL), settings_of(config)
             # The restore aborts the open transaction, so readers must see what they see here after an abort.

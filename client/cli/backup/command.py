@@ -15,9 +15,9 @@ from client.cli.options import HELP_OPTIONS, Target, parse_assignments, target_o
 def backup(folder: Path, full: bool, check: bool, target: Target) -> None:
     """Copy a running cluster into FOLDER: topics, records, configs, group offsets, users, ACLs and quotas.
 
-    Another run copies only what is new, and drops what the cluster has deleted. The previous backup stays usable until
-    the new one is complete. Transactions cannot commit for a moment, while the end offsets are read. FOLDER holds
-    all records and the users' credentials, unencrypted; only you can read its files.
+    Another run copies only what is new. It drops deleted records, and moves deleted topics to FOLDER/deleted. The
+    previous backup stays usable until the new one is complete. Commits of transactions wait for a moment, while the end
+    offsets are read. FOLDER holds all records and the users' credentials, unencrypted; only you can read its files.
 
     \b
       blumfeld backup /mnt/backups/prod -b kafka-1:9092

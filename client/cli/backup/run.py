@@ -17,7 +17,7 @@ from client.backup.calls import BackupAdmin
 from client.backup.folder import Folder
 from client.backup.manifest import BackupError, Manifest, user_topics
 from client.backup.progress import Progress
-from client.backup.restore import Restore, RestoreOptions
+from client.backup.restore import Restore, RestoreOptions, some_of
 from client.backup.survey import survey_backup
 from client.cli.failures import CommandFailed
 from client.cli.options import Target
@@ -32,10 +32,15 @@ _LINE_INTERVAL_S: Final = 5
 
 
 async def backup(target: Target, path: Path, *, full: bool) -> None:
+    folder = Folder(path)
     async with _connected(target) as admin, _reporting() as progress:
-        manifest, copied_bytes = await back_up(admin, Folder(path), progress, full=full)
+        manifest, copied_bytes, deleted = await back_up(admin, folder, progress, full=full)
     echo(f"backed up {_describe(manifest)}")
     echo(f"copied {format_size(copied_bytes)} into {path}; it holds credentials and records, so keep it private")
+    if deleted is not None:
+        echo(f"the cluster has deleted {some_of(deleted.topics)}; the last copy is now the backup in {deleted.path}")
+    if any(folder.deleted.glob("*")):
+        echo(f"{folder.deleted} keeps the records of deleted topics until you remove it")
 
 
 async def check(path: Path) -> None:

@@ -52,6 +52,7 @@ class Rig(BackupAdmin):
         self.topic_id, self.cluster_id = Uuid(b"1" * 16), "first"
         self.config = {"cleanup.policy": "delete", "delete.retention.ms": "86400000"}
         self.before_fetch = lambda: None
+        self.other_topics = {}
         self.set_log(*batches, start=start)
 
     def set_log(self, *batches, start=0):
@@ -59,10 +60,11 @@ class Rig(BackupAdmin):
         epoch = max((header.leader_epoch for _, header in iterate_batches(b"".join(batches))), default=0)
         leading = partition_image(replicas=(1,), epoch=epoch)
         topic = TopicImage(topic_id=self.topic_id, name="t", partitions=(replace(leading, leader=2),))
-        image = replace(
-            cluster_image(), cluster_id=self.cluster_id, topics={self.topic_id: topic}, topic_ids={"t": self.topic_id}
-        )
-        self.broker = Broker(Path(tempfile.mkdtemp(dir=self._directory)), image)
+        image = cluster_image(self.other_topics)
+        topics, topic_ids = {**image.topics, self.topic_id: topic}, {**image.topic_ids, "t": self.topic_id}
+        image = replace(image, cluster_id=self.cluster_id, topics=topics, topic_ids=topic_ids)
+        self.directory = Path(tempfile.mkdtemp(dir=self._directory))
+        self.broker = Broker(self.directory, image)
         self.partition = self.broker.replicas.add("t", 0)
         if batches:
             self.partition.log.append_as_follower(b"".join(batches))
@@ -108,9 +110,9 @@ class Rig(BackupAdmin):
     def back_up(self, **options):
         return asyncio.run(back_up(self, Folder(self._directory / "backup"), Progress(), **options))
 
-    def restored(self):
+    def restored(self, path=None):
         """Return a new rig, into which the backup was restored."""
-        target, folder = Rig(self._directory), Folder(self._directory / "backup")
+        target, folder = Rig(self._directory), Folder(path or self._directory / "backup")
 
         async def restore():
             with folder.for_reading() as manifest:

@@ -1,16 +1,22 @@
 """A restored log equals the original, whatever happened to that between the runs and during them."""
 
+import asyncio
+import os
 import random
+import resource
 
 import pytest
 
-from client.backup import calls, folder, partition_copier
+from client.backup import calls, cut, folder, partition_copier
 from client.backup.backup import can_extend_compacted
 from client.backup.manifest import BackupError, BatchFile, PartitionCopy
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.records.batch import parse_header, stamp
+from cluster.records.compression import CompressionType
 from cluster.records.record import ControlType, EndTxnMarker, build_end_txn_marker
+from cluster.topic_names import CONSUMER_OFFSETS
+from tests.unit.broker.api.rig import partition_image
 from tests.unit.client.backup.rig import Rig, batch_at
 
 
@@ -51,6 +57,53 @@ def test_a_log_is_restored_with_its_offsets(tmp_path, batches, start):
     source = Rig(tmp_path, *batches, start=start)
     source.back_up()
     assert source.restored().visible() == source.visible()
+
+
+@pytest.mark.parametrize("compression", CompressionType)
+def test_a_log_start_within_a_batch_needs_no_checkpoint_after_a_restore(tmp_path, compression):
+    producer = {"producer_id": 7, "producer_epoch": 0, "base_sequence": 2**31 - 2}
+    source = Rig(tmp_path, batch_at(0, *map(str, range(200)), compression=compression, **producer), start=150)
+    source.back_up()
+    restored = source.restored()
+    assert restored.visible() == source.visible()
+    # A log without a checkpoint starts where its first segment does.
+    assert [int(path.stem) for path in restored.directory.rglob("*.log")] == [150]
+    assert restored.partition.log.producers.next_sequence(7, 0) == 198
+
+
+@pytest.mark.parametrize("has_links", [True, False])
+def test_the_records_of_a_deleted_topic_stay_in_a_backup_of_their_own(tmp_path, monkeypatch, has_links):
+    def refuse(*_):
+        raise PermissionError
+
+    if not has_links:
+        monkeypatch.setattr(os, "link", refuse)
+    source = Rig(tmp_path, *numbered(0, 9))
+    assert source.back_up().deleted is None
+    expected, source.topic_id = source.visible(), Uuid(b"2" * 16)
+    source.set_log(batch_at(0, "new"))
+    deleted = source.back_up().deleted
+    assert source.back_up(full=True).deleted is None
+    assert (deleted.topics, source.restored(deleted.path).visible()) == ({"t"}, expected)
+    assert source.restored().visible() == source.visible()
+    assert not any(path.stat().st_mode & 0o077 for path in (tmp_path / "backup").rglob("*"))
+
+
+def test_a_full_disk_leaves_the_previous_backup_and_no_new_files(tmp_path):
+    source = Rig(tmp_path, *numbered(0, 2))
+    source.back_up()
+    expected, before = source.visible(), set((tmp_path / "backup").rglob("*"))
+    source.set_log(*numbered(0, 3))
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    # No room for the batch, and then none for the manifest.
+    for size_bytes in (10, 200):
+        resource.setrlimit(resource.RLIMIT_FSIZE, (size_bytes, limits[1]))
+        try:
+            with pytest.raises(BackupError, match="cannot write"):
+                source.back_up()
+        finally:
+            resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+        assert (source.restored().visible(), set((tmp_path / "backup").rglob("*"))) == (expected, before)
 
 
 def test_a_later_run_copies_only_new_batches_and_drops_deleted_files(tmp_path):
@@ -194,3 +247,11 @@ def test_the_folder_of_another_cluster_is_refused_and_left_alone(tmp_path):
     with pytest.raises(BackupError, match="another cluster"):
         source.back_up()
     assert source.restored().visible() == expected
+
+
+def test_no_cut_is_taken_while_the_offsets_of_some_groups_have_no_coordinator(tmp_path):
+    source = Rig(tmp_path)
+    source.other_topics = {CONSUMER_OFFSETS: [partition_image(-1)]}
+    source.set_log()
+    with pytest.raises(KafkaError, match=CONSUMER_OFFSETS):
+        asyncio.run(cut._read_during_hold(source, [1], 1000))

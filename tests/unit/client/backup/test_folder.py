@@ -3,7 +3,10 @@
 import asyncio
 import hashlib
 import json
+import os
 import random
+import tracemalloc
+from io import BytesIO
 
 import pytest
 
@@ -99,9 +102,9 @@ def test_a_malformed_manifest_with_a_right_checksum_causes_nothing_but_a_refusal
 
 def test_a_manifest_survives_a_round_trip_and_a_later_format_is_named(path):
     data = (path / "manifest").read_bytes()
-    assert render_manifest(parse_manifest(data)) == data
+    assert render_manifest(parse_manifest(BytesIO(data))) == data
     with pytest.raises(ValueError, match="format 2"):
-        parse_manifest(data.replace(b"backup 1", b"backup 2"))
+        parse_manifest(BytesIO(data.replace(b"backup 1", b"backup 2")))
 
 
 def test_a_folder_in_use_or_with_other_files_is_refused(path, tmp_path):
@@ -109,3 +112,24 @@ def test_a_folder_in_use_or_with_other_files_is_refused(path, tmp_path):
         pass
     with pytest.raises(BackupError, match="other files"), Folder(tmp_path).for_writing():
         pass
+
+
+@pytest.mark.parametrize("name", ["manifest", "manifest.tmp", "batches/notes.log"])
+def test_a_folder_with_a_foreign_file_is_refused_whatever_its_name(tmp_path, name):
+    file = tmp_path / "backup" / name
+    file.parent.mkdir(parents=True)
+    file.write_text("somebody's notes")
+    with pytest.raises(BackupError):
+        Rig(tmp_path).back_up()
+    assert file.read_text() == "somebody's notes"
+
+
+def test_a_manifest_that_has_grown_is_refused_without_being_held_in_memory(path):
+    os.truncate(path / "manifest", 32 * 2**20)
+    tracemalloc.start()
+    try:
+        with pytest.raises(BackupError, match="checksum"):
+            check(path)
+        assert tracemalloc.get_traced_memory()[1] < 8 * 2**20
+    finally:
+        tracemalloc.stop()
