@@ -77,18 +77,25 @@ class BackupAdmin(Admin):
         deadline = self._cluster.deadline()
         await self._cluster.retrying(attempt, deadline, _READ_RETRIABLE)
 
-    async def hold_commits(self, node_ids: Collection[int], hold_id: Uuid, duration_ms: int, timeout_ms: int) -> None:
-        """Begin a hold on these brokers, or end it if `duration_ms` is 0. All are asked even if one fails."""
-        deadline = self._cluster.deadline(timeout_ms)
+    async def hold_commits(
+        self, node_ids: Collection[int], hold_id: Uuid, duration_ms: int, timeout_ms: int
+    ) -> int | None:
+        """Begin a hold on these brokers, or end it if `duration_ms` is 0. All are asked even if one fails.
+
+        Return the broker with the newest metadata, which has every topic that a transaction has committed in.
+        """
+        deadline, offsets = self._cluster.deadline(timeout_ms), dict[int, int]()
 
         async def hold(node_id: int) -> None:
             response = await self._call(node_id, HoldCommitsRequest(hold_id=hold_id, duration_ms=duration_ms), deadline)
             if response.error_code:
                 raise failure(response.error_code, f"broker {node_id}", response.error_message)
+            offsets[node_id] = response.metadata_offset
 
         for result in await asyncio.gather(*map(hold, node_ids), return_exceptions=True):
             if result is not None:
                 raise result
+        return max(offsets, key=offsets.__getitem__, default=None)
 
     async def offsets_at(
         self, partitions: Iterable[TopicPartition], timestamp: int

@@ -71,8 +71,8 @@ async def _read_during_hold(admin: BackupAdmin, brokers: Sequence[int], hold_ms:
     hold_id, taken_ms = admin.cluster.rng.uuid(), admin.cluster.clock.wall_ms()
     try:
         async with asyncio.timeout(hold_ms / 1000):
-            await admin.hold_commits(brokers, hold_id, hold_ms, hold_ms)
-            fingerprint, metadata = await admin.export_metadata(next(iter(brokers), None))
+            newest = await admin.hold_commits(brokers, hold_id, hold_ms, hold_ms)
+            fingerprint, metadata = await admin.export_metadata(newest)
             _check_coordinators(metadata, brokers)
             groups = await admin.all_group_offsets()
             ends = await _offsets(admin, metadata, LATEST)

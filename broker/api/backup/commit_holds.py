@@ -91,7 +91,7 @@ class CommitHoldsApi:
     async def _wait_for_ending_transactions(self, context: RequestContext) -> HoldCommitsResponse:
         """Wait until each transactional id has been seen in a state other than ending. It cannot commit afterwards."""
         if self._list_transactions is None:
-            return HoldCommitsResponse()
+            return HoldCommitsResponse(metadata_offset=self._images.image.offset)
         ending: set[str] | None = None
         for _ in range(_POLLS_MAX):
             request = ListTransactionsRequest(state_filters=_ENDING)
@@ -101,7 +101,7 @@ class CommitHoldsApi:
             names = {each.transactional_id for each in listed.transaction_states}
             ending = names if ending is None else ending & names
             if not ending:
-                return HoldCommitsResponse()
+                return HoldCommitsResponse(metadata_offset=self._images.image.offset)
             await self._clock.sleep_ms(_POLL_MS)
         return _error(ErrorCode.CONCURRENT_TRANSACTIONS, "a transaction is still waiting for its markers")
 

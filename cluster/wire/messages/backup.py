@@ -35,6 +35,8 @@ class HoldCommitsRequest(Request["HoldCommitsResponse"], api=HOLD_COMMITS):
 class HoldCommitsResponse(Response, api=HOLD_COMMITS):
     error_code: int16 = field("0+")
     error_message: str | None = field("0+", nullable="0+")
+    # How far the broker has applied the metadata log, once the hold has begun.
+    metadata_offset: int64 = field("0+", default=-1)
 
 
 RESTORE_METADATA = Api(21002, "RestoreMetadata", versions="0", flexible="0+")

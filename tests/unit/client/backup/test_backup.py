@@ -4,20 +4,22 @@ import asyncio
 import os
 import random
 import resource
+from dataclasses import replace
 
 import pytest
 
 from client.backup import calls, cut, folder, partition_copier
 from client.backup.backup import can_extend_compacted
 from client.backup.manifest import BackupError, BatchFile, PartitionCopy
+from client.offsets import LATEST
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
-from cluster.records.batch import parse_header, stamp
+from cluster.records.batch import HEADER_SIZE, parse_header, stamp
 from cluster.records.compression import CompressionType
-from cluster.records.record import ControlType, EndTxnMarker, build_end_txn_marker
+from cluster.records.record import ControlType, EndTxnMarker, assemble, build_end_txn_marker
 from cluster.topic_names import CONSUMER_OFFSETS
 from tests.unit.broker.api.rig import partition_image
-from tests.unit.client.backup.rig import Rig, batch_at
+from tests.unit.client.backup.rig import KEY, Rig, batch_at
 
 
 @pytest.fixture(autouse=True)
@@ -29,6 +31,11 @@ def small_chunks(monkeypatch):
 
 def numbered(first, end, epoch=0):
     return [batch_at(offset, f"{offset} of {epoch}", epoch=epoch) for offset in range(first, end)]
+
+
+def compacted(batch, last_offset_delta):
+    """Return the batch as if compaction had removed records from its end."""
+    return bytes(assemble(parse_header(batch)._replace(last_offset_delta=last_offset_delta), batch[HEADER_SIZE:]))
 
 
 def once(action):
@@ -50,8 +57,20 @@ def files(tmp_path):
         ([batch_at(0, "a", "b", "c"), batch_at(3, "d", "e" * 500)], 4),
         ([batch_at(5, "a"), batch_at(9, "b", epoch=3), batch_at(2**33, "c", epoch=7)], 0),
         ([batch_at(2**33, "a")], 0),
+        ([compacted(batch_at(0, "a", "b"), 5)], 1),
+        ([compacted(batch_at(0, "a", "b", compression=CompressionType.GZIP), 5), batch_at(6, "c")], 3),
     ],
-    ids=["empty", "plain", "start deleted", "all deleted", "start within a batch", "gaps", "a huge first gap"],
+    ids=[
+        "empty",
+        "plain",
+        "start deleted",
+        "all deleted",
+        "start within a batch",
+        "gaps",
+        "a huge first gap",
+        "start within a compacted batch",
+        "start after its last record",
+    ],
 )
 def test_a_log_is_restored_with_its_offsets(tmp_path, batches, start):
     source = Rig(tmp_path, *batches, start=start)
@@ -255,3 +274,17 @@ def test_no_cut_is_taken_while_the_offsets_of_some_groups_have_no_coordinator(tm
     source.set_log()
     with pytest.raises(KafkaError, match=CONSUMER_OFFSETS):
         asyncio.run(cut._read_during_hold(source, [1], 1000))
+
+
+def test_the_metadata_of_a_cut_is_not_that_of_a_broker_that_lags(tmp_path):
+    """It could lack a topic in which a transaction has committed."""
+
+    class TwoBrokers(Rig):
+        async def _call(self, node_id, request, deadline):
+            return await (lagging if node_id == 1 else self).call(request)
+
+    lagging, source = Rig(tmp_path), TwoBrokers(tmp_path)
+    lagging.broker.controller.image = replace(lagging.broker.controller.image, topics={}, topic_ids={}, offset=-1)
+    source.broker.controller.image = replace(source.broker.controller.image, offset=7)
+    source.list_offsets = lambda wanted: Rig.list_offsets(source, {KEY: LATEST})
+    assert "t" in asyncio.run(cut._read_during_hold(source, [1, 2], 1000)).metadata.topic_ids
