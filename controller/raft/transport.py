@@ -79,8 +79,8 @@ class _Inbox:
         self.founding_id = b""
         #: None if the peer runs a release that sends no greeting.
         self.greeting: Greeting | None = None
-        #: Schedules the warnings about another process with this peer's id.
-        self.duplicates = WarningSchedule()
+        #: Schedules the warnings about refused streams.
+        self.refusals = WarningSchedule()
 
 
 class StreamTransport:
@@ -292,18 +292,21 @@ class StreamTransport:
                     return None
                 del self._inboxes[idle[0]]
             self._inboxes[peer] = _Inbox()
-        inbox, present = self._inboxes[peer], self.announced_address(peer)
-        claimed = Endpoint(first.greeting.host, first.greeting.port)
-        if first.HasField("greeting") and present not in (None, claimed):
-            # If the peer has moved, its old stream breaks within seconds, and a later attempt succeeds.
-            if inbox.duplicates.due(True, self._clock.now_ms()) is not None:
-                log.error(
-                    "raft: controller %d runs at %s, so the one at %s is refused: give that one its own node.id",
-                    *(peer, present, claimed),
-                )
+        inbox, refusal = self._inboxes[peer], self._refusal(peer, first)
+        if inbox.refusals.due(refusal is not None, self._clock.now_ms()) is not None:
+            log.error("raft: a stream of controller %d is refused: %s", peer, refusal)
+        return inbox if refusal is None else None
+
+    def _refusal(self, peer: int, first: Frame) -> str | None:
+        """Return why a stream that starts with `first` would endanger the quorum, or None."""
+        if not first.HasField("greeting"):
+            # It would count majorities among the voters of its configuration.
+            return "it runs a release without kraft.version=1: upgrade it" if self._voters.index else None
+        present, claimed = self.announced_address(peer), Endpoint(first.greeting.host, first.greeting.port)
+        if present in (None, claimed):
             return None
-        inbox.duplicates.due(False, self._clock.now_ms())
-        return inbox
+        # If the peer has moved, its old stream breaks within seconds, and a later attempt succeeds.
+        return f"a process at {claimed} claims its id, but it runs at {present}: give each node its own node.id"
 
     async def _read(self, peer: int, inbox: _Inbox, stream: Stream, frame: Frame) -> None:
         """Replace the stream of `inbox`, and report `frame` and all later ones until the stream ends."""

@@ -602,7 +602,24 @@ def test_a_second_process_with_the_id_of_a_running_voter_is_refused(caplog):
             assert leader.announced_address(3) == Endpoint("host", 9003)
 
     scenario(1, story)
-    assert caplog.text.count("controller 3 runs at host:9003, so the one at other:9003 is refused") == 1
+    assert caplog.text.count("controller 3 is refused: a process at other:9003 claims its id") == 1
+
+
+def test_a_release_that_ignores_the_stored_voters_is_refused_once_there_are_any(caplog):
+    async def story(cluster):
+        await grown_from_one(cluster)
+        await cluster.kill(3)
+        leader = await cluster.leader()
+        term = leader.term
+        without_greeting = Frame(messages=[Message(append_entries=AppendEntries(term=99))])
+        for _ in range(10):
+            stream = await MemoryNet(voter_name(3), cluster.fabric).open(cluster.voters[1], METHOD, 1000)
+            await stream.send(without_greeting.SerializeToString())
+            await asyncio.sleep(1)
+        assert leader.term == term
+
+    scenario(1, story)
+    assert caplog.text.count("controller 3 is refused: it runs a release") == 1
 
 
 def test_a_controller_that_announces_an_unreachable_address_is_known_by_the_one_that_works():
