@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from client.admin.calls import AdminCalls
-from client.errors import failure
+from client.errors import ClientError, failure
 from client.network.retry import Deadline
 from cluster.config.addresses import parse_endpoint
 from cluster.config.values import ConfigError
@@ -123,6 +123,9 @@ class QuorumAdmin(AdminCalls):
             nonlocal attempts
             attempts += 1
             response = await self._call(None, request(), deadline)
+            if response.error_code == ErrorCode.UNSUPPORTED_VERSION and response.error_message:
+                # The feature is off, so the usual advice about the broker's version does not apply.
+                raise ClientError(ErrorCode.UNSUPPORTED_VERSION, response.error_message, subject=_SUBJECT)
             if response.error_code != ErrorCode.NONE and not (attempts > 1 and response.error_code == already_done):
                 raise failure(response.error_code, _SUBJECT, response.error_message)
 

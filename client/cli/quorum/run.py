@@ -23,7 +23,7 @@ async def status(target: Target, style: str) -> None:
         for each in group
     ]
     echo(f"{describe_size(quorum)}; controller {quorum.leader_id} is active in epoch {quorum.epoch}")
-    echo(table(("CONTROLLER", "ROLE", "ADDRESS", "STATE", "LAG"), rows))
+    echo(table(("NODE", "ROLE", "ADDRESS", "STATE", "LAG"), rows))
 
 
 async def add(target: Target, controller: int, listener: str | None) -> None:
