@@ -5,7 +5,7 @@ from collections import Counter
 from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from tests.e2e.harness import Load, blumfeld, running_cluster, wait_for
+from tests.e2e.harness import Load, blumfeld, read_all, running_cluster, wait_for
 
 SETTINGS = {
     "blumfeld.balance.enable": "true",
@@ -83,5 +83,6 @@ def test_brokers_are_replaced_and_filled_and_an_unclean_election_takes_the_longe
         assert "all from offset 2 on: broker 4 is down" in shown
         assert "at least 1 offset, if group 'billing'" in shown
         blumfeld("topic", "elect", "u", "--unclean", *target)
-        assert cluster.leader("u") == 5
+        # The leadership returns to broker 1 as soon as it has caught up, so only the records show who was elected.
+        assert len(read_all(cluster.bootstrap, "u", 1)[0]) == 2
         assert "its log ends at offset 1" in blumfeld("explain", "u", *target).stdout
