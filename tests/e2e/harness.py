@@ -27,7 +27,11 @@ BLUMFELD = (sys.executable, "-P", "-m", "node.main")
 
 def blumfeld(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
     """Run the command line and wait for it."""
-    return subprocess.run([*BLUMFELD, *arguments], capture_output=True, text=True, check=check, timeout=90)
+    try:
+        return subprocess.run([*BLUMFELD, *arguments], capture_output=True, text=True, check=check, timeout=90)
+    except subprocess.CalledProcessError as error:
+        error.add_note(error.stdout + error.stderr)
+        raise
 
 
 @contextmanager

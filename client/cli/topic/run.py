@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from client.admin.admin import (
+    HIGH_WATERMARK,
     Admin,
     AlterOperation,
     ConfigChange,
@@ -23,7 +24,7 @@ from client.cli.failures import fail_on_errors
 from client.cli.offset_search import offsets_at
 from client.cli.options import Target
 from client.cli.output import as_json, count, join_ids, table
-from client.cli.position import Position
+from client.cli.position import End, Position
 from client.cli.terminal import echo
 from client.cli.topic import view as topic_view
 from client.cli.topic.guarantee import Controllers
@@ -190,11 +191,13 @@ async def delete_records(target: Target, name: str, partitions: Sequence[int], p
         await admin.open(target.timeout_ms)
         topic = await require_topic(admin, name, partitions)
         topic_partitions = [TopicPartition(name, number) for number in partitions or topic.partitions]
-        ends = {
-            each: _offset_of(lookup)
-            for each, lookup in (await admin.list_offsets(dict.fromkeys(topic_partitions, LATEST))).items()
-        }
-        before = await offsets_at(_AdminOffsets(admin), position, ends)
+        if isinstance(position, End):
+            # On full disks a new leader withholds the end offset, because its followers cannot catch up.
+            before = dict.fromkeys(topic_partitions, HIGH_WATERMARK)
+        else:
+            lookups = await admin.list_offsets(dict.fromkeys(topic_partitions, LATEST))
+            ends = {each: _offset_of(lookup) for each, lookup in lookups.items()}
+            before = await offsets_at(_AdminOffsets(admin), position, ends)
         results = await admin.delete_records(before)
     errors = []
     for partition, result in results.items():

@@ -8,6 +8,8 @@ from client.cli.topic.view import format_list
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from cluster.ids import ZERO_UUID, format_uuid
 from cluster.records.record import NewRecord, build_batch
+from cluster.wire.messages.list_offsets import LIST_OFFSETS
+from cluster.wire.messages.topics import DELETE_RECORDS
 from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
 
@@ -256,3 +258,11 @@ def test_a_number_too_large_for_the_protocol_exits_with_2(fake: FakeCluster, run
     fake.add_topic("t")
     result = run("topic", *arguments)
     assert (result.exit_code, "too large for Kafka's protocol" in result.stderr) == (2, True)
+
+
+def test_all_records_are_deleted_without_asking_for_the_end_offset(fake, run):
+    """On full disks a new leader withholds the end offset, because its followers cannot catch up."""
+    run("topic", "create", "big", "-p", "1")
+    assert run("topic", "delete-records", "big", "--before", "end").exit_code == 0
+    assert fake.requests_of(LIST_OFFSETS) == []
+    assert [request.topics[0].partitions[0].offset for request in fake.requests_of(DELETE_RECORDS)] == [-1]
