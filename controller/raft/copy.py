@@ -27,12 +27,9 @@ def read_voter_identity(disk: Disk) -> Identity | None:
 
 
 def read_voters(disk: Disk, identity: Identity) -> tuple[int, ...]:
-    """Return the current voters according to the voter on `disk`. Raises StorageCorrupt and StorageFailed. Blocks."""
+    """Return the current voters on `disk`, which is only read. Raises StorageCorrupt, StorageFailed and OSError."""
     journal = Journal(disk, JOURNAL, identity)
-    try:
-        journal.recover()
-    finally:
-        journal.close()
+    journal.inspect()
     return voter_history(journal, SnapshotStore(disk, _SNAPSHOT, RaftSettings().snapshot_bytes_max).load()).current.ids
 
 

@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.seams import NotLeader
+from controller.raft.copy import JOURNAL, read_voter_identity, read_voters
 from controller.raft.journal import VoterMembership
 from controller.raft.settings import RaftSettings
 from controller.raft.snapshot import Snapshot, decode_snapshot, encode_snapshot
@@ -177,6 +178,18 @@ def test_a_learner_does_not_bootstrap_alone():
     rig.voter(2).on_event(BootstrapAlone())
     rig.run(5000)
     assert voters_of(rig) == {1: (1,), 2: (1,)}
+
+
+def test_reading_the_voters_leaves_the_journal_of_a_running_node_unchanged():
+    """`salvage show` takes no lock, and a record that is being written looks like a torn tail."""
+    rig, _ = quorum([1], 2)
+    change(rig, [1, 2])
+    disk = rig.disks[1]
+    file = disk.open(JOURNAL)
+    file.pwrite([b"half of a record"], file.size())
+    before = disk.read(JOURNAL)
+    assert read_voters(disk, read_voter_identity(disk)) == (1, 2)
+    assert disk.read(JOURNAL) == before
 
 
 @given(st.binary(max_size=40), st.integers(0, 200), st.integers(1, 255))
