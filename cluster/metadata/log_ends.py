@@ -51,7 +51,7 @@ class BrokerLogs:
 
 
 def most_complete(ends: Mapping[int, LogEnd]) -> int:
-    """Return the broker with the highest last epoch, and then the longest log. Of equal ones, return the first.
+    """Return the broker with the highest last epoch, and then the longest log. A tie goes to the first broker.
 
     A longer log of an older epoch ends in records that the later leader had already given up.
     """

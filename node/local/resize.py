@@ -130,15 +130,18 @@ def _create_node(cluster: LocalCluster, node_id: int) -> LocalCluster:
     node.properties_file.touch(mode=first.properties_file.stat().st_mode & 0o777)
     write_properties(node, values)
     (node.directory / "data").mkdir()
-    grown.save()
-    if has_secure_clients(cluster.directory):
-        rewrite_client_files(grown)
+    _save_addresses(grown)
     return grown
 
 
 def _save(cluster: LocalCluster) -> None:
     """Write the cluster's present nodes to all of its files."""
     reconfigure(cluster, {VOTERS: voter_list(cluster)})
+    _save_addresses(cluster)
+
+
+def _save_addresses(cluster: LocalCluster) -> None:
+    """Write the files from which commands and clients learn the nodes' addresses."""
     cluster.save()
     if has_secure_clients(cluster.directory):
         rewrite_client_files(cluster)

@@ -25,7 +25,7 @@ def with_a_kill(directory, victim, delay_s, *arguments):
     arguments = (*arguments, "--dir", str(directory))
     cluster = Cluster(load(directory))
     with subprocess.Popen([*BLUMFELD, *arguments], stdout=subprocess.DEVNULL) as command:
-        time.sleep(delay_s)
+        time.sleep(delay_s)  # places the kill within the command; the result must hold wherever it lands
         cluster.kill(victim)
         time.sleep(0.3)
         cluster.start(victim)
@@ -142,7 +142,7 @@ def test_controllers_start_from_bootstrap_servers_and_a_broker_follows_while_all
         assert "4 voters, of which 3 must run" in blumfeld("quorum", "add", "4", *broker).stdout
         for node_id in (1, 2, 3):
             blumfeld("quorum", "remove", str(node_id), *broker)
-        time.sleep(1.5)
+        time.sleep(1.5)  # long enough for auto-join to undo the removals, which it must not
         nodes.wait_for_quorum(6, [4], observers=[2, 3])
         assert "controller 2 is not a voter" in blumfeld("cluster", "status", *broker).stdout
 
