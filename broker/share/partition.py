@@ -55,6 +55,10 @@ class WaitingFetch(Protocol):
         """Try to acquire records again."""
         ...
 
+    def limit_wait(self, wait_ms: int) -> None:
+        """Respond within `wait_ms`, with or without records."""
+        ...
+
 
 @dataclass(slots=True)
 class FetchBudget:
@@ -108,8 +112,8 @@ class SharePartition:
         self.error = ErrorCode.NONE
         #: The number of sessions that include this partition.
         self.session_count = 0
-        #: The fetches that wait for records, oldest first.
-        self.waiting: dict[WaitingFetch, None] = {}
+        #: The fetches that wait for records, by member id, oldest first.
+        self.waiting: dict[str, WaitingFetch] = {}
         self._state_epoch = 0
         #: The configs from which `window.settings` were computed.
         self._configs: object = None
@@ -211,10 +215,24 @@ class SharePartition:
 
     def _retry_waiting(self) -> None:
         self._is_waking = False
-        for fetch in tuple(self.waiting):
+        for fetch in tuple(self.waiting.values()):
             if not self.error and not self._may_have_records():
-                return
+                break
             fetch.retry()
+        self._shorten_blocking_fetch()
+
+    def _shorten_blocking_fetch(self) -> None:
+        """If the window is full, shorten the waiting fetch of the member that holds its oldest record.
+
+        A client that fetches ahead cannot acknowledge until that fetch returns, so all members would wait for its
+        timeout. The wait grows with the age of the delivery, so that the fetches of a slow member back off.
+        """
+        window = self.window
+        if window is None or (holder := window.oldest_holder) is None or holder.member_id not in self.waiting:
+            return
+        if not window.next_fetch(1) and window.end_offset < self._readable_end(window):
+            age_ms = self._services.clock.now_ms() - holder.acquired_ms
+            self.waiting[holder.member_id].limit_wait(age_ms // 2)
 
     def _may_have_records(self) -> bool:
         window = self._current_window()

@@ -38,6 +38,11 @@ class GivenUp(NamedTuple):
     is_rejected: bool
 
 
+class Holder(NamedTuple):
+    member_id: str
+    acquired_ms: int
+
+
 @dataclass(slots=True)
 class _Range:
     """Consecutive offsets with the same state. Both bounds are inclusive."""
@@ -46,8 +51,9 @@ class _Range:
     last: int
     state: DeliveryState = _AVAILABLE
     delivery_count: int = 0
-    #: The holder and the monotonic end of its lock, while the state is ACQUIRED.
+    #: The holder, the monotonic time of the delivery and the end of the lock, while the state is ACQUIRED.
     member_id: str = ""
+    acquired_ms: int = 0
     lock_deadline_ms: int = 0
     #: The window's version at the last change that must be stored.
     version: int = 0
@@ -145,7 +151,7 @@ class DeliveryWindow:
         return max(1, (offsets.first_delivery_size or offsets.size) >> (offsets.delivery_count - threshold + 1))
 
     def _lock(self, offsets: _Range, member_id: str, now_ms: int, acquired: list[AcquiredRecords]) -> None:
-        offsets.state, offsets.member_id = _ACQUIRED, member_id
+        offsets.state, offsets.member_id, offsets.acquired_ms = _ACQUIRED, member_id, now_ms
         offsets.delivery_count += 1
         offsets.first_delivery_size = offsets.first_delivery_size or offsets.size
         self._restart_lock(offsets, now_ms)
@@ -237,6 +243,13 @@ class DeliveryWindow:
 
     def _held(self) -> list[_Range]:
         return [each for each in self._ranges if each.state is _ACQUIRED]
+
+    @property
+    def oldest_holder(self) -> Holder | None:
+        """The member that holds the record at the start offset, if any does."""
+        if not self._ranges or self._ranges[0].state is not _ACQUIRED:
+            return None
+        return Holder(self._ranges[0].member_id, self._ranges[0].acquired_ms)
 
     @property
     def held_count(self) -> int:

@@ -5,6 +5,7 @@ Versions 1-2. Version 2 adds the acquire mode (KIP-1206) and the renewal of lock
   not at all.
 - A fetch waits until it has acquired a record, a partition has a new error, or `max_wait_ms` has passed. Waiting
   fetches get records in the order of their arrival. `min_bytes` applies to each partition, and `batch_size` is ignored.
+- A fetch returns early, and empty, if its member holds the record that keeps a partition's window from moving.
 - The first batch may exceed `max_bytes`, unless that is 0: as in Kafka, such a fetch acquires nothing.
 """
 
@@ -305,6 +306,7 @@ class _Fetch:
         self._has_new_error = False
         #: None unless the fetch is waiting.
         self._timer: Timer | None = None
+        self._deadline_ms = 0
 
     def start(self, max_wait_ms: int) -> None:
         keys = list(self._session.partitions)
@@ -326,7 +328,7 @@ class _Fetch:
         if max_wait_ms <= 0 or self._is_ready:
             return
         self._exchange.begin_step()
-        self._timer = self._api.services.clock.call_later_ms(min(max_wait_ms, WAIT_MS_MAX), self._on_timeout)
+        self._start_timer(min(max_wait_ms, WAIT_MS_MAX))
         self._session.stop_fetch = self._stop
         if self._exchange.unstored:
             # The response must wait for the write, and records acquired now would wait with it.
@@ -334,9 +336,14 @@ class _Fetch:
         else:
             self._join_queues()
 
+    def _start_timer(self, wait_ms: int) -> None:
+        clock = self._api.services.clock
+        self._deadline_ms = clock.now_ms() + wait_ms
+        self._timer = clock.call_later_ms(wait_ms, self._on_timeout)
+
     def _join_queues(self) -> None:
         for share in self._partitions.values():
-            share.waiting[self] = None
+            share.waiting[self._session.member_id] = self
             share.wake()
 
     @property
@@ -371,6 +378,11 @@ class _Fetch:
             if self._is_ready:
                 self._stop()
 
+    def limit_wait(self, wait_ms: int) -> None:
+        if self._timer is not None and self._api.services.clock.now_ms() + wait_ms < self._deadline_ms:
+            self._timer.cancel()
+            self._start_timer(wait_ms)
+
     def _on_timeout(self) -> None:
         self._budget.bytes_min = 0
         self._acquire()
@@ -381,7 +393,7 @@ class _Fetch:
         self._timer.cancel()
         self._timer = self._session.stop_fetch = self._exchange.on_stored = None
         for share in self._partitions.values():
-            share.waiting.pop(self, None)
+            share.waiting.pop(self._session.member_id, None)
         self._exchange.end_step()
 
 
