@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
-from client.admin.admin import ConfigChange, ConfigResource, CreatedTopic, NewTopic, ResourceType
+from client.admin.admin import ConfigChange, ConfigResource, ConfigSource, CreatedTopic, NewTopic, ResourceType
 from client.backup.calls import BackupAdmin
 from client.backup.folder import Folder
 from client.backup.log_restore import restore_log
@@ -30,6 +30,7 @@ _PARTITIONS_PER_REQUEST: Final = 500
 #: These topic configs name brokers of the old cluster.
 _THROTTLED_REPLICAS: Final = ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas")
 _MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
+_CLUSTER_DEFAULTS: Final = (records.ResourceType.BROKER, "")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,6 +71,7 @@ class Restore:
         await self._set_cluster_defaults(validate_only=True)
         await self._set_group_configs(validate_only=True)
         self._surveys = await survey_backup(self._folder, self._manifest, self._progress)
+        self._note_expired_topics()
         await self._check_is_new()
 
     async def write(self) -> None:
@@ -117,29 +119,39 @@ class Restore:
             ) from None
 
     async def _check_logs(self) -> None:
-        """Check that no other client has written, and note what the restored logs will not keep as it was."""
+        """Check that no other client has written, and note the transactions that were aborted."""
         partitions = dict(user_partitions(self._source))
         ends = await self._admin.offsets_at(partitions.values(), LATEST)
-        now_ms, expired = self._admin.cluster.clock.wall_ms(), set()
         for key, name in partitions.items():
-            survey = self._surveys[key]
-            expected = self._manifest.partitions[key].end_offset + len(survey.open_transactions)
+            expected = self._manifest.partitions[key].end_offset + len(self._surveys[key].open_transactions)
             if ends[name].offset != expected:
                 raise BackupError(
                     f"{name.topic}/{name.partition} ends at offset {ends[name].offset} instead of {expected}: "
                     "another client wrote to it"
                 )
-            config = {entry.name: entry.value or "" for entry in self._created[name.topic].configs}
-            retention_ms = int(config["retention.ms"]) if "delete" in config.get("cleanup.policy", "") else -1
-            if retention_ms >= 0 and 0 <= survey.max_timestamp < now_ms - retention_ms:
-                expired.add(name.topic)
         if producers := {each for survey in self._surveys.values() for each in survey.open_transactions}:
             self.notes.append(f"aborted {count(len(producers), 'transaction')} that the backup found open")
+
+    def _note_expired_topics(self) -> None:
+        now_ms, expired = self._admin.cluster.clock.wall_ms(), set()
+        retentions_ms = {name: self._retention_ms(topic) for name, topic in self._created.items()}
+        for key, name in user_partitions(self._source):
+            retention_ms = retentions_ms[name.topic]
+            if retention_ms >= 0 and 0 <= self._surveys[key].max_timestamp < now_ms - retention_ms:
+                expired.add(name.topic)
         if expired:
             self.notes.append(
-                f"retention is about to delete whole partitions of {some_of(expired)}, which are older than "
+                f"retention will delete whole partitions of {some_of(expired)}, which are older than "
                 "retention.ms -> to keep them, restore into a new cluster with --set retention.ms=-1"
             )
+
+    def _retention_ms(self, topic: CreatedTopic) -> int:
+        """Return the topic's retention once the backup's cluster defaults are set, or -1 if it has none."""
+        defaults = self._source.configs.get(_CLUSTER_DEFAULTS, {})
+        config = {entry.name: entry.value or "" for entry in topic.configs}
+        inherited = [entry.name for entry in topic.configs if entry.source is not ConfigSource.TOPIC]
+        config |= {name: defaults[f"log.{name}"] for name in inherited if f"log.{name}" in defaults}
+        return int(config["retention.ms"]) if "delete" in config.get("cleanup.policy", "") else -1
 
     # Topics and configs.
 
@@ -171,11 +183,10 @@ class Restore:
                 self._created[name] = result
 
     async def _set_cluster_defaults(self, *, validate_only: bool = False) -> None:
-        key = (records.ResourceType.BROKER, "")
-        values = dict(self._source.configs.get(key, {}))
+        values = dict(self._source.configs.get(_CLUSTER_DEFAULTS, {}))
         # Every cluster has this default, chosen for its size. The safer of the two is kept.
         if int(values.get(_MIN_INSYNC_REPLICAS, 0)) <= int(
-            self._target.configs.get(key, {}).get(_MIN_INSYNC_REPLICAS, 0)
+            self._target.configs.get(_CLUSTER_DEFAULTS, {}).get(_MIN_INSYNC_REPLICAS, 0)
         ):
             values.pop(_MIN_INSYNC_REPLICAS, None)
         if values:

@@ -6,6 +6,7 @@ import shutil
 import stat
 import subprocess
 import threading
+import time
 from collections import Counter
 from contextlib import contextmanager
 
@@ -244,6 +245,26 @@ def test_a_backup_under_load_has_each_transaction_whole_or_not_at_all(source, tm
             keys = [Key("transfers", partition) for partition in range(3)]
             stable, ends = (admin.list_offsets(dict.fromkeys(keys, -1), isolation_level=level) for level in (1, 0))
             assert stable == ends
+
+
+def test_a_dry_run_names_the_topics_that_retention_would_empty(tmp_path):
+    folder = str(tmp_path / "backup")
+    with running_cluster(tmp_path / "old", nodes=1) as cluster:
+        cluster.create_topic("by-default", replicas=1)
+        cluster.create_topic("kept", replicas=1, retention_ms="-1")
+        cluster.create_topic("own", replicas=1, retention_ms="60000")
+        producer = Producer(plain(cluster))
+        for topic in ("by-default", "kept", "own"):
+            producer.produce(topic, b"two hours old", timestamp=int(time.time() - 7200) * 1000)
+        assert producer.flush(30) == 0
+        with Admin(plain(cluster)) as admin:
+            admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [ConfigChange("log.retention.ms", "3600000")])
+        blumfeld("backup", folder, "-b", cluster.bootstrap)
+    with running_cluster(tmp_path / "new", nodes=1) as cluster:
+        restore = ("restore", folder, "-b", cluster.bootstrap)
+        assert "retention" not in blumfeld(*restore, "--dry-run", "--set", "retention.ms=-1").stdout
+        for options in (["--dry-run"], []):
+            assert "whole partitions of by-default, own, which" in blumfeld(*restore, *options).stdout
 
 
 def test_three_nodes_are_restored_into_one_and_that_one_into_three_secure_ones(source, tmp_path):
