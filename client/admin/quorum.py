@@ -27,6 +27,8 @@ from cluster.wire.schema import Request
 
 _METADATA_TOPIC: Final = "__cluster_metadata"
 _SUBJECT: Final = "controllers"
+#: With these errors the controller's message says what to do, and the general advice for the code would mislead.
+_REFUSALS: Final = (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.INVALID_REQUEST)
 
 _ChangeResponse = TypeVar("_ChangeResponse", AddRaftVoterResponse, RemoveRaftVoterResponse)
 
@@ -123,9 +125,8 @@ class QuorumAdmin(AdminCalls):
             nonlocal attempts
             attempts += 1
             response = await self._call(None, request(), deadline)
-            if response.error_code == ErrorCode.UNSUPPORTED_VERSION and response.error_message:
-                # The feature is off, so the usual advice about the broker's version does not apply.
-                raise ClientError(ErrorCode.UNSUPPORTED_VERSION, response.error_message, subject=_SUBJECT)
+            if response.error_code in _REFUSALS and response.error_message:
+                raise ClientError(ErrorCode(response.error_code), response.error_message, subject=_SUBJECT)
             if response.error_code != ErrorCode.NONE and not (attempts > 1 and response.error_code == already_done):
                 raise failure(response.error_code, _SUBJECT, response.error_message)
 

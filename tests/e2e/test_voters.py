@@ -137,7 +137,7 @@ def test_controllers_start_from_bootstrap_servers_and_a_broker_follows_while_all
 
         nodes.kill(1)
         refused = blumfeld("quorum", "remove", "2", *broker, check=False)
-        assert "start or remove 1 first" in refused.stderr
+        assert refused.stderr.endswith("start or remove 1 first\n")
         nodes.start(4, "controller", servers)
         assert "4 voters, of which 3 must run" in blumfeld("quorum", "add", "4", *broker).stdout
         for node_id in (1, 2, 3):
