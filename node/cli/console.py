@@ -8,6 +8,7 @@ import click
 
 from client.cli.local import LOCAL_DIRECTORY_KEY
 from client.cli.options import HELP_OPTIONS, Target, target_options
+from cluster.config.addresses import is_loopback
 from node.cli.errors import reporting_errors
 
 _TOKEN_LENGTH_MIN = 16
@@ -32,7 +33,7 @@ def console(host: str, port: int | None, names: tuple[str, ...], descriptor: int
       blumfeld console -b kafka:9093 -F admin.properties --host 0.0.0.0 --allow-host console.example.org
     """
     from client.cli import failures
-    from node.console.access import AccessPolicy, is_loopback
+    from node.console.access import AccessPolicy
     from node.console.server import serve
     from node.local.console_process import TOKEN_VARIABLE, listen
 

@@ -11,15 +11,12 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
+from cluster.config.addresses import is_loopback
+
 
 class Refusal(NamedTuple):
     status: int
     message: str
-
-
-def is_loopback(host: str) -> bool:
-    address = _ip_address(host)
-    return host == "localhost" if address is None else address.is_loopback
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,11 +52,12 @@ class AccessPolicy:
         if not name or "@" in header or "/" in header:
             return False
         # An IP address cannot be rebound, and with a token the console may listen on any of them.
-        return is_loopback(name) or name in self.hosts or (self.token is not None and _ip_address(name) is not None)
+        return is_loopback(name) or name in self.hosts or (self.token is not None and _is_ip_address(name))
 
 
-def _ip_address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+def _is_ip_address(host: str) -> bool:
     try:
-        return ipaddress.ip_address(host)
+        ipaddress.ip_address(host)
     except ValueError:
-        return None
+        return False
+    return True
