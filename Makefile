@@ -65,7 +65,7 @@ $(PROTOC)/ready: Makefile
 demo: $(VENV)/runtime          ## start three nodes, kill a leader under load, and check that nothing is lost
 	@$(BIN)/blumfeld demo
 
-check: $(VENV)/development     ## lint, type checks, structure checks and unit tests; under a minute
+check: $(VENV)/development     ## lint, type checks, structure checks and unit tests; about two minutes
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
