@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from cluster.ids import ZERO_UUID
+from cluster.wire.messages import quotas
 from cluster.wire.messages.api_versions import ApiVersionsRequest
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from cluster.wire.schema import Request, Struct, columns
@@ -99,6 +100,22 @@ class Recorder:
         """Repeat a request until its response satisfies `predicate`, without recording it."""
         chosen = max(self.versions(request)) if version is None else version
         wait_for(lambda: predicate(self.send_unrecorded(request, chosen)) or None, type(request).__name__)
+
+    def wait_for_metadata(self) -> None:
+        """Wait until the broker has applied all earlier changes. Apache Kafka responds to a change before that.
+
+        Changes are applied in order, so it is enough to set and remove a quota, and to see each take effect.
+        """
+        entity = [quotas.QuotaEntity(entity_type="client-id", entity_name="marker")]
+        component = quotas.QuotaComponent(entity_type="client-id", match="marker")
+        for remove in (False, True):
+            change = quotas.QuotaOp(key="producer_byte_rate", value=1e9, remove=remove)
+            entry = quotas.AlterQuotaEntry(entity=entity, ops=[change])
+            self.send_unrecorded(quotas.AlterClientQuotasRequest(entries=[entry]), 1)
+            self.until(
+                quotas.DescribeClientQuotasRequest(components=[component]),
+                lambda response, remove=remove: bool(response.entries) != remove,
+            )
 
     def metadata(self, topic: str) -> Any:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
