@@ -1,13 +1,14 @@
 """Validates a topology, and derives its tasks and internal topics from the partition counts of its inputs. No I/O.
 
-A repartition topic without a fixed count gets the largest count among the inputs of the subtopologies that write to it,
-unless it must be copartitioned with other topics. A subtopology has as many tasks as its largest input has partitions,
-and so have its changelog topics. The messages are Kafka's.
+A repartition topic without a fixed count gets the largest count among the inputs of the subtopology that writes to it,
+unless it must be copartitioned with other topics. Subtopologies may form cycles, as those of a foreign-key join do. A
+subtopology has as many tasks as its largest input has partitions, and so have its changelog topics. The messages are
+Kafka's.
 """
 
+import heapq
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from graphlib import CycleError, TopologicalSorter
 from typing import Final, NamedTuple
 
 from cluster.errors import ErrorCode, KafkaError
@@ -80,11 +81,21 @@ def check_topology(subtopologies: Sequence[Subtopology]) -> None:
             )
             if any(not 0 <= index < len(topics) for indexes, topics in indexed for index in indexes):
                 raise _invalid("A copartition group refers to a topic that its subtopology does not have.")
-    _repartition_order(subtopologies)
+    _check_repartition_topics(subtopologies)
 
 
 def derive_layout(subtopologies: Sequence[Subtopology], existing: Mapping[str, int]) -> Layout:
     """Derive the layout of a valid topology. `existing` has the partition counts of its topics that exist."""
+    layout = _derive_layout(subtopologies, existing, largest_first=False)
+    if layout.problem is not None and layout.problem.status_code == StatusCode.INCORRECTLY_PARTITIONED_TOPICS:
+        # Differs from Kafka: an earlier release may have created the internal topics, with larger counts.
+        earlier = _derive_layout(subtopologies, existing, largest_first=True)
+        if earlier.task_counts:
+            return earlier
+    return layout
+
+
+def _derive_layout(subtopologies: Sequence[Subtopology], existing: Mapping[str, int], *, largest_first: bool) -> Layout:
     sources = {name for each in subtopologies for name in each.source_topics}
     if absent := sources - existing.keys():
         return _unusable(StatusCode.MISSING_SOURCE_TOPICS, f"Source topics {_summary(absent)} are missing.")
@@ -94,6 +105,7 @@ def derive_layout(subtopologies: Sequence[Subtopology], existing: Mapping[str, i
         for each in subtopologies
         for topic in (*each.repartition_source_topics, *each.state_changelog_topics)
     }
+    _add_repartition_counts(subtopologies, counts, largest_first=largest_first)
     try:
         task_counts = _derive_counts(subtopologies, counts)
         for name in sorted(internal.keys() & existing.keys()):
@@ -123,14 +135,8 @@ def with_count(topic: TopicInfo, counts: Mapping[str, int]) -> TopicInfo:
 
 
 def _derive_counts(subtopologies: Sequence[Subtopology], counts: dict[str, int]) -> dict[str, int]:
-    """Add the counts of the internal topics to those of the sources, and return the task counts."""
+    """Copartition the repartition topics in `counts`, add the changelog topics, and return the task counts."""
     fixed = _fixed_counts(subtopologies)
-    counts |= fixed
-    for step, inputs in _repartition_order(subtopologies):
-        # A step is a repartition topic, or a subtopology that writes to one.
-        counts[step] = max(counts[each] for each in inputs)
-    for each in subtopologies:
-        counts.pop(_step_of(each), None)
     for subtopology in subtopologies:
         for group in subtopology.copartition_groups:
             sources = {subtopology.source_topics[index] for index in group.source_topics}
@@ -151,30 +157,46 @@ def _fixed_counts(subtopologies: Sequence[Subtopology]) -> dict[str, int]:
     return {topic.name: topic.partitions for topic in topics if topic.partitions}
 
 
-def _repartition_order(subtopologies: Sequence[Subtopology]) -> list[tuple[str, Collection[str]]]:
-    """Return the steps that derive the counts of repartition topics, each with the earlier steps or topics it needs.
+def _add_repartition_counts(
+    subtopologies: Sequence[Subtopology], counts: dict[str, int], *, largest_first: bool = False
+) -> None:
+    """Add the counts of the repartition topics, as far as they can be derived, to the counts of the source topics.
 
-    Raises STREAMS_INVALID_TOPOLOGY for a cycle, or a repartition topic that has neither a fixed count nor a writer.
+    As in Kafka, subtopologies are visited in rounds, in the order of their numbers. As soon as the count of any input
+    is known, the largest known one is passed on. With `largest_first`, a topic gets the largest count upstream of it.
     """
-    fixed = _fixed_counts(subtopologies)
-    derived = {topic.name for each in subtopologies for topic in each.repartition_source_topics} - fixed.keys()
-    needs: dict[str, set[str]] = defaultdict(set)
-    for subtopology in subtopologies:
-        for sink in derived.intersection(subtopology.repartition_sink_topics):
-            needs[sink].add(_step_of(subtopology))
-        needs[_step_of(subtopology)].update(inputs_of(subtopology))
+    counts |= _fixed_counts(subtopologies)
+    ordered = sorted(subtopologies, key=lambda each: (len(each.subtopology_id), each.subtopology_id))
+    readers: dict[str, list[int]] = defaultdict(list)
+    for index, subtopology in enumerate(ordered):
+        for name in inputs_of(subtopology):
+            readers[name].append(index)
+    # A heap of (rank, index). The rank is the round, or with `largest_first` the negated count.
+    queue = sorted((-count if largest_first else 0, index) for name, count in counts.items() for index in readers[name])
+    visited = set()
+    while queue:
+        rank, index = heapq.heappop(queue)
+        if index in visited:
+            continue
+        visited.add(index)
+        largest = max(counts.get(name, 0) for name in inputs_of(ordered[index]))
+        for sink in ordered[index].repartition_sink_topics:
+            if sink in readers and sink not in counts:
+                counts[sink] = largest
+                for reader in readers[sink]:
+                    heapq.heappush(queue, (rank if largest_first or reader > index else rank + 1, reader))
+
+
+def _check_repartition_topics(subtopologies: Sequence[Subtopology]) -> None:
+    """Raise STREAMS_INVALID_TOPOLOGY unless every repartition topic gets a count once the source topics exist."""
+    counts = {name: 1 for each in subtopologies for name in each.source_topics}
+    _add_repartition_counts(subtopologies, counts)
+    unknown = {topic.name for each in subtopologies for topic in each.repartition_source_topics} - counts.keys()
     failure = "Failed to compute number of partitions for all repartition topics, because"
-    if derived - needs.keys():
+    if unknown - {name for each in subtopologies for name in each.repartition_sink_topics}:
         raise _invalid(f"{failure} a repartition source topic is never used as a sink topic.")
-    try:
-        return [(step, needs[step]) for step in TopologicalSorter(needs).static_order() if step in needs]
-    except CycleError:
-        raise _invalid(f"{failure} they form a cycle.") from None
-
-
-def _step_of(subtopology: Subtopology) -> str:
-    """Return a name for the subtopology that cannot be a topic's name."""
-    return f"subtopology {subtopology.subtopology_id}"
+    if unknown:
+        raise _invalid(f"{failure} they form a cycle that reads no source topic.")
 
 
 def _copartition(sources: set[str], repartitions: set[str], fixed: Collection[str], counts: dict[str, int]) -> None:

@@ -41,6 +41,37 @@ def test_a_copartitioned_repartition_topic_gets_the_count_of_the_source():
     assert missing(derive_layout(join, {"a": 9, "b": 3})) == {"r": 3}
 
 
+def test_a_foreign_key_join_is_a_valid_cycle():
+    join = [
+        subtopology("0", "a", {"r": 0}, writes="sg", groups=[([0], [0])]),
+        subtopology("1", "b", {"s": 0}, writes="r", groups=[([0], [0])]),
+        subtopology("2", reads={"g": 0}),
+    ]
+    check_topology(join)
+    assert missing(derive_layout(join, {"a": 2, "b": 5})) == {"r": 2, "s": 5, "g": 2}
+
+
+def test_a_cycle_that_no_count_enters_is_rejected():
+    with pytest.raises(KafkaError, match="cycle"):
+        check_topology([subtopology("0", reads={"r": 0}, writes="s"), subtopology("1", reads={"s": 0}, writes="r")])
+
+
+LATER_WRITER = [
+    subtopology("2", "a", {"r": 0}, writes="s", groups=[([0], [0])]),
+    subtopology("3", reads={"s": 0}, changelogs="c"),
+    subtopology("10", "b", writes="r"),
+]
+
+
+def test_an_input_that_a_later_subtopology_writes_does_not_count_as_in_kafka():
+    assert missing(derive_layout(LATER_WRITER, {"a": 2, "b": 5})) == {"r": 2, "s": 2, "c": 2}
+
+
+def test_topics_that_were_created_with_the_largest_upstream_count_stay_in_use():
+    layout = derive_layout(LATER_WRITER, {"a": 2, "b": 5, "r": 2, "s": 5, "c": 5})
+    assert (layout.problem, layout.task_counts["3"]) == (None, 5)
+
+
 @pytest.mark.parametrize(
     ("subtopologies", "existing"),
     [
