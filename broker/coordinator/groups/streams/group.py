@@ -407,7 +407,9 @@ class StreamsGroup:
     def _result(self, request: StreamsGroupHeartbeatRequest, delay: str | None, *, with_tasks: bool) -> HeartbeatResult:
         current, layout = self.stored.assignment_of(request.member_id), self._layout().layout
         interval_ms = self._setting(self._config.heartbeat_interval_ms)
-        if delay is not None or current.state is MemberState.UNRELEASED_TASKS:
+        # Kafka Streams waits only two intervals for missing source topics, and then shuts down.
+        lacks_sources = layout.problem is not None and layout.problem.status_code == StatusCode.MISSING_SOURCE_TOPICS
+        if (delay is not None or current.state is MemberState.UNRELEASED_TASKS) and not lacks_sources:
             interval_ms = min(interval_ms, WAITING_INTERVAL_MS)
         endpoints = self._endpoints()
         response = StreamsGroupHeartbeatResponse(

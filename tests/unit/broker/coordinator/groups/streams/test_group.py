@@ -102,6 +102,13 @@ def test_the_first_assignment_waits_for_more_members():
     assert (len(first.tasks.active), len(second.tasks.active)) == (2, 2)
 
 
+def test_a_member_whose_source_topics_are_missing_gets_the_full_heartbeat_interval():
+    """Kafka Streams waits two intervals for them, and then shuts down."""
+    rig = make_rig(delay_ms=3000)
+    rig.set_topics({})
+    assert Member(rig, "a").heartbeat().heartbeat_interval_ms == rig.context.streams.heartbeat_interval_ms.default
+
+
 def test_a_member_that_does_not_revoke_in_time_is_removed():
     rig = make_rig()
     slow, other = Member(rig, "a"), Member(rig, "b")
