@@ -48,6 +48,10 @@ _LARGE_GROUP_SIZE: Final = 1000
 _FIRST_COMMIT_VERSION_WITH_EPOCH: Final = 9
 #: A topology, and a member's metadata, may take at most the batch size limit divided by this number.
 _RECORD_SIZE_DIVISOR: Final = 2
+#: The record of a member's assignment has up to four rows for a subtopology: active and standby, kept and revoked.
+_ROWS_PER_SUBTOPOLOGY: Final = 4
+#: The size of such a row without its subtopology id and its partitions, at most.
+_ROW_BYTES: Final = 16
 
 
 class HeartbeatResult(NamedTuple):
@@ -332,6 +336,7 @@ class StreamsGroup:
         key, stored = StreamsGroupTopologyKey(group_id=self.group_id), self.stored.topology
         if stored is None:
             self._check_size(key, topology)
+            self._check_subtopology_ids(topology)
             return topology
         if topology.epoch >= stored.epoch and encode_record(key, topology) != encode_record(key, stored):
             raise KafkaError(ErrorCode.INVALID_REQUEST, "Topology updates are not supported yet.")
@@ -345,6 +350,12 @@ class StreamsGroup:
         bytes_max = self._context.config.batch_bytes_max // _RECORD_SIZE_DIVISOR
         if size_bytes([encode_record(key, value)]) > bytes_max:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"A topology or a member must not exceed {bytes_max} bytes.")
+
+    def _check_subtopology_ids(self, topology: StreamsGroupTopologyValue) -> None:
+        bytes_max = self._context.config.batch_bytes_max // _RECORD_SIZE_DIVISOR // _ROWS_PER_SUBTOPOLOGY
+        if sum(len(each.subtopology_id.encode()) + _ROW_BYTES for each in topology.subtopologies) > bytes_max:
+            message = "The topology has too many subtopologies, or their ids are too long, to store an assignment."
+            raise KafkaError(ErrorCode.INVALID_REQUEST, message)
 
     def _update_group(
         self, now: Now, effects: Effects, member_id: str, member: StreamsGroupMemberMetadataValue

@@ -109,6 +109,18 @@ def test_a_member_whose_source_topics_are_missing_gets_the_full_heartbeat_interv
     assert Member(rig, "a").heartbeat().heartbeat_interval_ms == rig.context.streams.heartbeat_interval_ms.default
 
 
+def test_a_topology_is_rejected_if_the_assignment_of_a_member_may_not_fit_in_a_batch(monkeypatch):
+    """The record of an assignment names a subtopology once for each role of its tasks."""
+    rig = make_rig(partitions=12, standbys=1)
+    topics = {"source_topics": ["in"], "state_changelog_topics": [TopicInfo(name="log")]}
+    subtopologies = [Subtopology(subtopology_id=name * 30_000, **topics) for name in "abcdefghijklmnop"]
+    monkeypatch.setattr(TOPOLOGY, "subtopologies", subtopologies)
+    members = [Member(rig, name) for name in "abc"]
+    converge(*members[:2])
+    converge(*members)
+    assert members[0].result.response.error_code == ErrorCode.INVALID_REQUEST
+
+
 def test_a_member_that_does_not_revoke_in_time_is_removed():
     rig = make_rig()
     slow, other = Member(rig, "a"), Member(rig, "b")
