@@ -354,7 +354,11 @@ class GroupAdmin(AdminCalls):
         request = StreamsGroupDescribeRequest(group_ids=[group_id], include_history=True)
         for group in (await self._call_coordinator(coordinator, request, deadline)).groups:
             self._check(group.error_code, group_id, coordinator, group.error_message)
-            return _streams_group(group, node_id)
+            inputs = _inputs_by_subtopology(group)
+            names = {name for topics in inputs.values() for name in topics}
+            topics = (await self._cluster.describe_topics(names, deadline)).topics if names and group.members else ()
+            counts = {topic.name: len(topic.partitions) for topic in topics if topic.name and not topic.error_code}
+            return _streams_group(group, node_id, inputs, counts)
         raise failure(ErrorCode.GROUP_ID_NOT_FOUND, group_id)
 
 
@@ -422,13 +426,18 @@ def _partitions(assignment: DescribedAssignment) -> Iterable[TopicPartition]:
     )
 
 
-def _streams_group(group: DescribedStreamsGroup, node_id: int) -> GroupDescription:
-    """A member's assignment is the input partitions of its active tasks."""
+def _inputs_by_subtopology(group: DescribedStreamsGroup) -> dict[str, list[str]]:
     subtopologies = (group.topology and group.topology.subtopologies) or ()
-    inputs = {
+    return {
         each.subtopology_id: [*each.source_topics, *(topic.name for topic in each.repartition_source_topics)]
         for each in subtopologies
     }
+
+
+def _streams_group(
+    group: DescribedStreamsGroup, node_id: int, inputs: Mapping[str, list[str]], partition_counts: Mapping[str, int]
+) -> GroupDescription:
+    """A member's assignment is the input partitions of its active tasks. An input may have fewer than the others."""
 
     def partitions(tasks: DescribedTasks) -> frozenset[TopicPartition]:
         return frozenset(
@@ -436,6 +445,7 @@ def _streams_group(group: DescribedStreamsGroup, node_id: int) -> GroupDescripti
             for row in tasks.active_tasks
             for topic in inputs.get(row.subtopology_id, ())
             for number in row.partitions
+            if topic not in partition_counts or number < partition_counts[topic]
         )
 
     members = (

@@ -13,6 +13,7 @@ _STATES: Final = (
     "CompletingRebalance",
     "Assigning",
     "Reconciling",
+    "NotReady",
     "Dead",
 )
 

@@ -20,8 +20,11 @@ _STATES: Final = {
     "CompletingRebalance": "all members have joined; one of them divides the partitions",
     "Assigning": "the coordinator divides the partitions",
     "Reconciling": "partitions are on their way from one member to another",
+    "NotReady": "topics of its topology are missing or wrongly partitioned; the application's log names them",
     "Dead": "the group is being removed",
 }
+#: The group types that have epochs and a target assignment.
+_RECONCILED_TYPES: Final = ("consumer", "streams")
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +82,7 @@ def format_members(group: GroupDescription) -> str:
 
 def _history_table(group: GroupDescription, wall_ms: int) -> str:
     """Format the group's rebalance history, newest last."""
-    column = "EPOCH" if group.type == "consumer" else "GENERATION"
+    column = "EPOCH" if group.type in _RECONCILED_TYPES else "GENERATION"
     rows = [
         (f"{format_age(max(0, wall_ms - each.timestamp))} ago", str(each.generation), each.text)
         for each in group.history
@@ -92,10 +95,10 @@ def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> 
     sentences = [_STATES.get(group.state, "this state is not known here")]
     for member in group.members:
         revoking = member.assignment - member.target
-        if group.type == "consumer" and revoking:
+        if group.type in _RECONCILED_TYPES and revoking:
             sentences.append(f"{_name(member)} has still to give up {_partitions(revoking)}")
         incoming = member.target - member.assignment
-        if group.type == "consumer" and incoming:
+        if group.type in _RECONCILED_TYPES and incoming:
             sentences.append(f"{_name(member)} is about to get {_partitions(incoming)}")
     idle = [member for member in group.members if not member.assignment and not member.target]
     if idle and group.state == "Stable":

@@ -10,6 +10,7 @@ from client.admin.groups import GroupDescription, GroupMember, PartitionLag, Reb
 from client.cli.group.view import format_age, format_description, group_json, summary_sentences
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
+from cluster.wire.messages import streams_groups as streams
 from tests.unit.client.cli.conftest import Run
 from tests.unit.client.consumer.test_consumer import fill
 from tests.unit.client.fake_cluster import FakeCluster
@@ -82,6 +83,33 @@ def test_a_group_is_described_in_text_and_kafka_formats(run: Run, orders: FakeCl
     head, first, _ = run("group", "describe", "billing", "--format", "kafka").output.splitlines()
     assert head.split()[3:6] == ["CURRENT-OFFSET", "LOG-END-OFFSET", "LAG"]
     assert first.split()[:6] == ["billing", "orders", "0", "2", "3", "1"]
+
+
+def test_a_task_of_a_streams_group_has_only_the_partitions_that_exist(run: Run, orders: FakeCluster) -> None:
+    """A subtopology has as many tasks as its largest input has partitions."""
+    orders.add_topic("refunds", 1)
+    merging = streams.DescribedSubtopology(subtopology_id="0", source_topics=["orders", "refunds"])
+    tasks = streams.DescribedTasks(active_tasks=[streams.TaskIds(subtopology_id="0", partitions=[0, 1])])
+    described = streams.DescribedStreamsGroup(
+        group_id="app",
+        topology=streams.DescribedTopology(subtopologies=[merging]),
+        members=[streams.DescribedStreamsMember(member_id="m", assignment=tasks, target_assignment=tasks)],
+    )
+    api = streams.STREAMS_GROUP_DESCRIBE
+    orders.versions[api] = api.versions
+    orders.groups.handlers[api] = lambda *_: streams.StreamsGroupDescribeResponse(groups=[described])
+    [shown] = json.loads(run("group", "describe", "app", "--format", "json").output)
+    assert shown["members"][0]["partitions"] == {"orders": [0, 1], "refunds": [0]}
+
+
+def test_the_states_of_a_streams_group_are_explained(run: Run, orders: FakeCluster) -> None:
+    assert run("group", "list", "--state", "NotReady").exit_code == 0
+    assert "topics of its topology are missing" in summary_sentences(group("NotReady", type="streams"), [])[0]
+    history = (RebalanceEvent(timestamp=0, generation=3, text="member m2 joined"),)
+    moving = group("Reconciling", member("m1", A, B, target=(A,)), type="streams", history=history)
+    reported = format_description(moving, [], 0)
+    assert "m1 has still to give up orders/1" in reported
+    assert "EPOCH" in reported
 
 
 def test_a_missing_group_exits_with_3(run: Run, orders: FakeCluster) -> None:
