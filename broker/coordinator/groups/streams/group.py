@@ -20,7 +20,7 @@ from broker.coordinator.groups.streams.assignor import assign
 from broker.coordinator.groups.streams.reconciliation import CurrentAssignment, MemberState, reconcile
 from broker.coordinator.groups.streams.state import StreamsGroupState, encode_record
 from broker.coordinator.groups.streams.tasks import Task, Tasks, tasks_from_wire, tasks_to_wire
-from broker.coordinator.groups.streams.topology import Layout, derive_layout, inputs_of, topics_of
+from broker.coordinator.groups.streams.topology import Layout, derive_layout, topics_of
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.groups import DescribedGroup
 from cluster.wire.messages.streams_groups import (
@@ -170,8 +170,7 @@ class StreamsGroup:
         if generation == current.epoch:
             return
         # A member that has not received its new epoch yet may commit for tasks that it has had since its old epoch.
-        readers = self._subtopologies_by_input()
-        tasks = (Task(readers.get(ref.topic, ""), ref.partition) for ref in commits)
+        tasks = (Task(self.stored.readers.get(ref.topic, ""), ref.partition) for ref in commits)
         if generation > current.epoch or any(
             current.assigned_epochs.get(t, generation + 1) > generation for t in tasks
         ):
@@ -188,10 +187,6 @@ class StreamsGroup:
         message = f"member {member_id} of {self.group_id} is at epoch {current}, not at {epoch}"
         return KafkaError(ErrorCode.STALE_MEMBER_EPOCH, message)
 
-    def _subtopologies_by_input(self) -> dict[str, str]:
-        subtopologies = self.stored.topology.subtopologies if self.stored.topology else ()
-        return {topic: each.subtopology_id for each in subtopologies for topic in inputs_of(each)}
-
     def on_commit(self, now: Now, member_id: str) -> None:
         """Do nothing: only heartbeats extend a session."""
 
@@ -206,7 +201,7 @@ class StreamsGroup:
         return self.stored.tombstones()
 
     def is_subscribed(self, topic: str) -> bool:
-        return not self.is_empty and topic in self._subtopologies_by_input()
+        return not self.is_empty and topic in self.stored.readers
 
     def retention_start_ms(self, topic: str, commit_ms: int) -> int | None:
         return None if self.is_subscribed(topic) else commit_ms

@@ -10,6 +10,7 @@ from typing import Any, Final
 from broker.coordinator.effects import Record
 from broker.coordinator.groups.streams.reconciliation import CurrentAssignment, MemberState
 from broker.coordinator.groups.streams.tasks import Task, Tasks, tasks_from_wire, tasks_to_wire
+from broker.coordinator.groups.streams.topology import inputs_of
 from cluster.wire.codec import decode_versioned, encode_versioned
 from cluster.wire.messages.streams_groups import (
     AssignedTaskIds,
@@ -49,6 +50,8 @@ class StreamsGroupState:
         self.group_id = group_id
         self.metadata = StreamsGroupMetadataValue(epoch=FIRST_EPOCH)
         self.topology: StreamsGroupTopologyValue | None = None
+        #: Input topic -> the id of the subtopology that reads it.
+        self.readers: dict[str, str] = {}
         self.members: dict[str, StreamsGroupMemberMetadataValue] = {}
         self.target_epoch = FIRST_EPOCH
         #: The wall time of the latest assignment.
@@ -126,6 +129,8 @@ class StreamsGroupState:
                 self.metadata = value
             case StreamsGroupTopologyKey():
                 self.topology = value
+                subtopologies = () if value is None else value.subtopologies
+                self.readers = {topic: each.subtopology_id for each in subtopologies for topic in inputs_of(each)}
             case StreamsGroupTargetAssignmentMetadataKey():
                 self.target_epoch = FIRST_EPOCH if value is None else value.assignment_epoch
                 self.assigned_ms = 0 if value is None else value.assignment_timestamp

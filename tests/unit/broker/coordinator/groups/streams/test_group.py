@@ -178,6 +178,15 @@ def test_the_targets_of_a_large_group_are_written_in_several_batches():
     assert {len(member.tasks.active) for member in members} == {5}
 
 
+def test_the_retention_of_an_offset_is_decided_without_reading_the_topology():
+    """The question is asked for every offset of the group, in one turn of the event loop."""
+    rig = make_rig()
+    converge(Member(rig, "a"))
+    rig.fail_over()
+    rig.group().stored.topology.subtopologies = None
+    assert [rig.group().retention_start_ms(topic, 7) for topic in ("in", "other")] == [None, 7]
+
+
 def test_a_deleted_group_leaves_only_tombstones():
     rig = make_rig()
     converge(Member(rig, "a"))
