@@ -99,6 +99,12 @@ class DeadLetterWriter:
         result = await submit_and_wait(self._controller, command, _TIMEOUT_MS)
         if isinstance(result, CommandFailed):
             raise KafkaError(result.error_code, result.message)
+        (created,) = result.topics
+        if created.error_code is ErrorCode.INVALID_REPLICATION_FACTOR:
+            # The missing brokers may come back, so this is retried.
+            raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, created.error_message)
+        if created.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
+            raise KafkaError(created.error_code, created.error_message)
 
     def _build(
         self, group_id: str, source: Partition, settings: DeliverySettings, pending: Iterable[GivenUp]

@@ -184,7 +184,7 @@ def test_rejected_records_reach_a_dead_letter_topic_on_another_broker(cluster):
 
 
 def test_dead_letters_go_only_to_a_topic_that_allows_them_or_is_created_for_them(cluster):
-    make_queue(cluster, "refused", 4)
+    make_queue(cluster, "refused", 5)
     cluster.create_topic("dlq.closed")
     cluster.create_topic("unprefixed", **{"errors.deadletterqueue.group.enable": "true"})
     with worker(cluster, "refused") as consumer, Admin(bootstrap_servers=cluster.bootstrap) as admin:
@@ -206,6 +206,9 @@ def test_dead_letters_go_only_to_a_topic_that_allows_them_or_is_created_for_them
         assert "does not exist" in reject_into("dlq.new")
         command(cluster, "cluster", "config", "--set=errors.deadletterqueue.auto.create.topics.enable=true")
         assert not reject_into("dlq.new")
+        cluster.create_topic("dlq_taken")
+        # Its creation fails, as the two names collide.
+        reject_into("dlq.taken")
     for topic, offsets in {"dlq.closed": [], "unprefixed": [], "dlq.new": ["3"]}.items():
         headers = command(cluster, "consume", topic, "--from", "beginning", "-e", "-f", "%h\\n")
         assert re.findall(r"offset=(\d)", headers) == offsets
