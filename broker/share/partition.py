@@ -2,7 +2,7 @@
 
 It loads the state from the share coordinator, reads the log for fetches, stores every change, expires locks and writes
 dead letters. One write is in flight at a time, and carries all changes since the previous one. A share partition lives
-for one leader epoch at most. It is dropped earlier if the coordinator fences it, or when no session uses it.
+for one leader epoch at most. It is dropped earlier if its stored state is replaced, or when no session uses it.
 """
 
 import logging
@@ -114,12 +114,12 @@ class SharePartition:
         self.session_count = 0
         #: The fetches that wait for records, by member id, oldest first.
         self.waiting: dict[str, WaitingFetch] = {}
-        self._state_epoch = 0
+        self._state_epoch = self._stored_start_offset = 0
         #: The configs from which `window.settings` were computed.
         self._configs: object = None
         #: The callbacks that wait for a version to be stored, in order.
         self._store_waiters: deque[tuple[int, Callable[[ErrorCode], None]]] = deque()
-        self._is_storing = self._is_dead_lettering = self._is_waking = False
+        self._is_storing = self._is_dead_lettering = self._is_waking = self._is_verifying = False
         self._lock_timer: Timer | None = None
         self._lock_timer_ms = 0
         #: The average bytes per offset in the last read, used to estimate the size of the next read.
@@ -153,7 +153,7 @@ class SharePartition:
         stored = await self._services.state.read(self.group_id, self.partition.key, self.leader_epoch)
         if stored.error_code:
             raise KafkaError(_error_for_members(ErrorCode(stored.error_code)))
-        self._state_epoch = stored.state_epoch
+        self._state_epoch, self._stored_start_offset = stored.state_epoch, stored.start_offset
         settings = self._services.defaults.for_group(self._services.images.image, self.group_id)
         if stored.start_offset > NO_START_OFFSET:
             return DeliveryWindow(settings, stored.start_offset, stored.state_batches, stored.given_up_count)
@@ -177,6 +177,29 @@ class SharePartition:
         timestamp = max(self._services.clock.wall_ms() - duration_ms, 0)
         found = self._services.read_log(lambda: partition.log.offset_for_timestamp(timestamp))
         return latest if found is None else min(found.offset, latest)
+
+    def verify_state(self) -> None:
+        """Deliver nothing until the coordinator confirms that the loaded state is still the group's.
+
+        The session of a member that has vanished keeps the state loaded, while an operator may set the start offset or
+        delete the group. Only a write would be fenced, and there may be none, so each new session calls this.
+        """
+        if self.window is not None and not self._is_verifying:
+            self._is_verifying = True
+            self._services.spawner.spawn(self._verify_state(self.window), f"verification of {self}")
+
+    async def _verify_state(self, window: DeliveryWindow) -> None:
+        while self._is_verifying and not self.error:
+            lowest_start = self._stored_start_offset
+            stored = await self._services.state.read(self.group_id, self.partition.key, self.leader_epoch)
+            if stored.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE:
+                continue
+            # A group that was deleted and created again may have the same state epoch.
+            is_same_start = lowest_start <= stored.start_offset <= window.start_offset
+            if stored.error_code or stored.state_epoch != self._state_epoch or not is_same_start:
+                self._close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+            self._is_verifying = False
+            self.wake()
 
     def close_if_unused(self) -> None:
         """Drop the state if no session needs it, so that the next session sees a start offset set meanwhile."""
@@ -257,7 +280,7 @@ class SharePartition:
         if self.error:
             raise KafkaError(self.error)
         window, delivery = self._current_window(), Delivery()
-        if window is None:
+        if window is None or self._is_verifying:
             return delivery
         if window.start_offset < self.partition.log.log_start_offset:
             window.skip(window.start_offset, self.partition.log.log_start_offset - 1)
@@ -366,10 +389,10 @@ class SharePartition:
 
     async def _store(self, window: DeliveryWindow) -> None:
         while not self.error and window.version > window.stored_version:
-            version = window.version
+            version, start_offset = window.version, window.start_offset
             code = await self._write(window)
             if code is ErrorCode.NONE:
-                window.stored_version = version
+                window.stored_version, self._stored_start_offset = version, start_offset
                 while self._store_waiters and self._store_waiters[0][0] <= version:
                     self._store_waiters.popleft()[1](code)
                 self._start_dead_lettering(window)

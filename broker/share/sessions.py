@@ -144,6 +144,8 @@ class ShareSessions:
             if share is None:
                 share = SharePartition(session.group_id, self.led_partition(key), self._services, self._on_closed)
                 self._partitions.setdefault(session.group_id, {})[key] = share
+            else:
+                share.verify_state()
             share.session_count += 1
             entry.share = share
         return entry.share

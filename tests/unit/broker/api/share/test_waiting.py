@@ -1,4 +1,4 @@
-"""How long a share fetch waits when the partition's record locks are used up."""
+"""How long a share fetch waits: when the record locks are used up, and when the stored state was replaced."""
 
 from dataclasses import replace
 
@@ -32,10 +32,14 @@ MAX_WAIT_MS = 500
 class StoredAtOnce:
     """A share coordinator whose partitions start at offset 0."""
 
+    def __init__(self):
+        self.state = ReadStateResult(start_offset=0)
+
     async def read(self, group_id, key, leader_epoch):
-        return ReadStateResult(start_offset=0)
+        return self.state
 
     async def write(self, group_id, key, state):
+        self.state = ReadStateResult(state_epoch=self.state.state_epoch, start_offset=state.start_offset)
         return ErrorCode.NONE
 
 
@@ -49,9 +53,10 @@ class Queue:
         self._partition = replicas.add("jobs", 0)
         self._clock = ManualClock()
         self._epochs = {}
+        self.coordinator = StoredAtOnce()
         defaults = DeliveryDefaults(BrokerProperties.of({"group.share.partition.max.record.locks": str(LOCKS_MAX)}))
         services = ShareServices(
-            StoredAtOnce(), None, defaults, lambda read: read(), controller, self._clock, rig.LoopSpawner()
+            self.coordinator, None, defaults, lambda read: read(), controller, self._clock, rig.LoopSpawner()
         )
         self._api = ShareFetchApi(
             broker_id=rig.BROKER_ID,
@@ -73,7 +78,7 @@ class Queue:
             self._clock.advance(0)
 
     async def fetch(self, member_id, accepted_from=None):
-        """Return a list to which the response adds its acquired offsets."""
+        """Return a list to which the response adds its acquired offsets, or its error."""
         epoch = self._epochs[member_id] = self._epochs.get(member_id, -1) + 1
         partition = ShareTopicPartition()
         if accepted_from is not None:
@@ -97,8 +102,9 @@ class Queue:
 
         def on_response(response):
             (part,) = response.responses[0].partitions
-            assert (response.error_code, part.error_code, part.acknowledge_error_code) == (0, 0, 0)
-            responses.append([(each.first_offset, each.last_offset) for each in part.acquired_records])
+            assert (response.error_code, part.acknowledge_error_code) == (0, 0)
+            acquired = [(each.first_offset, each.last_offset) for each in part.acquired_records]
+            responses.append(part.error_code or acquired)
 
         if isinstance(result, DeferredResponse):
             result.deliver_to(on_response)
@@ -149,3 +155,24 @@ async def test_the_fetches_of_a_slow_holder_back_off_up_to_their_own_limit(tmp_p
     assert oldest == []
     await queue.advance(1)
     assert oldest == [[]]
+
+
+@pytest.mark.parametrize(
+    ("stored", "first"),
+    [
+        pytest.param(ReadStateResult(state_epoch=1, start_offset=0), 0, id="seek"),
+        pytest.param(ReadStateResult(start_offset=0), 0, id="group created again, with the same epoch"),
+        pytest.param(ReadStateResult(start_offset=100), 100, id="group created again, further on"),
+    ],
+)
+@on_loop
+async def test_a_new_member_sees_a_new_start_offset_though_an_old_session_is_still_open(tmp_path, stored, first):
+    queue = Queue(tmp_path)
+    queue.append(1)
+    await queue.fetch("vanished")
+    await queue.fetch("vanished", accepted_from=0)
+    await queue.advance(MAX_WAIT_MS)
+    queue.coordinator.state = stored
+    queue.append(2)
+    assert await queue.fetch("new") == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+    assert await queue.fetch("new") == [[(first, first + 49)]]
