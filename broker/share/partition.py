@@ -337,12 +337,12 @@ class SharePartition:
 
     # Acknowledging and releasing.
 
-    def acknowledge(self, member_id: str, acknowledgements: Sequence[Acknowledgement]) -> None:
+    def acknowledge(self, member_id: str, acknowledgements: Sequence[Acknowledgement], *, is_unseen: bool) -> None:
         """Apply the acknowledgements. Use `when_stored` to wait until they are durable. Raises KafkaError."""
         window = self._current_window()
         if window is None:
             raise KafkaError(ErrorCode.INVALID_RECORD_STATE, "No record of this partition is acquired.")
-        window.acknowledge(member_id, acknowledgements, self._services.clock.now_ms())
+        window.acknowledge(member_id, acknowledgements, self._services.clock.now_ms(), is_unseen=is_unseen)
         self._after_change()
 
     def release_member(self, member_id: str) -> None:

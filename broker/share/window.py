@@ -181,8 +181,13 @@ class DeliveryWindow:
 
     # Acknowledging and releasing.
 
-    def acknowledge(self, member_id: str, acknowledgements: Sequence[Acknowledgement], now_ms: int) -> None:
-        """Apply all acknowledgements, or raise KafkaError and apply none. Offsets that are done are ignored."""
+    def acknowledge(
+        self, member_id: str, acknowledgements: Sequence[Acknowledgement], now_ms: int, *, is_unseen: bool = False
+    ) -> None:
+        """Apply all acknowledgements, or raise KafkaError and apply none. Offsets that are done are ignored.
+
+        With `is_unseen`, a release undoes the acquisition. That leaves the stored state as it is.
+        """
         for acknowledgement in acknowledgements:
             self._check_held(member_id, acknowledgement)
         for first, last, kind in acknowledgements:
@@ -190,6 +195,9 @@ class DeliveryWindow:
                 match kind:
                     case AcknowledgeType.ACCEPT:
                         self._set_state(offsets, DeliveryState.ACKNOWLEDGED)
+                    case AcknowledgeType.RELEASE if is_unseen:
+                        offsets.state = _AVAILABLE
+                        offsets.delivery_count -= 1
                     case AcknowledgeType.RELEASE:
                         self._release(offsets)
                     case AcknowledgeType.REJECT:

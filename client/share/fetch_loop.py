@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from client.config import ShareConsumerConfig
 from client.errors import failure
@@ -54,6 +54,13 @@ class _Broker:
     is_acknowledging: bool = False
 
 
+class _Buffered(NamedTuple):
+    record: ShareRecord
+    session: ShareSession
+    key: TopicIdPartition
+    acquired_ms: int
+
+
 class ShareFetchLoop:
     """`on_change` is called when records arrive or acknowledgements end, and `on_error` if a fetch fails for good."""
 
@@ -72,8 +79,8 @@ class ShareFetchLoop:
         self._on_error = on_error
         self._brokers: dict[int, _Broker] = {}
         self._tasks: list[asyncio.Task[None]] = []
-        #: The fetched records that the application has not taken yet, each with its session.
-        self._buffer: deque[tuple[ShareRecord, ShareSession]] = deque()
+        #: The fetched records that the application has not taken yet.
+        self._buffer: deque[_Buffered] = deque()
         #: The most records that a waiting `poll` wants, or 0 if none is waiting.
         self._wanted = 0
         self._fetch_size = 1
@@ -105,12 +112,14 @@ class ShareFetchLoop:
     def take(self, records_max: int) -> list[ShareRecord]:
         """Return buffered records. Those of a lost session are dropped, as they go to other members."""
         records: list[ShareRecord] = []
+        now_ms = self._cluster.clock.now_ms()
         while self._buffer and len(records) < records_max:
-            record, session = self._buffer.popleft()
+            record, session, key, _ = self._buffer.popleft()
             if not session.is_lost:
+                session.on_taken(key, record.offset, now_ms)
                 records.append(record)
         if records and self._busy_since_ms is None:
-            self._busy_since_ms = self._cluster.clock.now_ms()
+            self._busy_since_ms = now_ms
         return records
 
     def want(self, records_max: int) -> None:
@@ -162,12 +171,14 @@ class ShareFetchLoop:
                 await self._cluster.clock.sleep_ms(backoff.next_ms())
         if broker.session.is_open:
             with suppress(KafkaError):
+                await self._release_unseen(broker, self._cluster.clock.now_ms())
                 await self._acknowledge(broker, broker.session.acknowledge_request(close=True))
 
     async def _step(self, broker: _Broker) -> None:
         """Send the most urgent request, or wait until there is one. Raises KafkaError if the session fails."""
         session, now_ms = broker.session, self._cluster.clock.now_ms()
         if session.renew_at_ms is not None and session.renew_at_ms <= now_ms:
+            await self._release_unseen(broker, now_ms - self._config.max_poll_interval_ms)
             await self._renew(broker, now_ms)
         elif self._wanted and not self._buffer and broker.partitions:
             await self._fetch(broker, session.fetch_request(broker.partitions, min(self._wanted, self._fetch_size)))
@@ -211,7 +222,8 @@ class ShareFetchLoop:
         records, unusable, error = read_acquired(
             TopicPartition(name, key.partition), part, check_crcs=self._config.check_crcs
         )
-        session.on_acquired(key, (record.offset for record, _ in records), lock_ms, self._cluster.clock.now_ms())
+        now_ms = self._cluster.clock.now_ms()
+        session.on_acquired(key, (record.offset for record, _ in records), lock_ms, now_ms)
         for offset, kind in unusable.items():
             session.acknowledge(key, offset, kind)
         acknowledge = partial(
@@ -220,7 +232,9 @@ class ShareFetchLoop:
             threading.get_ident(),
             partial(self._queue, broker, session, key),
         )
-        self._buffer.extend((ShareRecord(record, count, acknowledge), session) for record, count in records)
+        self._buffer.extend(
+            _Buffered(ShareRecord(record, count, acknowledge), session, key, now_ms) for record, count in records
+        )
         if error is not None:
             self._on_error(error)
 
@@ -259,6 +273,20 @@ class ShareFetchLoop:
                 )
         broker.is_acknowledging = False
         self._on_change()
+
+    async def _release_unseen(self, broker: _Broker, until_ms: int) -> None:
+        """Release the buffered records that were acquired until `until_ms`. If that fails, their locks expire."""
+        kept: deque[_Buffered] = deque()
+        unseen = []
+        for each in self._buffer:
+            if each.session is broker.session and each.acquired_ms <= until_ms:
+                unseen.append((each.key, each.record.offset))
+            else:
+                kept.append(each)
+        if unseen:
+            self._buffer = kept
+            response = await (await self._connect(broker)).call(broker.session.unseen_request(unseen))
+            self._check_session(response.error_code, response.error_message)
 
     async def _renew(self, broker: _Broker, now_ms: int) -> None:
         connection = await self._connect(broker)

@@ -37,7 +37,7 @@ class ShareSession:
         self._member_id = member_id
         self._epoch = OPEN_EPOCH
         self._partitions: set[TopicIdPartition] = set()
-        #: The offsets whose locks are renewed, each with the monotonic time at which it was acquired.
+        #: The offsets whose locks are renewed, each with the monotonic time at which it was acquired or taken.
         self._held: dict[TopicIdPartition, dict[int, int]] = {}
         self._unsent: Acknowledgements = {}
         self._lock_duration_ms = 0
@@ -59,6 +59,12 @@ class ShareSession:
         self._lock_duration_ms = lock_duration_ms
         if self.renew_at_ms is None:
             self.renew_at_ms = now_ms + lock_duration_ms // _RENEWALS_PER_LOCK
+
+    def on_taken(self, key: TopicIdPartition, offset: int, now_ms: int) -> None:
+        """The application has taken the record, so its max.poll.interval.ms starts again."""
+        held = self._held.get(key)
+        if held and offset in held:
+            held[offset] = now_ms
 
     def acknowledge(self, key: TopicIdPartition, offset: int, kind: AcknowledgeType) -> None:
         self._held.get(key, {}).pop(offset, None)
@@ -94,6 +100,16 @@ class ShareSession:
     def acknowledge_request(self, *, close: bool = False) -> ShareAcknowledgeRequest:
         acknowledgements, self._unsent = self._unsent, {}
         return self._acknowledge_request(acknowledgements, CLOSE_EPOCH if close else self._take_epoch())
+
+    def unseen_request(self, records: Iterable[tuple[TopicIdPartition, int]]) -> ShareAcknowledgeRequest:
+        """Return a release of records that the application has not taken."""
+        releases: Acknowledgements = {}
+        for key, offset in records:
+            self._held.get(key, {}).pop(offset, None)
+            releases.setdefault(key, {})[offset] = AcknowledgeType.RELEASE
+        request = self._acknowledge_request(releases, self._take_epoch())
+        request.is_unseen = True
+        return request
 
     def renew_request(self, now_ms: int) -> ShareAcknowledgeRequest | None:
         """Return a renewal of the records held for less than max.poll.interval.ms, or None if there are none.

@@ -5,6 +5,7 @@ import os
 import re
 import subprocess
 import sys
+import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -44,8 +45,8 @@ def make_queue(cluster, name, count, *settings, **topic_configs):
     command(cluster, "group", "seek", name, "--share", "--to", "beginning", "-t", name)
 
 
-def worker(cluster, name):
-    consumer = ShareConsumer(bootstrap_servers=cluster.bootstrap, group_id=name)
+def worker(cluster, name, **settings):
+    consumer = ShareConsumer(bootstrap_servers=cluster.bootstrap, group_id=name, **settings)
     consumer.subscribe(name)
     return consumer
 
@@ -97,6 +98,24 @@ def test_long_work_keeps_its_record_and_closing_releases_it(cluster):
             assert second.poll(3500) == []
             assert counts(cluster, "long") == (0, 1, 0)
         assert take(second).delivery_count == 2
+
+
+def test_a_worker_that_closes_uses_up_no_delivery_of_the_records_it_has_not_seen(cluster):
+    make_queue(cluster, "brief", 3, "share.delivery.count.limit=2")
+    for offset in range(3):
+        with worker(cluster, "brief", share_acquire_mode="batch_optimized") as consumer, take(consumer) as record:
+            assert (record.offset, record.delivery_count) == (offset, 1)
+
+
+def test_the_time_for_a_job_starts_when_the_worker_takes_it(cluster):
+    make_queue(cluster, "queued", 3, "share.record.lock.duration.ms=1500")
+    with worker(cluster, "queued", share_acquire_mode="batch_optimized", max_poll_interval_ms=3000) as consumer:
+        # The second job ends after the limit of its fetch, and the third does not even start within it.
+        for offset, duration_s in enumerate((2.3, 2.7, 0)):
+            with take(consumer) as record:
+                assert (record.offset, record.delivery_count) == (offset, 1)
+                time.sleep(duration_s)
+            consumer.commit()
 
 
 def test_aborted_and_deleted_records_are_skipped(cluster):

@@ -85,6 +85,12 @@ class ShareLedger:
         elif kind is AcknowledgeType.REJECT:
             self._rejecters[record].add(session.worker)
 
+    def on_unseen(self, session: Session, record) -> None:
+        """The worker undoes a delivery, so the same leader may repeat it with the same count."""
+        for hold in self._holds[record]:
+            if hold.session.worker == session.worker and hold.delivery_count == session.holds[record].delivery_count:
+                hold.leadership = None
+
     def on_confirmed(self, session: Session, record, kind: AcknowledgeType, sent_s: float, now_s: float) -> None:
         hold = session.holds[record]
         if kind is AcknowledgeType.RENEW:

@@ -61,6 +61,12 @@ class _WatchedCluster(Cluster):
         acknowledged = {
             (topic.topic_id, part.partition_index): part for topic in request.topics for part in topic.partitions
         }
+        if getattr(request, "is_unseen", False):
+            for key, part in acknowledged.items():
+                for record, _ in self._acknowledgements(key, part):
+                    observer.count("share unseen")
+                    ledger.on_unseen(session, record)
+            return await call(request, **options)
         for key, part in acknowledged.items():
             for record, kind in self._acknowledgements(key, part):
                 ledger.on_acknowledging(session, record, kind)

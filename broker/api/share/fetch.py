@@ -112,7 +112,7 @@ class ShareFetchApi:
             context,
             lambda results: pending.respond(self._acknowledge_response(session, results, context)),
         )
-        exchange.acknowledge(request.topics, allows_renewal=request.is_renew_ack)
+        exchange.acknowledge(request.topics, allows_renewal=request.is_renew_ack, is_unseen=request.is_unseen)
         if request.share_session_epoch == CLOSE_EPOCH:
             exchange.close_session()
         exchange.end_step()
@@ -249,7 +249,7 @@ class _Exchange:
         if not self._open_steps:
             self._respond(self._results)
 
-    def acknowledge(self, topics: Iterable[ShareTopic], *, allows_renewal: bool) -> None:
+    def acknowledge(self, topics: Iterable[ShareTopic], *, allows_renewal: bool, is_unseen: bool = False) -> None:
         sessions = self._api.sessions
         for topic in topics:
             for part in topic.partitions:
@@ -266,7 +266,7 @@ class _Exchange:
                     share = sessions.find(self.session.group_id, key)
                     if share is None:
                         raise KafkaError(ErrorCode.INVALID_RECORD_STATE, "No record of this partition is acquired.")
-                    share.acknowledge(self.session.member_id, acknowledgements)
+                    share.acknowledge(self.session.member_id, acknowledgements, is_unseen=is_unseen)
                 except KafkaError as error:
                     result.acknowledge_error_code, result.acknowledge_error_message = error.code, error.message or None
                 else:

@@ -9,6 +9,7 @@ from enum import IntEnum
 from typing import Final
 
 from cluster.ids import Uuid
+from cluster.wire.messages.groups import PRIVATE_TAG
 from cluster.wire.schema import Api, Array, Records, Request, Response, Struct, field, int8, int16, int32, int64
 
 #: The session epochs that open and close a share session.
@@ -131,6 +132,8 @@ class ShareAcknowledgeRequest(Request["ShareAcknowledgeResponse"], api=SHARE_ACK
     share_session_epoch: int32 = field("0+")
     is_renew_ack: bool = field("2+")
     topics: Array[ShareTopic] = field("0+")
+    #: Blumfeld-specific: the application never got the released records, so their delivery is not counted.
+    is_unseen: bool = field("0+", tag=PRIVATE_TAG)
 
 
 class ShareAcknowledgeResponse(Response, api=SHARE_ACKNOWLEDGE):
