@@ -5,8 +5,9 @@ many racks as possible; even counts for each topic, and in total; similar sizes;
 """
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import pairwise
 from typing import Final
 
@@ -98,8 +99,9 @@ def plan_fill(
 ) -> list[Move]:
     """Plan the next `limit` moves that give `receivers` their share. Each exchanges one replica of a `movable` one."""
     layout = _Step(placements, racks, receivers, movable, limit)
-    for partition in sorted(movable):
-        layout.spread_to_receivers(partition)
+    if len(set(racks.values())) > 1:
+        for partition in sorted(movable):
+            layout.spread_to_receivers(partition)
     layout.even_out_counts()
     layout.even_out_leaders([move.placement.partition for move in layout.moves()])
     return layout.moves()
@@ -215,25 +217,29 @@ class _Layout:
     def even_out_counts(self) -> None:
         """Make the brokers' counts differ by at most one, for each topic and in total, as far as the racks allow."""
         # Every move lowers the sum of the squares of one topic's counts, or keeps those and lowers that of the totals.
-        while True:
-            moves = sum(self._even_out_topic(topic) for topic in sorted(self._held))
-            if not moves:
-                return
+        # The totals come last: a broker that had reached its total would still need its share of the later topics.
+        for totals_too in (False, True):
+            while sum(self._even_out_topic(topic, totals_too=totals_too) for topic in sorted(self._held)):
+                pass
 
-    def _even_out_topic(self, topic: str) -> int:
+    def _even_out_topic(self, topic: str, *, totals_too: bool) -> int:
         """Move replicas of one topic while that helps, and return how many moved."""
         held, moves = self._held[topic], 0
-        while True:
-            by_load = sorted(self._brokers, key=lambda broker: self._load(topic, broker))
-            pairs = (
-                (source, target)
-                for source in reversed(by_load)
-                for target in by_load
-                if (len(held[source]) - len(held[target]), self._counts[source] - self._counts[target]) > (1, 1)
-            )
-            if not any(self._move_one(held[source], source, target) for source, target in pairs):
-                return moves
+        while any(self._move_one(held[source], source, target) for source, target in self._uneven(topic, totals_too)):
             moves += 1
+        return moves
+
+    def _uneven(self, topic: str, totals_too: bool) -> Iterator[tuple[int, int]]:
+        """Yield the brokers from and to which a replica of `topic` should move, the most loaded source first."""
+        held, load = self._held[topic], partial(self._load, topic)
+        targets = sorted(self._receivers, key=load)
+        sources = [broker for broker, partitions in held.items() if partitions and broker in self._racks]
+        for source in sorted(sources, key=lambda broker: (load(broker), broker), reverse=True):
+            for target in targets:
+                gap = len(held[source]) - len(held[target])
+                if (gap, self._counts[source] - self._counts[target] if totals_too else 0) <= (1, 1):
+                    break
+                yield source, target
 
     def _move_one(self, candidates: dict[TopicPartition, None], source: int, target: int) -> bool:
         for _ in range(len(candidates)):
@@ -338,8 +344,8 @@ class _Step(_Layout):
         if self.is_movable(partition) and self._rack_count(replicas) < racks_max:
             self._move_to_new_rack(partition)
 
-    def _move_one(self, candidates: dict[TopicPartition, None], source: int, target: int) -> bool:
-        return self._remaining > 0 and target in self._receivers and super()._move_one(candidates, source, target)
+    def _uneven(self, topic: str, totals_too: bool) -> Iterator[tuple[int, int]]:
+        return super()._uneven(topic, totals_too) if self._remaining > 0 else iter(())
 
     def _may_move(self, partition: TopicPartition, source: int, target: int) -> bool:
         return self.is_movable(partition) and super()._may_move(partition, source, target)

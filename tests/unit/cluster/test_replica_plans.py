@@ -1,5 +1,6 @@
 """Properties of the plans for balancing, draining and changing the number of replicas."""
 
+import cProfile
 from collections import Counter
 from dataclasses import replace
 
@@ -128,3 +129,32 @@ def test_replacement_starts_with_the_fewest_in_sync_replicas_and_skips_what_has_
     placements = [replace(first, isr=(1, 2)), replace(second, isr=(1,)), replace(third, isr=())]
     (move,) = plan_replacement(placements, FIVE, {3}, {5}, {each.partition for each in placements}, 1)
     assert (move.placement.partition, move.replicas) == (second.partition, (1, 2, 3))
+
+
+def small_topics_and_then_a_large_one():
+    """Brokers 1 to 4 have 40 replicas each, so the share of broker 5 is 32."""
+    pairs = [(1, 2), (3, 4)] * 20
+    small = [each for number, pair in enumerate(pairs) for each in placed(pair, topic=f"a{number}")]
+    return small + placed(*pairs, topic="z")
+
+
+def test_filling_gives_no_more_than_the_share_when_small_topics_come_first():
+    placements = small_topics_and_then_a_large_one()
+    while moves := plan_fill(placements, FIVE, {5}, {each.partition for each in placements}, 5):
+        placements = after(placements, moves)
+    assert spread(placements) == 0
+
+
+def test_balancing_copies_no_more_than_the_share_when_small_topics_come_first():
+    assert sum(len(move.added) for move in plan_balance(small_topics_and_then_a_large_one(), FIVE)) == 32
+
+
+def test_the_work_of_a_step_does_not_grow_with_the_square_of_the_brokers():
+    def calls(brokers):
+        placements = [each for n in range(200) for each in placed((n % brokers, brokers), topic=f"t{n}")]
+        everything = {each.partition for each in placements}
+        with cProfile.Profile() as profile:
+            assert plan_fill(placements, dict.fromkeys(range(brokers + 2)), {brokers + 1}, everything, 5)
+        return sum(entry.callcount for entry in profile.getstats())
+
+    assert calls(100) < 10 * calls(10)
