@@ -97,11 +97,11 @@ def next_step(image: MetadataImage, situation: Situation) -> BalanceReplicas | N
     """Return the command to propose, or None if there is nothing to do now."""
     settings = situation.settings
     partitions = {TopicPartition(topic.name, number): state for topic, number, state in image.partitions()}
-    running = {key: state for key, state in partitions.items() if is_copying(state)}
+    copying = {key: state for key, state in partitions.items() if is_copying(state)}
+    # The others wait for a target that has all acknowledged records and may never return, so they are not counted.
+    running = {key: state for key, state in copying.items() if can_cancel(state)}
     moves = [
-        _change(image, key, None, reason)
-        for key, state in running.items()
-        if can_cancel(state) and (reason := _why_cancel(state, situation))
+        _change(image, key, None, reason) for key, state in running.items() if (reason := _why_cancel(state, situation))
     ]
     filled: frozenset[int] = frozenset()
     if settings.enabled and not moves:
@@ -115,7 +115,8 @@ def next_step(image: MetadataImage, situation: Situation) -> BalanceReplicas | N
             moves, filled = _shares(image, situation, partitions, free)
     if not moves and not filled:
         return None
-    return BalanceReplicas(moves=tuple(moves), moves_max=settings.moves_max, filled=tuple(sorted(filled)))
+    moves_max = settings.moves_max + len(copying) - len(running)
+    return BalanceReplicas(moves=tuple(moves), moves_max=moves_max, filled=tuple(sorted(filled)))
 
 
 def _why_cancel(state: PartitionImage, situation: Situation) -> str | None:
@@ -149,7 +150,7 @@ def _make_room(image: MetadataImage, running: dict[TopicPartition, PartitionImag
     return [
         _change(image, key, None, "replacing the replicas of a broker that is gone comes first")
         for key, state in running.items()
-        if can_cancel(state) and set(state.removing_replicas).issubset(state.isr)
+        if set(state.removing_replicas).issubset(state.isr)
     ]
 
 

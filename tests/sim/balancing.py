@@ -166,7 +166,7 @@ class Balancing:
         copying = [
             state
             for _, _, state in image.partitions()
-            if state.is_automatic_move and state.leader >= 0 and state.adding_replicas[0] not in state.isr
+            if state.is_automatic_move and state.leader >= 0 and state.adding_replicas[0] not in state.isr + state.elr
         ]
         if not before.is_automatic_move and len(copying) > int(self._properties["blumfeld.balance.moves.max"]):
             raise Violation(f"B3: {len(copying)} moves are running: {change}")

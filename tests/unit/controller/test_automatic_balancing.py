@@ -244,6 +244,21 @@ def test_the_copy_of_a_partition_without_a_leader_is_kept():
     assert cluster.plan(REPLACE_MS) is None
 
 
+def test_moves_that_cannot_be_cancelled_and_wait_for_their_target_hold_up_no_replacement():
+    cluster = with_moves_to_4(*[(1, 2)] * 12, min_insync_replicas="2")
+    cluster.configure("blumfeld.balance.moves.max", "1")
+    cluster.start(5)
+    cluster.fence(2)
+    for number in cluster.moving():
+        cluster.alter("t", (1, 4), number)
+    cluster.fence(4)
+    waiting = cluster.moving()
+    assert waiting
+    assert all(cluster.partitions[number].elr == (4,) for number in waiting)
+    cluster.finish(REPLACE_MS)
+    assert [number for number, state in enumerate(cluster.partitions) if len(state.isr) < 2] == waiting
+
+
 def test_a_replacement_comes_before_moves_that_only_balance():
     cluster = Cluster(*[(1, 2)] * 12)
     cluster.create("u", (1, 3))
