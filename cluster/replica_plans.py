@@ -67,9 +67,11 @@ def plan_balance(placements: Sequence[Placement], racks: Mapping[int, str | None
     return layout.moves()
 
 
-def plan_drain(placements: Sequence[Placement], racks: Mapping[int, str | None], leaving: int) -> list[Move]:
+def plan_drain(
+    placements: Sequence[Placement], racks: Mapping[int, str | None], leaving: int, drained: Collection[int] = ()
+) -> list[Move]:
     """Move all replicas of one broker to the others in `racks`. Raises PlanError."""
-    layout = _Layout(placements, {broker: rack for broker, rack in racks.items() if broker != leaving})
+    layout = _Layout(placements, {broker: rack for broker, rack in racks.items() if broker != leaving}, drained)
     affected = sorted((each for each in placements if leaving in each.replicas), key=lambda each: -each.size_bytes)
     for each in affected:
         layout.replace(each.partition, leaving, layout.best_target(each.partition, without=leaving))
@@ -78,10 +80,14 @@ def plan_drain(placements: Sequence[Placement], racks: Mapping[int, str | None],
 
 
 def plan_replication(
-    placements: Sequence[Placement], racks: Mapping[int, str | None], topic: str, replica_count: int
+    placements: Sequence[Placement],
+    racks: Mapping[int, str | None],
+    topic: str,
+    replica_count: int,
+    drained: Collection[int] = (),
 ) -> list[Move]:
     """Give each partition of `topic` that many replicas. Out-of-sync replicas are dropped first. Raises PlanError."""
-    layout = _Layout(placements, racks)
+    layout = _Layout(placements, racks, drained)
     for each in placements:
         while each.partition.topic == topic and len(layout.replicas[each.partition]) < replica_count:
             layout.replace(each.partition, None, layout.best_target(each.partition))
@@ -128,9 +134,15 @@ def plan_replacement(
 
 
 class _Layout:
-    """The planned replicas, with the load of each broker. Only the brokers in `racks` can receive replicas."""
+    """The planned replicas, with the load of each broker. Only the brokers in `racks` can receive replicas.
 
-    def __init__(self, placements: Sequence[Placement], racks: Mapping[int, str | None]) -> None:
+    A `drained` broker is chosen as a target only if no other is free.
+    """
+
+    def __init__(
+        self, placements: Sequence[Placement], racks: Mapping[int, str | None], drained: Collection[int] = ()
+    ) -> None:
+        self._drained = drained
         self._placements = {each.partition: each for each in placements}
         self._racks = racks
         self._brokers = self._receivers = sorted(racks)
@@ -180,6 +192,7 @@ class _Layout:
                 f"no running broker is free for copy {len(others) + 1} of {partition.topic}/{partition.partition} -> "
                 f"add a broker, or use fewer replicas: blumfeld topic alter {partition.topic} --replicas {len(others)}"
             )
+        candidates = [broker for broker in candidates if broker not in self._drained] or candidates
         return min(candidates, key=lambda each: (-self._rack_count([*others, each]), self._load(partition.topic, each)))
 
     def most_dispensable(self, placement: Placement) -> int:

@@ -1,13 +1,14 @@
 """Implements the commands that move replicas: `cluster balance`, `drain` and `remove`, and `topic alter --replicas`.
 
 A plan starts from where the partitions are, or are being moved to, so running an interrupted command again continues
-it. The only state is the list of drained brokers, which automatic balancing must leave empty.
+it. The only state is the list of drained brokers, which automatic balancing and later plans leave empty.
 """
 
 import asyncio
 import sys
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -44,6 +45,7 @@ class _ClusterState:
     racks: Mapping[int, str | None]
     #: The brokers that are registered or hold replicas, but are not in service.
     down: frozenset[int]
+    drained: frozenset[int]
     #: A partition that is being moved is listed with its target.
     placements: Sequence[Placement]
     leaderless: frozenset[TopicPartition]
@@ -69,7 +71,7 @@ async def drain(target: Target, broker: int, *, throttle: int, dry_run: bool) ->
     def plan(state: _ClusterState) -> list[Move]:
         if broker not in state.racks and broker not in state.down:
             raise _no_such_broker(broker)
-        return plan_drain(state.placements, state.racks, broker)
+        return plan_drain(state.placements, state.racks, broker, state.drained)
 
     await _plan_and_move(target, plan, throttle, dry_run=dry_run, drained=lambda listed, _: listed | {broker})
 
@@ -93,7 +95,8 @@ async def remove(
                 f"{topic} has a replica on every broker -> add a broker, or accept fewer replicas: --reduce-replicas"
             )
         skipped = {each.partition for each in surplus}
-        moves = plan_drain([each for each in state.placements if each.partition not in skipped], state.racks, broker)
+        replaced = [each for each in state.placements if each.partition not in skipped]
+        moves = plan_drain(replaced, state.racks, broker, state.drained)
         # Internal topics regain their replicas on any broker in service, so these are dropped after it has stopped.
         if broker not in state.racks:
             moves += [Move(each, tuple(other for other in each.replicas if other != broker)) for each in surplus]
@@ -132,7 +135,7 @@ async def set_replica_count(target: Target, topic: str, replica_count: int, *, t
     def plan(state: _ClusterState) -> list[Move]:
         if not any(each.partition.topic == topic for each in state.placements):
             raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, topic)
-        return plan_replication(state.placements, state.racks, topic, replica_count)
+        return plan_replication(state.placements, state.racks, topic, replica_count, state.drained)
 
     await _plan_and_move(target, plan, throttle, dry_run=False)
     echo(f"{topic} has {count(replica_count, 'replica')}; for its new guarantee see: blumfeld topic describe {topic}")
@@ -176,16 +179,23 @@ async def _plan_and_move(
 
 
 async def _update_drained(admin: Admin, state: _ClusterState, after: _DrainedAfter) -> None:
-    """Change the list of drained brokers. Apache Kafka and earlier releases have none. Raises KafkaError."""
-    resource = ConfigResource(ResourceType.BROKER, str(min(state.racks)))
+    """Change the list of drained brokers, if the cluster has one. Raises KafkaError."""
+    listed = await _read_drained(admin, min(state.racks))
+    if listed is not None and (wanted := after(listed, state)) != listed:
+        change = _change(DRAINED_BROKERS, format_broker_list(wanted))
+        await admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [change])
+
+
+async def _read_drained(admin: Admin, asked_broker: int) -> frozenset[int] | None:
+    """Return the drained brokers, or None for Apache Kafka and earlier releases. Raises KafkaError."""
+    resource = ConfigResource(ResourceType.BROKER, str(asked_broker))
     entries = (await admin.describe_configs([resource], names=[DRAINED_BROKERS]))[resource]
     if isinstance(entries, KafkaError):
         raise entries
     for entry in entries:
-        listed = parse_broker_list(entry.value if entry.source is ConfigSource.DYNAMIC_DEFAULT_BROKER else None)
-        if (wanted := after(listed, state)) != listed and not entry.is_sensitive:
-            change = _change(DRAINED_BROKERS, format_broker_list(wanted))
-            await admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [change])
+        if not entry.is_sensitive:
+            return parse_broker_list(entry.value if entry.source is ConfigSource.DYNAMIC_DEFAULT_BROKER else None)
+    return None
 
 
 async def _read_state(admin: Admin) -> _ClusterState:
@@ -209,9 +219,14 @@ async def _read_state(admin: Admin) -> _ClusterState:
                 leaderless.add(key)
     racks = {broker.node_id: broker.rack for broker in cluster.brokers}
     known = {broker.node_id for broker in cluster.fenced} | {broker for each in placements for broker in each.replicas}
+    drained = None
+    # A plan needs no right to read the brokers' configs.
+    with suppress(KafkaError):
+        drained = await _read_drained(admin, min(racks)) if racks else None
     return _ClusterState(
         racks=racks,
         down=frozenset(known - racks.keys()),
+        drained=drained or frozenset(),
         placements=placements,
         leaderless=frozenset(leaderless),
         in_progress=in_progress,
