@@ -35,6 +35,7 @@ _POLLS_PER_LINE: Final = 10
 #: How often the metadata is read before a move that it does not show counts as cancelled.
 _METADATA_ATTEMPTS: Final = 10
 _MOVES_SHOWN: Final = 20
+_REPLAN: Final = "run the command again for a new plan"
 _THROTTLED_REPLICAS: Final = ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas")
 _THROTTLED_RATES: Final = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
 
@@ -312,8 +313,9 @@ class _Mover:
         if everything:
             await self._set_rates(self._throttle)
         with self._progress:
-            await self._wait(resumed)
+            await self._wait(resumed, ", finishing earlier moves first (blumfeld topic reassign)")
             for wave in waves:
+                await self._check_plan(wave)
                 await self._throttle_replicas(wave)
                 targets = {move.placement.partition: move.replicas for move in wave}
                 results = await self._admin.alter_partition_reassignments(targets)
@@ -325,8 +327,17 @@ class _Mover:
             await self._admin.elect_leaders(ElectionType.PREFERRED, [move.placement.partition for move in everything])
             echo(f"changed {count(len(everything), 'partition')}")
 
-    async def _wait(self, moves: Sequence[Move]) -> None:
-        """Wait until the moves are complete and visible in the metadata."""
+    async def _check_plan(self, moves: Sequence[Move]) -> None:
+        """Raise CommandFailed if a replica that a move keeps has left, maybe because its broker is gone for good."""
+        topics = await self._admin.describe_topics({move.placement.partition.topic for move in moves})
+        for move in moves:
+            name, number = move.placement.partition
+            kept = set(move.replicas).difference(move.added)
+            if not isinstance(topic := topics[name], KafkaError) and kept.difference(topic.partitions[number].replicas):
+                raise CommandFailed(f"{name}/{number} has moved since the plan was made -> {_REPLAN}")
+
+    async def _wait(self, moves: Sequence[Move], remark: str = "") -> None:
+        """Wait until the moves are complete and visible in the metadata. `remark` is shown with the progress."""
         polls = 0
         while pending := await self._unfinished(moves):
             sizes = await _replica_sizes(self._admin, sorted({each for move in pending for each in move.added}))
@@ -336,7 +347,7 @@ class _Mover:
                 for broker in move.added
             )
             copied = self._done_bytes + sum(move.copied_bytes for move in moves) - missing_bytes
-            text = f"{self._done + len(moves) - len(pending):,} of {count(self._total, 'partition')}"
+            text = f"{self._done + len(moves) - len(pending):,} of {count(self._total, 'partition')}{remark}"
             if unresponsive := sorted({each for move in pending for each in move.added} - sizes.keys()):
                 text += f", waiting for broker {join_ids(unresponsive)}"
             self._progress.update(self._task, description=text, completed=copied)
@@ -366,7 +377,7 @@ class _Mover:
                 return [move for move in moves if move.placement.partition in running]
             await asyncio.sleep(_POLL_S * attempt / 5)
         name = f"{unconfirmed[0].topic}/{unconfirmed[0].partition}"
-        raise CommandFailed(f"the move of {name} was cancelled or replaced -> run the command again for a new plan")
+        raise CommandFailed(f"the move of {name} was cancelled or replaced -> {_REPLAN}")
 
     async def _set_rates(self, rate: int) -> None:
         """Set the brokers' replication throttles, or remove them if `rate` is 0."""
