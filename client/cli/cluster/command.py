@@ -49,7 +49,7 @@ def balance(throttle: int, dry_run: bool, target: Target) -> None:
     """Spread replicas and leaders evenly over the brokers and racks, by count and by size.
 
     Shows the plan and carries it out. After an interruption, run it again to continue. In the end it removes all
-    replication throttles of the cluster.
+    replication throttles that no running move uses.
 
     \b
       blumfeld cluster balance --dry-run

@@ -7,7 +7,7 @@ it. The only state is the list of drained brokers, which automatic balancing and
 import asyncio
 import sys
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
@@ -400,23 +400,32 @@ class _Mover:
 
     async def _remove_throttles(self) -> None:
         """Remove all replication throttles, also those that an interrupted run left, unless other moves need them."""
-        if await self._admin.list_partition_reassignments():
-            return
+        moving = await self._admin.list_partition_reassignments()
         resources = [
             ConfigResource(ResourceType.TOPIC, each.name) for each in await self._admin.list_topics(internal=True)
         ]
         configs = await self._admin.describe_configs(resources, names=_THROTTLED_REPLICAS)
-        throttled = [
-            resource
+        lists = {
+            resource: ",".join(each.value or "" for each in entries)
             for resource, entries in configs.items()
             if not isinstance(entries, KafkaError) and any(each.source is ConfigSource.TOPIC for each in entries)
-        ]
+        }
+        throttled = [resource for resource, listed in lists.items() if not _lists_any(resource.name, listed, moving)]
         for resource in throttled:
             await self._admin.alter_configs(resource, [_change(name, None) for name in _THROTTLED_REPLICAS])
         if throttled and not self._total:
             echo(f"removed the replication throttles of {count(len(throttled), 'topic')}", err=True)
-        if throttled or self._total:
+        if needed := len(lists) - len(throttled):
+            topics = count(needed, "topic")
+            echo(f"other moves use the replication throttles of {topics} -> run the command again after them", err=True)
+        elif throttled or self._total:
             await self._set_rates(0)
+
+
+def _lists_any(topic: str, throttled_replicas: str, partitions: Collection[TopicPartition]) -> bool:
+    """Return whether a topic's throttled replicas, such as `0:1,2:3` or `*`, include one of `partitions`."""
+    numbers = {each.partition(":")[0].strip() for each in throttled_replicas.split(",")}
+    return any(each.topic == topic and numbers & {"*", str(each.partition)} for each in partitions)
 
 
 def _change(name: str, value: str | None) -> ConfigChange:
