@@ -124,7 +124,13 @@ async def remove(
             # It may have received replicas of new topics in the meantime.
             await empty()
         if is_known:
-            await admin.unregister_broker(broker)
+            try:
+                await admin.unregister_broker(broker)
+            except KafkaError as error:
+                if error.code is not ErrorCode.BROKER_ID_NOT_REGISTERED:
+                    raise
+                # Only an unregistration takes the id off the list, and a new broker may use it again.
+                await _update_drained(admin, await _read_state(admin), lambda listed, _: listed - {broker})
     echo(f"unregistered broker {broker}")
 
 
