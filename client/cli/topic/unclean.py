@@ -160,9 +160,17 @@ def _losses(outlook: Outlook) -> list[str]:
     if committed > kept:
         missing = count(committed - kept, "offset")
         losses.append(f"at least {missing}, if group {group!r} has read up to its committed offset {committed}")
-    losses += [
-        f"at least {count(end - kept, 'offset')} of an older leader epoch on broker {broker}, acknowledged or not"
-        for broker, end in outlook.end_offsets.items()
-        if end > kept
-    ]
+    losses += [_longer_log(outlook, broker, kept) for broker, end in outlook.end_offsets.items() if end > kept]
     return losses
+
+
+def _longer_log(outlook: Outlook, broker: int, kept: int) -> str:
+    """Describe what is lost with a log that ends above `kept`, the end offset of the elected one."""
+    end = outlook.end_offsets[broker]
+    # A replica that was added after all records had been deleted knows no leader epoch.
+    if broker in outlook.logs and outlook.logs[broker].last_epoch < 0:
+        return (
+            f"the deletion of the records below offset {end}: they may come back, and offsets are used again -> "
+            f"stop the other replicas to elect broker {broker}, whose log is empty"
+        )
+    return f"at least {count(end - kept, 'offset')} of an older leader epoch on broker {broker}, acknowledged or not"

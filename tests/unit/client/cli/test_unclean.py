@@ -29,6 +29,13 @@ def test_a_longer_log_of_an_older_epoch_is_a_loss():
     assert "at least 10 offsets of an older leader epoch on broker 2" in shown((2, 3), {2: (0, 30), 3: (1, 20)})
 
 
+def test_a_log_that_was_copied_after_all_records_were_deleted_is_not_called_older():
+    text = shown((2, 3), {2: (1, 3), 3: (-1, 13)})
+    assert "older leader epoch" not in text
+    assert "the deletion of the records below offset 13" in text
+    assert "stop the other replicas to elect broker 3" in text
+
+
 def test_the_loss_is_unknown_even_if_every_replica_is_up():
     assert "unknown number" in shown((1, 2, 3), {1: (-1, 0), 2: (0, 10), 3: (0, 10)})
 
