@@ -257,6 +257,9 @@ def test_moves_that_cannot_be_cancelled_and_wait_for_their_target_hold_up_no_rep
     assert all(cluster.partitions[number].elr == (4,) for number in waiting)
     cluster.finish(REPLACE_MS)
     assert [number for number, state in enumerate(cluster.partitions) if len(state.isr) < 2] == waiting
+    for number in waiting:
+        cluster.reassign(number, None)
+    assert cluster.finish(0).keys() <= {1, 3, 5}
 
 
 def test_a_replacement_comes_before_moves_that_only_balance():
