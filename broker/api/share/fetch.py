@@ -46,6 +46,8 @@ from cluster.wire.messages.share_fetch import (
 
 _MEMBER_ID_LENGTH_MAX: Final = 36
 _GROUP_ID_LENGTH_MAX: Final = 8192
+#: The most partitions of one request. The result of each takes a hundred times its size in the request.
+_PARTITIONS_MAX: Final = 50_000
 
 ResultT = TypeVar("ResultT")
 #: The results by partition. ShareAcknowledge uses only their acknowledge fields.
@@ -130,6 +132,8 @@ class ShareFetchApi:
             raise KafkaError(
                 ErrorCode.INVALID_REQUEST, f"The member id must have 1 to {_MEMBER_ID_LENGTH_MAX} characters."
             )
+        if sum(len(topic.partitions) for topic in request.topics) > _PARTITIONS_MAX:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"A request must name at most {_PARTITIONS_MAX} partitions.")
         return group_id, member_id
 
     def _fetch_session(self, request: ShareFetchRequest, context: RequestContext) -> ShareSession:

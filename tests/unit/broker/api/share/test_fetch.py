@@ -11,6 +11,7 @@ from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages.share_fetch import (
     SHARE_FETCH,
     AcknowledgementBatch,
+    ShareAcknowledgeRequest,
     ShareFetchRequest,
     ShareTopic,
     ShareTopicPartition,
@@ -53,6 +54,16 @@ async def test_a_session_cannot_collect_unknown_partitions(tmp_path):
         )
         codes.append((await broker.answer("alice", fetch(epoch=epoch, topics=[unknown]), 2)).error_code)
     assert codes == [ErrorCode.NONE, ErrorCode.SHARE_SESSION_LIMIT_REACHED, ErrorCode.SHARE_SESSION_NOT_FOUND]
+
+
+@on_loop
+async def test_a_request_with_too_many_partitions_is_refused_as_a_whole(tmp_path):
+    broker = await started(tmp_path, {})
+    await broker.answer("alice", fetch(), 2)
+    topics = [ShareTopic(topic_id=topic_id("jobs"), partitions=[ShareTopicPartition()] * 50_001)]
+    acknowledge = ShareAcknowledgeRequest(group_id="workers", member_id="m", share_session_epoch=1, topics=topics)
+    for request in (acknowledge, fetch(epoch=1, topics=topics)):
+        assert (await broker.answer("alice", request, 2)).error_code == ErrorCode.INVALID_REQUEST
 
 
 @on_loop
