@@ -18,6 +18,7 @@ from cluster.wire.schema import (
     Column,
     Fixed,
     Message,
+    Request,
     Struct,
     Variable,
     WireType,
@@ -29,6 +30,10 @@ from cluster.wire.source import Source
 
 Decoder = Callable[[Buffer, int], tuple[Any, int]]
 
+#: The most elements in all arrays of one request. An element of one byte takes fifty when it is decoded, and decoding
+#: blocks the event loop, so the limit on a request's bytes is not enough.
+REQUEST_ELEMENTS_MAX: Final = 1_000_000
+_TOO_MANY_ELEMENTS: Final = f"the request has more than {REQUEST_ELEMENTS_MAX:,} array elements; split it"
 #: For each variable-length type: its length format in non-flexible versions, and the expression that reads it.
 _LENGTH_CODES: Final = {"str": "h", "bytes": "i", "records": "i"}
 _SLICES: Final = {
@@ -56,6 +61,7 @@ class _Generator:
         self._cls = cls
         self._version = version
         self._flexible = version in cls.flexible
+        self._counts_elements = issubclass(cls, Request)
         self._source = Source({"uvarint": decode_uvarint, "skip_tags": skip_tags, "new": object.__new__})
         #: Pending fixed-size fields, which are read with a single `unpack`.
         self._run: list[_RunField] = []
@@ -73,6 +79,8 @@ class _Generator:
             with source.block("try:"):
                 source.line("end = len(buffer)")
                 source.line("view = memoryview(buffer)")
+                if self._counts_elements:
+                    source.line("elements = 0")
                 self._read_struct("message", self._cls)
                 self._flush()
                 source.line("return message, position")
@@ -199,6 +207,9 @@ class _Generator:
             f"if {length}{f' * {size_min}' if size_min > 1 else ''} > end - position: "
             f'raise ValueError(f"{{{length}}} elements exceed the remaining bytes")'
         )
+        if self._counts_elements:
+            source.line(f"elements += max({length}, 0)" if nullable else f"elements += {length}")
+            source.line(f"if elements > {REQUEST_ELEMENTS_MAX}: raise ValueError({_TOO_MANY_ELEMENTS!r})")
         if isinstance(element, Fixed) and len(element.code) == 1:
             array = f"array_{element.code}" if element.code != "?" else "array_t"
             source.scope[array] = _array_unpackers(element.code)

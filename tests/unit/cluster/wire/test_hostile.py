@@ -6,11 +6,19 @@ import tracemalloc
 import pytest
 
 from cluster.wire.codec import decode_message, encode_message
+from cluster.wire.decoder import REQUEST_ELEMENTS_MAX
 from cluster.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from cluster.wire.messages.cluster_admin import ElectLeadersRequest, TopicPartitions
 from cluster.wire.messages.configs import AlterConfigsRequest
 from cluster.wire.messages.fetch import FetchRequest, FetchResponse
 from cluster.wire.messages.groups import HeartbeatRequest, ListGroupsRequest
-from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from cluster.wire.messages.metadata import (
+    MetadataRequest,
+    MetadataRequestTopic,
+    MetadataResponse,
+    MetadataResponsePartition,
+    MetadataResponseTopic,
+)
 from cluster.wire.messages.produce import ProduceRequest
 from cluster.wire.primitives import DecodeError
 from cluster.wire.schema import Message
@@ -95,6 +103,23 @@ def test_an_array_length_is_checked_against_the_minimum_element_size() -> None:
         DecodeError, match=r"^MetadataRequest v9: topics at byte 1: 9 elements exceed the remaining bytes$"
     ):
         decode_message(MetadataRequest, 9, nine_topics_in_seven_bytes)
+
+
+def test_a_request_has_a_limited_number_of_elements_in_all_its_arrays() -> None:
+    def with_elements(count):
+        half = TopicPartitions(topic="orders", partitions=[0] * (REQUEST_ELEMENTS_MAX // 2))
+        rest = TopicPartitions(topic="orders", partitions=[0] * (count - 2 - len(half.partitions)))
+        return encode_message(ElectLeadersRequest(topic_partitions=[half, rest]), 2)
+
+    assert len(decode_message(ElectLeadersRequest, 2, with_elements(REQUEST_ELEMENTS_MAX)).topic_partitions) == 2
+    with pytest.raises(DecodeError, match="more than 1,000,000 array elements; split it"):
+        decode_message(ElectLeadersRequest, 2, with_elements(REQUEST_ELEMENTS_MAX + 1))
+
+
+def test_a_response_has_no_limit_on_its_elements() -> None:
+    partition = MetadataResponsePartition(replica_nodes=[0] * (REQUEST_ELEMENTS_MAX + 1))
+    response = MetadataResponse(topics=[MetadataResponseTopic(name="orders", partitions=[partition])])
+    assert decode_message(MetadataResponse, 9, encode_message(response, 9)) == response
 
 
 def test_an_error_names_the_field_and_its_offset() -> None:
