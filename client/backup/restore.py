@@ -16,6 +16,7 @@ from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata import records
+from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
 from cluster.metadata.commands import UserCredential
 from cluster.metadata.image import MetadataImage
 
@@ -27,8 +28,13 @@ PRODUCER_ID_MARGIN: Final = 10**9
 #: The most topics, ACLs or credentials in one request, and the most partitions unless one topic has more.
 _ITEMS_PER_REQUEST: Final = 100
 _PARTITIONS_PER_REQUEST: Final = 500
-#: These topic configs name brokers of the old cluster.
-_THROTTLED_REPLICAS: Final = ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas")
+#: These configs name brokers of the old cluster, and are not restored.
+_BROKER_LISTS: Final = (
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+    DRAINED_BROKERS,
+    JOINED_BROKERS,
+)
 _MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
 _CLUSTER_DEFAULTS: Final = (records.ResourceType.BROKER, "")
 
@@ -162,8 +168,7 @@ class Restore:
             replicas = self._options.replicas or min(original, brokers)
             if replicas < original and self._options.replicas is None:
                 reduced.add(topic.name)
-            own = self._source.topic_config(topic.name)
-            configs = {key: value for key, value in own.items() if key not in _THROTTLED_REPLICAS}
+            configs = _without_broker_lists(self._source.topic_config(topic.name))
             self._topics.append(
                 NewTopic(
                     name=topic.name,
@@ -183,7 +188,7 @@ class Restore:
                 self._created[name] = result
 
     async def _set_cluster_defaults(self, *, validate_only: bool = False) -> None:
-        values = dict(self._source.configs.get(_CLUSTER_DEFAULTS, {}))
+        values = _without_broker_lists(self._source.configs.get(_CLUSTER_DEFAULTS, {}))
         # Every cluster has this default, chosen for its size. The safer of the two is kept.
         if int(values.get(_MIN_INSYNC_REPLICAS, 0)) <= int(
             self._target.configs.get(_CLUSTER_DEFAULTS, {}).get(_MIN_INSYNC_REPLICAS, 0)
@@ -246,6 +251,10 @@ def _in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
 
 def _sliced(items: Sequence[T]) -> Iterator[Sequence[T]]:
     return (items[start : start + _ITEMS_PER_REQUEST] for start in range(0, len(items), _ITEMS_PER_REQUEST))
+
+
+def _without_broker_lists(configs: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in configs.items() if key not in _BROKER_LISTS}
 
 
 def _changes(values: Mapping[str, str]) -> list[ConfigChange]:

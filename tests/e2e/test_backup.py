@@ -17,6 +17,7 @@ from blumfeld.sync import Admin
 from client.admin.admin import ConfigChange, ConfigResource, ResourceType
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition as Key
+from cluster.metadata.balancing import DRAINED_BROKERS
 from node.local.free_ports import free_ports
 from tests.e2e.harness import BLUMFELD, Load, blumfeld, running_cluster, wait_for
 
@@ -247,8 +248,8 @@ def test_a_backup_under_load_has_each_transaction_whole_or_not_at_all(source, tm
             assert stable == ends
 
 
-def test_a_dry_run_names_the_topics_that_retention_would_empty(tmp_path):
-    folder = str(tmp_path / "backup")
+def test_a_restore_names_what_retention_will_empty_and_drops_the_old_brokers_ids(tmp_path):
+    folder, defaults = str(tmp_path / "backup"), ConfigResource(ResourceType.BROKER, "")
     with running_cluster(tmp_path / "old", nodes=1) as cluster:
         cluster.create_topic("by-default", replicas=1)
         cluster.create_topic("kept", replicas=1, retention_ms="-1")
@@ -258,13 +259,17 @@ def test_a_dry_run_names_the_topics_that_retention_would_empty(tmp_path):
             producer.produce(topic, b"two hours old", timestamp=int(time.time() - 7200) * 1000)
         assert producer.flush(30) == 0
         with Admin(plain(cluster)) as admin:
-            admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [ConfigChange("log.retention.ms", "3600000")])
+            changes = [ConfigChange("log.retention.ms", "3600000"), ConfigChange(DRAINED_BROKERS, "4,5")]
+            admin.alter_configs(defaults, changes)
         blumfeld("backup", folder, "-b", cluster.bootstrap)
     with running_cluster(tmp_path / "new", nodes=1) as cluster:
         restore = ("restore", folder, "-b", cluster.bootstrap)
         assert "retention" not in blumfeld(*restore, "--dry-run", "--set", "retention.ms=-1").stdout
         for options in (["--dry-run"], []):
             assert "whole partitions of by-default, own, which" in blumfeld(*restore, *options).stdout
+        with Admin(plain(cluster)) as admin:
+            restored = {entry.name for entry in admin.describe_configs([defaults])[defaults]}
+        assert restored & {"log.retention.ms", DRAINED_BROKERS} == {"log.retention.ms"}
 
 
 def test_three_nodes_are_restored_into_one_and_that_one_into_three_secure_ones(source, tmp_path):
