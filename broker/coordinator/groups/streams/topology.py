@@ -86,16 +86,6 @@ def check_topology(subtopologies: Sequence[Subtopology]) -> None:
 
 def derive_layout(subtopologies: Sequence[Subtopology], existing: Mapping[str, int]) -> Layout:
     """Derive the layout of a valid topology. `existing` has the partition counts of its topics that exist."""
-    layout = _derive_layout(subtopologies, existing, largest_first=False)
-    if layout.problem is not None and layout.problem.status_code == StatusCode.INCORRECTLY_PARTITIONED_TOPICS:
-        # Differs from Kafka: an earlier release may have created the internal topics, with larger counts.
-        earlier = _derive_layout(subtopologies, existing, largest_first=True)
-        if earlier.task_counts:
-            return earlier
-    return layout
-
-
-def _derive_layout(subtopologies: Sequence[Subtopology], existing: Mapping[str, int], *, largest_first: bool) -> Layout:
     sources = {name for each in subtopologies for name in each.source_topics}
     if absent := sources - existing.keys():
         return _unusable(StatusCode.MISSING_SOURCE_TOPICS, f"Source topics {_summary(absent)} are missing.")
@@ -105,7 +95,7 @@ def _derive_layout(subtopologies: Sequence[Subtopology], existing: Mapping[str, 
         for each in subtopologies
         for topic in (*each.repartition_source_topics, *each.state_changelog_topics)
     }
-    _add_repartition_counts(subtopologies, counts, largest_first=largest_first)
+    _add_repartition_counts(subtopologies, counts)
     try:
         task_counts = _derive_counts(subtopologies, counts)
         for name in sorted(internal.keys() & existing.keys()):
@@ -157,13 +147,11 @@ def _fixed_counts(subtopologies: Sequence[Subtopology]) -> dict[str, int]:
     return {topic.name: topic.partitions for topic in topics if topic.partitions}
 
 
-def _add_repartition_counts(
-    subtopologies: Sequence[Subtopology], counts: dict[str, int], *, largest_first: bool = False
-) -> None:
+def _add_repartition_counts(subtopologies: Sequence[Subtopology], counts: dict[str, int]) -> None:
     """Add the counts of the repartition topics, as far as they can be derived, to the counts of the source topics.
 
     As in Kafka, subtopologies are visited in rounds, in the order of their numbers. As soon as the count of any input
-    is known, the largest known one is passed on. With `largest_first`, a topic gets the largest count upstream of it.
+    is known, the largest known one is passed on.
     """
     counts |= _fixed_counts(subtopologies)
     ordered = sorted(subtopologies, key=lambda each: (len(each.subtopology_id), each.subtopology_id))
@@ -171,11 +159,11 @@ def _add_repartition_counts(
     for index, subtopology in enumerate(ordered):
         for name in inputs_of(subtopology):
             readers[name].append(index)
-    # A heap of (rank, index). The rank is the round, or with `largest_first` the negated count.
-    queue = sorted((-count if largest_first else 0, index) for name, count in counts.items() for index in readers[name])
+    # A heap of (round, index).
+    queue = sorted((0, index) for name in counts for index in readers[name])
     visited = set()
     while queue:
-        rank, index = heapq.heappop(queue)
+        round_number, index = heapq.heappop(queue)
         if index in visited:
             continue
         visited.add(index)
@@ -184,7 +172,7 @@ def _add_repartition_counts(
             if sink in readers and sink not in counts:
                 counts[sink] = largest
                 for reader in readers[sink]:
-                    heapq.heappush(queue, (rank if largest_first or reader > index else rank + 1, reader))
+                    heapq.heappush(queue, (round_number if reader > index else round_number + 1, reader))
 
 
 def _check_repartition_topics(subtopologies: Sequence[Subtopology]) -> None:

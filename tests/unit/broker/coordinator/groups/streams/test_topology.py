@@ -56,20 +56,13 @@ def test_a_cycle_that_no_count_enters_is_rejected():
         check_topology([subtopology("0", reads={"r": 0}, writes="s"), subtopology("1", reads={"s": 0}, writes="r")])
 
 
-LATER_WRITER = [
-    subtopology("2", "a", {"r": 0}, writes="s", groups=[([0], [0])]),
-    subtopology("3", reads={"s": 0}, changelogs="c"),
-    subtopology("10", "b", writes="r"),
-]
-
-
 def test_an_input_that_a_later_subtopology_writes_does_not_count_as_in_kafka():
-    assert missing(derive_layout(LATER_WRITER, {"a": 2, "b": 5})) == {"r": 2, "s": 2, "c": 2}
-
-
-def test_topics_that_were_created_with_the_largest_upstream_count_stay_in_use():
-    layout = derive_layout(LATER_WRITER, {"a": 2, "b": 5, "r": 2, "s": 5, "c": 5})
-    assert (layout.problem, layout.task_counts["3"]) == (None, 5)
+    subtopologies = [
+        subtopology("2", "a", {"r": 0}, writes="s", groups=[([0], [0])]),
+        subtopology("3", reads={"s": 0}, changelogs="c"),
+        subtopology("10", "b", writes="r"),
+    ]
+    assert missing(derive_layout(subtopologies, {"a": 2, "b": 5})) == {"r": 2, "s": 2, "c": 2}
 
 
 @pytest.mark.parametrize(
