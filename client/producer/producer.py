@@ -751,10 +751,17 @@ class Producer:
             self._on_batch_failed(batch, error, has_leader_hint=False)
 
     def _on_batch_failed(self, batch: Batch, error: KafkaError, *, has_leader_hint: bool) -> None:
-        batch.last_error = self._last_error = error
+        now_ms = self._clock.now_ms()
         if error.code in STALE_METADATA and not has_leader_hint:
             self._cluster.request_refresh()
-        now_ms = self._clock.now_ms()
+        is_interrupted = (
+            error.code is ErrorCode.REQUEST_TIMED_OUT and self._accumulator.remaining_ms(batch, now_ms) <= 1
+        )
+        if is_interrupted and batch.last_error is not None:
+            # The delivery timeout ended this attempt, so the previous error is the cause.
+            error = self._expiry_error(batch)
+        else:
+            batch.last_error = self._last_error = error
         delay_ms = 0.0
         if not has_leader_hint:
             config, jitter = self._config, self._cluster.rng.random()

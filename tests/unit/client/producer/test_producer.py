@@ -229,6 +229,18 @@ def test_a_delivery_timeout_reports_its_cause() -> None:
     run(scenario, delivery_timeout_ms=100)
 
 
+def test_an_attempt_that_the_delivery_timeout_interrupts_does_not_hide_the_cause() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        fake.add_topic("orders")
+        fake.script(PRODUCE, refusal(ErrorCode.NOT_ENOUGH_REPLICAS), InjectedFault.SILENCE)
+        with pytest.raises(ClientError, match=r"NOT_ENOUGH_REPLICAS.*bring the missing brokers") as raised:
+            await producer.send_and_wait("orders", b"v")
+        # The last attempt may have written the record.
+        assert raised.value.code is ErrorCode.REQUEST_TIMED_OUT
+
+    run(scenario, delivery_timeout_ms=1000)
+
+
 def test_a_silent_leader_is_not_waited_for_longer_than_the_delivery_timeout() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         fake.add_topic("orders")
