@@ -16,11 +16,12 @@ from cluster.wire.messages.streams_groups import (
     DescribedTopology,
     EndpointToPartitions,
     EndpointTopic,
+    UserEndpoint,
 )
 
 
 class Endpoints(NamedTuple):
-    """The partitions that each member with an endpoint serves, for interactive queries."""
+    """The partitions that each endpoint serves, for interactive queries."""
 
     #: Differs from Kafka: a checksum and not a counter, so that it stays valid when the coordinator moves.
     epoch: int
@@ -39,14 +40,19 @@ def endpoints_of(state: StreamsGroupState, layout: Layout) -> Endpoints:
                     by_topic[topic].append(task.partition)
         return [EndpointTopic(topic=topic, partitions=numbers) for topic, numbers in by_topic.items()]
 
+    # Differs from Kafka, which sends an entry for each member: Kafka Streams keeps only the last entry of an endpoint,
+    # and would not find the partitions of the other threads of that instance.
+    assigned: dict[tuple[str, int], list[Tasks]] = defaultdict(list)
+    for member_id, member in state.members.items():
+        if (endpoint := member.user_endpoint) is not None:
+            assigned[endpoint.host, endpoint.port].append(state.assignment_of(member_id).assigned)
     entries = [
         EndpointToPartitions(
-            user_endpoint=member.user_endpoint,
-            active_partitions=partitions(state.assignment_of(member_id).assigned.active),
-            standby_partitions=partitions(state.assignment_of(member_id).assigned.standby),
+            user_endpoint=UserEndpoint(host=host, port=port),
+            active_partitions=partitions({task for tasks in of_members for task in tasks.active}),
+            standby_partitions=partitions({task for tasks in of_members for task in tasks.standby}),
         )
-        for member_id, member in sorted(state.members.items())
-        if member.user_endpoint is not None
+        for (host, port), of_members in sorted(assigned.items())
     ]
     # Members start with epoch 0, which stands for no endpoints.
     return Endpoints(zlib.crc32(repr(entries).encode()) % (2**31 - 1) + 1 if entries else 0, entries)

@@ -162,6 +162,18 @@ def test_endpoints_are_sent_only_when_they_have_changed_also_after_a_failover():
     assert (entry.user_endpoint.host, entry.active_partitions[0].partitions) == ("a", [0, 1])
 
 
+def test_an_endpoint_has_one_entry_with_the_partitions_of_all_its_threads():
+    """Kafka Streams keeps only the last entry of an endpoint."""
+    rig = make_rig(partitions=4, standbys=1)
+    members = [Member(rig, name, name[0], UserEndpoint(host="h", port=ord(name[0]))) for name in ("a1", "a2", "b1")]
+    converge(*members)
+    members[0].endpoints_epoch = 0
+    first, second = members[0].heartbeat().partitions_by_user_endpoint
+    assert first.active_partitions == second.standby_partitions
+    assert first.standby_partitions == second.active_partitions
+    assert sorted([*first.active_partitions[0].partitions, *second.active_partitions[0].partitions]) == [0, 1, 2, 3]
+
+
 def test_an_endpoint_lists_each_partition_once_if_the_topology_repeats_a_source_topic(monkeypatch):
     monkeypatch.setattr(TOPOLOGY.subtopologies[0], "source_topics", ["in"] * 3)
     member = Member(make_rig(partitions=2), "a", endpoint=UserEndpoint(host="a", port=1))
