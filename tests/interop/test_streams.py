@@ -4,7 +4,7 @@ import itertools
 import subprocess
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -85,19 +85,30 @@ class Counts:
 
     def wait_for(self, total: int) -> None:
         """Wait until `total` counts are committed."""
+        self.wait_until(lambda: sum(map(len, self.found.values())) >= total, f"{total} counts")
+
+    def wait_until(self, condition: Callable[[], bool], what: str) -> None:
+        """Read counts until the condition holds."""
 
         def read() -> bool | None:
             for message in self._consumer.consume(1000, 0.2):
                 if message.error() is None:
                     self.found[message.key().decode()].append(int.from_bytes(message.value(), "big"))
-            return sum(map(len, self.found.values())) >= total or None
+            return condition() or None
 
-        wait_for(read, f"{total} counts", WAIT_TIMEOUT_S)
+        wait_for(read, what, WAIT_TIMEOUT_S)
+
+
+def create_topics(cluster: Cluster, partition_counts: Mapping[str, int]) -> None:
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    for future in admin.create_topics([NewTopic(name, count, 3) for name, count in partition_counts.items()]).values():
+        future.result(20)
 
 
 def feed(cluster: Cluster, records: Iterator[tuple[str, str, str]]) -> None:
     """Produce records, given as (topic, key, value)."""
-    producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
+    # A foreign-key join looks for a key in the partition that Java's partitioner chooses.
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "partitioner": "murmur2"})
     for topic, key, value in records:
         producer.produce(topic, value, key)
         producer.poll(0)
@@ -107,9 +118,7 @@ def feed(cluster: Cluster, records: Iterator[tuple[str, str, str]]) -> None:
 def run(cluster: Cluster, application: str, counts: str, inputs: Sequence[str], directory: Path, total: int) -> Counts:
     """Feed the application in four parts. In between, kill a worker and a broker and start replacements."""
     topics = [f"{application}-{name}" for name in (*inputs, "counts")]
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    for future in admin.create_topics([NewTopic(topic, PARTITIONS, 3) for topic in topics]).values():
-        future.result(20)
+    create_topics(cluster, dict.fromkeys(topics, PARTITIONS))
     found = Counts(cluster, topics[-1])
     with workers(cluster, application, counts, directory) as pool:
         pool.start()
@@ -151,6 +160,19 @@ def test_each_word_is_counted_once(cluster, tmp_path, protocol):
         assert b"words-streams" in run_main(*tool, "--list")
         assert b"words-streams-lines" in run_main(*tool, "--describe", "--group", "words-streams")
         assert "words-streams-lines" in blumfeld("group", "describe", "words-streams", "-b", cluster.bootstrap).stdout
+
+
+def test_a_foreign_key_join_finds_the_customer_of_each_order(cluster, tmp_path):
+    """The subtopologies of the join form a cycle, and its tables have different partition counts."""
+    orders, customers, counts = (f"orders-streams-{name}" for name in ("orders", "customers", "counts"))
+    create_topics(cluster, {orders: 2, customers: 3, counts: PARTITIONS})
+    feed(cluster, ((customers, f"customer-{number}", f"city-{number % 2}") for number in range(6)))
+    feed(cluster, ((orders, f"order-{number}", f"customer-{number % 6}") for number in range(30)))
+    found = Counts(cluster, counts)
+    with workers(cluster, "orders-streams", "orders", tmp_path) as pool:
+        pool.start()
+        found.wait_until(lambda: [each[-1] for each in found.found.values()] == [15, 15], "count of 15 for each city")
+    assert found.found.keys() == {"city-0", "city-1"}
 
 
 @pytest.mark.long

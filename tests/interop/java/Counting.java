@@ -4,6 +4,7 @@ import java.util.Properties;
 import java.util.concurrent.CountDownLatch;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
+import org.apache.kafka.streams.KeyValue;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.StreamsConfig;
 import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
@@ -11,6 +12,7 @@ import org.apache.kafka.streams.kstream.Consumed;
 import org.apache.kafka.streams.kstream.Grouped;
 import org.apache.kafka.streams.kstream.JoinWindows;
 import org.apache.kafka.streams.kstream.KStream;
+import org.apache.kafka.streams.kstream.KTable;
 import org.apache.kafka.streams.kstream.Produced;
 import org.apache.kafka.streams.kstream.StreamJoined;
 import org.apache.kafka.streams.kstream.TimeWindows;
@@ -19,6 +21,7 @@ import org.apache.kafka.streams.kstream.TimeWindows;
  * A worker of a Kafka Streams application that counts exactly once, and writes every count that it comes to.
  *
  * words: each word of the topic `lines`. pairs: those of `left` and `right` that have the same key, by key, in one window.
+ * orders: the rows of `orders`, by the value of the row of `customers` that their own value refers to.
  */
 public final class Counting {
     private static final Duration WINDOW = Duration.ofDays(1);
@@ -48,6 +51,7 @@ public final class Counting {
         switch (args[2]) {
             case "words" -> words(builder, application);
             case "pairs" -> pairs(builder, application);
+            case "orders" -> orders(builder, application);
             default -> throw new IllegalArgumentException(args[2]);
         }
         var streams = new KafkaStreams(builder.build(), config);
@@ -65,6 +69,16 @@ public final class Counting {
         builder.<String, String>stream(application + "-lines")
             .flatMapValues(line -> Arrays.asList(line.split(" ")))
             .groupBy((key, word) -> word)
+            .count()
+            .toStream()
+            .to(application + "-counts", Produced.with(Serdes.String(), Serdes.Long()));
+    }
+
+    private static void orders(StreamsBuilder builder, String application) {
+        KTable<String, String> orders = builder.table(application + "-orders");
+        KTable<String, String> customers = builder.table(application + "-customers");
+        orders.join(customers, (String customer) -> customer, (customer, city) -> city)
+            .groupBy((order, city) -> KeyValue.pair(city, order))
             .count()
             .toStream()
             .to(application + "-counts", Produced.with(Serdes.String(), Serdes.Long()));
