@@ -23,6 +23,7 @@ from cluster.wire.codec import decode_versioned, encode_versioned, peek_version
 from cluster.wire.messages.share_records import ShareSnapshotKey, ShareSnapshotValue
 from cluster.wire.messages.share_state import (
     NO_START_OFFSET,
+    DeliveryState,
     InitializeStatePartition,
     ReadStatePartition,
     ReadStateResult,
@@ -160,13 +161,19 @@ class ShareStateShard:
 
     def summarize(self, key: SharePartitionKey, waiter: Waiter) -> Effects:
         snapshot = self._find(key) or ShareSnapshotValue(start_offset=NO_START_OFFSET)
+        # A record whose dead letter is not written yet is still part of the lag.
+        archiving_count = sum(
+            batch.last_offset - batch.first_offset + 1
+            for batch in snapshot.state_batches
+            if batch.delivery_state == DeliveryState.ARCHIVING
+        )
         result = SummaryResult(
             partition=key.partition,
             state_epoch=snapshot.state_epoch,
             leader_epoch=snapshot.leader_epoch,
             start_offset=snapshot.start_offset,
             delivery_complete_count=snapshot.delivery_complete_count,
-            given_up_count=snapshot.given_up_count,
+            given_up_count=max(snapshot.given_up_count - archiving_count, 0),
         )
         return Effects(replies=[Reply(waiter, result)])
 

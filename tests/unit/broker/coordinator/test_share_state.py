@@ -1,0 +1,32 @@
+"""The share coordinator's state of one share partition."""
+
+from broker.coordinator.effects import Now
+from broker.coordinator.share_state.shard import SharePartitionKey, ShareStateContext, ShareStateShard
+from cluster.wire.messages.share_state import DeliveryState, InitializeStatePartition, StateBatch, WriteStatePartition
+from tests.unit.broker.api import rig
+
+KEY = SharePartitionKey("workers", rig.topic_id("jobs"), 0)
+NOW = Now(0, 1000)
+
+
+def initialized():
+    shard = ShareStateShard(ShareStateContext(rig.cluster_image({"jobs": [rig.partition_image(replicas=(1,))]})))
+    shard.initialize(NOW, KEY, InitializeStatePartition(state_epoch=1, start_offset=0), None)
+    return shard
+
+
+def response(effects):
+    ((_, result),) = effects.replies
+    return result
+
+
+def test_a_record_counts_as_given_up_only_once_it_has_left_the_lag():
+    shard = initialized()
+    for state, complete in ((DeliveryState.ARCHIVING, 0), (DeliveryState.ARCHIVED, 2)):
+        batches = [StateBatch(first_offset=1, last_offset=2, delivery_state=state, delivery_count=1)]
+        write = WriteStatePartition(
+            state_epoch=1, delivery_complete_count=complete, state_batches=batches, given_up_count=2
+        )
+        shard.write(NOW, KEY, write, None)
+        summary = response(shard.summarize(KEY, None))
+        assert (summary.delivery_complete_count, summary.given_up_count) == (complete, complete)
