@@ -114,7 +114,8 @@ class SharePartition:
         self.session_count = 0
         #: The fetches that wait for records, by member id, oldest first.
         self.waiting: dict[str, WaitingFetch] = {}
-        self._state_epoch = self._stored_start_offset = 0
+        #: These identify the stored state that was loaded.
+        self._state_epoch = self._create_timestamp = 0
         #: The configs from which `window.settings` were computed.
         self._configs: object = None
         #: The callbacks that wait for a version to be stored, in order.
@@ -153,7 +154,7 @@ class SharePartition:
         stored = await self._services.state.read(self.group_id, self.partition.key, self.leader_epoch)
         if stored.error_code:
             raise KafkaError(_error_for_members(ErrorCode(stored.error_code)))
-        self._state_epoch, self._stored_start_offset = stored.state_epoch, stored.start_offset
+        self._state_epoch, self._create_timestamp = stored.state_epoch, stored.create_timestamp
         settings = self._services.defaults.for_group(self._services.images.image, self.group_id)
         if stored.start_offset > NO_START_OFFSET:
             return DeliveryWindow(settings, stored.start_offset, stored.state_batches, stored.given_up_count)
@@ -186,17 +187,15 @@ class SharePartition:
         """
         if self.window is not None and not self._is_verifying:
             self._is_verifying = True
-            self._services.spawner.spawn(self._verify_state(self.window), f"verification of {self}")
+            self._services.spawner.spawn(self._verify_state(), f"verification of {self}")
 
-    async def _verify_state(self, window: DeliveryWindow) -> None:
+    async def _verify_state(self) -> None:
         while self._is_verifying and not self.error:
-            lowest_start = self._stored_start_offset
             stored = await self._services.state.read(self.group_id, self.partition.key, self.leader_epoch)
             if stored.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE:
                 continue
-            # A group that was deleted and created again may have the same state epoch.
-            is_same_start = lowest_start <= stored.start_offset <= window.start_offset
-            if stored.error_code or stored.state_epoch != self._state_epoch or not is_same_start:
+            is_same = (stored.state_epoch, stored.create_timestamp) == (self._state_epoch, self._create_timestamp)
+            if stored.error_code or not is_same:
                 self._close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             self._is_verifying = False
             self.wake()
@@ -389,10 +388,10 @@ class SharePartition:
 
     async def _store(self, window: DeliveryWindow) -> None:
         while not self.error and window.version > window.stored_version:
-            version, start_offset = window.version, window.start_offset
+            version = window.version
             code = await self._write(window)
             if code is ErrorCode.NONE:
-                window.stored_version, self._stored_start_offset = version, start_offset
+                window.stored_version = version
                 while self._store_waiters and self._store_waiters[0][0] <= version:
                     self._store_waiters.popleft()[1](code)
                 self._start_dead_lettering(window)
@@ -415,6 +414,7 @@ class SharePartition:
             delivery_complete_count=min(window.complete_count, _INT32_MAX),
             state_batches=window.unstored_batches(),
             given_up_count=window.given_up_count,
+            create_timestamp=self._create_timestamp,
         )
         return await self._services.state.write(self.group_id, self.partition.key, state)
 

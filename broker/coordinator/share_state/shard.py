@@ -1,7 +1,8 @@
 """The state of one partition of `__share_group_state`: the latest snapshot of each of its share partitions. No I/O.
 
 Two epochs fence writers. The leader epoch rejects a deposed partition leader, once its successor has read the state.
-The state epoch rejects a leader that has not noticed that an operator has set the start offset.
+The state epoch rejects a leader that has not noticed that an operator has set the start offset. A group that is
+deleted and created again repeats the state epochs, so the time of the state's creation is checked too.
 
 Differs from Kafka, which writes updates between snapshots and prunes the log behind them: every write is a snapshot,
 and the topic is compacted. A snapshot holds only the records in flight, so it is usually as small as an update.
@@ -134,6 +135,7 @@ class ShareStateShard:
             start_offset=snapshot.start_offset,
             state_batches=snapshot.state_batches,
             given_up_count=snapshot.given_up_count,
+            create_timestamp=snapshot.create_timestamp,
         )
         effects = Effects(replies=[Reply(waiter, result)])
         if request.leader_epoch > snapshot.leader_epoch:
@@ -143,6 +145,8 @@ class ShareStateShard:
     def write(self, now: Now, key: SharePartitionKey, request: WriteStatePartition, waiter: Waiter) -> Effects:
         old = self._get(key, request.leader_epoch)
         _check_state_epoch(old, request.state_epoch)
+        if request.create_timestamp not in (0, old.create_timestamp):
+            raise KafkaError(ErrorCode.FENCED_STATE_EPOCH, "the state was deleted and initialized again")
         snapshot = _successor(old, now, request.leader_epoch)
         if request.start_offset >= old.start_offset:
             snapshot.start_offset = request.start_offset

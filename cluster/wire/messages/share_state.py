@@ -102,6 +102,8 @@ class ReadStateResult(Struct):
     start_offset: int64 = field("0+")
     state_batches: Array[StateBatch] = field("0+")
     given_up_count: int64 = field("0+", tag=PRIVATE_TAG)
+    #: Blumfeld-specific: when the state was initialized. A group that is created again repeats the state epochs.
+    create_timestamp: int64 = field("0+", tag=PRIVATE_TAG + 1)
 
 
 #: v1 delivery_complete_count (KIP-1226).
@@ -131,6 +133,8 @@ class WriteStatePartition(Struct):
     delivery_complete_count: int32 = field("1+", default=-1)
     state_batches: Array[StateBatch] = field("0+")
     given_up_count: int64 = field("0+", tag=PRIVATE_TAG)
+    #: Blumfeld-specific: that of the `ReadStateResult` which the writer has loaded, or 0 for no check.
+    create_timestamp: int64 = field("0+", tag=PRIVATE_TAG + 1)
 
 
 DELETE_SHARE_GROUP_STATE = Api(86, "DeleteShareGroupState", versions="0", flexible="0+")

@@ -1,8 +1,17 @@
 """The share coordinator's state of one share partition."""
 
+import pytest
+
 from broker.coordinator.effects import Now
 from broker.coordinator.share_state.shard import SharePartitionKey, ShareStateContext, ShareStateShard
-from cluster.wire.messages.share_state import DeliveryState, InitializeStatePartition, StateBatch, WriteStatePartition
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.messages.share_state import (
+    DeliveryState,
+    InitializeStatePartition,
+    ReadStatePartition,
+    StateBatch,
+    WriteStatePartition,
+)
 from tests.unit.broker.api import rig
 
 KEY = SharePartitionKey("workers", rig.topic_id("jobs"), 0)
@@ -30,3 +39,15 @@ def test_a_record_counts_as_given_up_only_once_it_has_left_the_lag():
         shard.write(NOW, KEY, write, None)
         summary = response(shard.summarize(KEY, None))
         assert (summary.delivery_complete_count, summary.given_up_count) == (complete, complete)
+
+
+def test_a_leader_of_a_deleted_group_cannot_write_to_its_successor_with_the_same_epoch():
+    shard = initialized()
+    loaded = response(shard.read(NOW, KEY, ReadStatePartition(), None))
+    write = WriteStatePartition(state_epoch=1, start_offset=9, create_timestamp=loaded.create_timestamp)
+    shard.write(NOW, KEY, write, None)
+    shard.delete(KEY, None)
+    shard.initialize(Now(1, 1001), KEY, InitializeStatePartition(state_epoch=1, start_offset=0), None)
+    with pytest.raises(KafkaError) as raised:
+        shard.write(NOW, KEY, write, None)
+    assert raised.value.code is ErrorCode.FENCED_STATE_EPOCH

@@ -33,13 +33,14 @@ class StoredAtOnce:
     """A share coordinator whose partitions start at offset 0."""
 
     def __init__(self):
-        self.state = ReadStateResult(start_offset=0)
+        self.state = ReadStateResult(start_offset=0, create_timestamp=1)
 
     async def read(self, group_id, key, leader_epoch):
         return self.state
 
     async def write(self, group_id, key, state):
-        self.state = ReadStateResult(state_epoch=self.state.state_epoch, start_offset=state.start_offset)
+        assert state.create_timestamp == self.state.create_timestamp
+        self.state.start_offset = state.start_offset
         return ErrorCode.NONE
 
 
@@ -160,9 +161,10 @@ async def test_the_fetches_of_a_slow_holder_back_off_up_to_their_own_limit(tmp_p
 @pytest.mark.parametrize(
     ("stored", "first"),
     [
-        pytest.param(ReadStateResult(state_epoch=1, start_offset=0), 0, id="seek"),
-        pytest.param(ReadStateResult(start_offset=0), 0, id="group created again, with the same epoch"),
-        pytest.param(ReadStateResult(start_offset=100), 100, id="group created again, further on"),
+        pytest.param(ReadStateResult(state_epoch=1, start_offset=0, create_timestamp=1), 0, id="seek"),
+        pytest.param(ReadStateResult(start_offset=0, create_timestamp=2), 0, id="group created again, further back"),
+        pytest.param(ReadStateResult(start_offset=50, create_timestamp=2), 50, id="group created again, same start"),
+        pytest.param(ReadStateResult(start_offset=100, create_timestamp=2), 100, id="group created again, further on"),
     ],
 )
 @on_loop
