@@ -79,6 +79,8 @@ class Cluster:
         self.metadata = MetadataCache()
         #: If set, this broker gets all requests that any broker could serve.
         self.preferred_broker: Endpoint | None = None
+        #: Whether other brokers get these requests while `preferred_broker` cannot be connected to.
+        self.falls_back = False
         #: The broker that received the last metadata request.
         self._last_metadata_endpoint: Endpoint | None = None
         self._settings = ConnectionSettings(
@@ -201,7 +203,11 @@ class Cluster:
         Raises ClientError if no broker is reachable.
         """
         if self.preferred_broker is not None:
-            return await self._connect_to_any([self.preferred_broker])
+            try:
+                return await self._connect_to_any([self.preferred_broker])
+            except KafkaError as error:
+                if not self.falls_back or error.code is not ErrorCode.NETWORK_EXCEPTION:
+                    raise
         ready = [
             connection
             for (_, channel), connection in self._connections.items()

@@ -35,6 +35,7 @@ class Session:
         self.load = LoadRunner(self._config, self.monitor)
         self.searches = asyncio.Semaphore(_SEARCHES_MAX)
         self._cluster = Cluster(client_config(self._admin_config))
+        self._cluster.falls_back = True
         self._viewed_s = 0.0
         self._viewed = asyncio.Event()
         self._is_current = asyncio.Event()

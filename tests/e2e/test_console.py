@@ -147,6 +147,18 @@ def test_the_overview_follows_a_node_that_stops_responding(lab, fault, remedy):
     wait_for(lambda: console.get("status")["verdict"] == "healthy" or None, "a healthy cluster")
 
 
+def test_a_request_outlives_the_broker_that_the_console_prefers(lab):
+    cluster, console = lab
+    # The console keeps its preference until that broker fails, so one of these is it.
+    for node_id in (1, 2, 3):
+        console.get("overview")
+        cluster.kill(node_id)
+        try:
+            console.get("groups")
+        finally:
+            cluster.start(node_id)
+
+
 def test_an_unreachable_cluster_is_reported_with_advice():
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
