@@ -16,6 +16,8 @@ from cluster.wire.messages.share_groups import ShareGroupHeartbeatRequest, Share
 
 _JOIN_EPOCH: Final = 0
 _LEAVE_EPOCH: Final = -1
+#: How long leaving is retried: enough for a coordinator's failover, and bearable if the whole cluster is down.
+_LEAVE_MS_MAX: Final = 5000
 #: The errors that tell a member to join again.
 _REMOVED: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
 
@@ -39,6 +41,8 @@ class ShareMembership:
         self._coordinator = CoordinatorAddress(cluster, config.group_id, GROUP_KEY)
         self._wakeup = Wakeup()
         self._epoch = _JOIN_EPOCH
+        #: Whether a heartbeat was sent. It may have joined the group even if no response came.
+        self._may_be_member = False
         self._topics: list[str] = []
         self.assignment: frozenset[TopicIdPartition] = frozenset()
 
@@ -76,10 +80,19 @@ class ShareMembership:
         return response.heartbeat_interval_ms
 
     async def leave(self, deadline: Deadline) -> None:
-        """Try once to leave the group. If that fails, the member expires."""
-        if self._coordinator.node_id is not None:
-            with suppress(KafkaError):
+        """Leave the group. If that fails, the member's partitions may get no other member until it expires."""
+        deadline = self._cluster.deadline(deadline.cap(_LEAVE_MS_MAX))
+
+        async def attempt() -> None:
+            try:
                 await self._send(_LEAVE_EPOCH, deadline)
+            except KafkaError:
+                self._coordinator.invalidate()
+                raise
+
+        if self._may_be_member:
+            with suppress(KafkaError):
+                await self._cluster.retrying(attempt, deadline, COORDINATOR_RETRIABLE)
 
     async def _send(self, epoch: int, deadline: Deadline) -> ShareGroupHeartbeatResponse:
         # Every heartbeat has the subscription, so that a lost request or response needs no special handling.
@@ -91,6 +104,7 @@ class ShareMembership:
             subscribed_topic_names=self._topics,
         )
         connection = await self._coordinator.connection(deadline, Channel.GROUP)
+        self._may_be_member = True
         response = await connection.call(request, timeout_ms=deadline.cap(self._config.request_timeout_ms))
         if response.error_code:
             raise failure(response.error_code, self._config.group_id, response.error_message)

@@ -233,6 +233,20 @@ def test_dead_letters_go_only_to_a_topic_that_allows_them_or_is_created_for_them
         assert re.findall(r"offset=(\d)", headers) == offsets
 
 
+def test_a_worker_that_closes_leaves_its_group_though_the_coordinator_has_moved(cluster):
+    make_queue(cluster, "left", 1)
+    with Admin(bootstrap_servers=cluster.bootstrap) as admin:
+        coordinator = admin.describe_groups(["left"])["left"].coordinator
+        try:
+            with worker(cluster, "left") as consumer:
+                take(consumer).accept()
+                cluster.kill(coordinator)
+                assert admin.describe_groups(["left"])["left"].members
+            assert not admin.describe_groups(["left"])["left"].members
+        finally:
+            cluster.start(coordinator)
+
+
 def test_a_new_leader_delivers_only_unaccepted_records(cluster):
     make_queue(cluster, "failover", 3)
     with worker(cluster, "failover") as consumer:
