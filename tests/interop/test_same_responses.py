@@ -53,6 +53,7 @@ KNOWN_DIFFERENCES = {
     r"share_sessions: (closes in a fetch|no bytes) .*/responses": "every partition of a request is in its response",
     r"share_sessions: fetches (an unknown topic|for an unknown group) ": "Kafka fails with an unknown error",
     r"share_coordinator: an unknown (partition|topic) ": "the error is retriable, as the metadata may lag",
+    r"share_coordinator: read .*/create_timestamp": "a tagged field of Blumfeld, which identifies the stored state",
 }
 
 
