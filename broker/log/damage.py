@@ -253,6 +253,11 @@ def is_stored_alike(segment: Segment, damage: Damage, batches: bytes) -> bool:
     return segment.dense or _differing_bits(segment, damage.start, batches) <= _FLIPPED_BITS_MAX
 
 
+def is_stored_already(segment: Segment, damage: Damage, batches: bytes) -> bool:
+    """Return whether the bytes that count as damaged are exactly `batches`, so that the damage must lie elsewhere."""
+    return len(batches) == damage.size and not _differing_bits(segment, damage.start, batches)
+
+
 def _differing_bits(segment: Segment, position: int, batches: bytes) -> int:
     stored = read_or_zeros(segment.file, len(batches), position)
     return (int.from_bytes(stored) ^ int.from_bytes(batches)).bit_count()

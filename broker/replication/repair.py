@@ -10,7 +10,16 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from broker.log import names
-from broker.log.damage import Copy, StoredLog, check_batches, disputes_epochs, has_gaps, is_stored_alike, usable_part
+from broker.log.damage import (
+    Copy,
+    StoredLog,
+    check_batches,
+    disputes_epochs,
+    has_gaps,
+    is_stored_alike,
+    is_stored_already,
+    usable_part,
+)
 from broker.log.log_dir import LogDir
 from broker.log.scan import Damage, LogCorrupt
 from broker.log.segment import Segment
@@ -234,7 +243,12 @@ class LogRepair:
                 part for copy in copies if (part := usable_part(stored, access.segment, damage, copy)) is not None
             ]
             if usable and damage.start < damage.end:
-                await self._replace(access, stored, damage, max(usable, key=lambda copy: _rank(copy, damage)))
+                best = max(usable, key=lambda copy: _rank(copy, damage))
+                if not stored.is_loaded and is_stored_already(access.segment, damage, best.batches):
+                    # Without the leader epoch checkpoint, an epoch that is too high makes the next batch look damaged.
+                    self._replicas.refetch(name)
+                else:
+                    await self._replace(access, stored, damage, best)
                 return
             if disputes_epochs(stored, access.segment, damage, copies):
                 self._recover_at_restart(str(name), f"{name}: {names.LEADER_EPOCH_CHECKPOINT} is damaged")

@@ -441,6 +441,23 @@ def test_an_epoch_checkpoint_that_was_damaged_while_the_broker_was_down_is_rebui
     run(scene)
 
 
+def test_a_log_with_a_raised_epoch_and_no_epoch_checkpoint_is_fetched_again_and_not_repaired_forever(monkeypatch):
+    async def scene():
+        brokers, _ = three_replicas()
+        brokers[0].kill()
+        (checkpoint,) = brokers[0].files("epoch-checkpoint")
+        checkpoint.rot[2] = 128
+        # The highest byte of the leader epoch, which the batch's checksum does not cover.
+        brokers[0].flip(8, within=12, bit=4)
+        brokers[0].start()
+        refetched = []
+        monkeypatch.setattr(brokers[0].replicas, "refetch", refetched.append)
+        await settle(brokers)
+        assert (set(refetched), brokers[0].repair.repaired_ranges) == ({NAME}, 0)
+
+    run(scene)
+
+
 def test_an_epoch_checkpoint_that_was_unreadable_at_the_start_is_rewritten_although_the_log_is_idle():
     async def scene():
         brokers, _ = three_replicas()
