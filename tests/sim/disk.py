@@ -317,7 +317,10 @@ class Medium:
     def durably_ends_at(self, path: str, size: int) -> bool:
         """Return whether the file would have exactly `size` bytes after a power cut."""
         node = self.find(path)
-        return isinstance(node, Inode) and not node.pending and len(node.durable) == size
+        if not isinstance(node, Inode) or len(node.durable) != size:
+            return False
+        # A write within the file, such as the repair of a batch, leaves its size as it is.
+        return all(data is not None and offset + len(data) <= size for _, offset, data in node.pending)
 
 
 class SimFile:
