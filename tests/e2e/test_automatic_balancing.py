@@ -67,6 +67,9 @@ def test_brokers_are_replaced_and_filled_and_an_unclean_election_takes_the_longe
         (tmp_path / "line").write_text("record\n")
         commit = ConsumerGroupTopicPartitions("billing", [TopicPartition("u", 0, 3)])
         admin.alter_consumer_group_offsets([commit])["billing"].result()
+        # The dry run can read the group's offset only if its partition survives the kills.
+        blumfeld("topic", "reassign", "__consumer_offsets", "-p", "0", "--to=2,3,1", *target)
+        wait_for(lambda: set(cluster.partitions("__consumer_offsets")[0][1]) == {1, 2, 3} or None, "the moved offsets")
         for node in (1, 5, 4):
             blumfeld("produce", "u", "--file", str(tmp_path / "line"), *target)
             cluster.kill(node)
