@@ -19,7 +19,6 @@ from broker.metadata.cluster_view import Images
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.seams import Clock
-from cluster.wire.messages.share_state import NO_START_OFFSET
 
 #: An operation that has waited this long for earlier ones fails, as they are probably failing too.
 _QUEUE_MS_MAX: Final = 2500
@@ -74,7 +73,7 @@ class ShareStateSync:
         async with self._exclusively(group_id):
             topics, epoch = await self.topics(group_id)
             await self._delete(group_id, topics.deleting)
-            await self._initialize(group_id, epoch, dict.fromkeys(sorted(topics.initializing), NO_START_OFFSET))
+            await self._initialize(group_id, epoch, topics.start_offsets())
 
     async def set_start_offsets(
         self, group_id: str, offsets: Mapping[TopicIdPartition, int]

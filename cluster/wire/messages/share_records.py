@@ -55,6 +55,8 @@ class ShareGroupStatePartitionMetadataValue(Data, versions="0", flexible="0+"):
     initializing_topics: Array[TopicPartitionsInfo] = field("0+")
     initialized_topics: Array[TopicPartitionsInfo] = field("0+")
     deleting_topics: Array[TopicInfo] = field("0+")
+    #: Blumfeld-specific: the initializing partitions that start at offset 0.
+    added_topics: Array[TopicPartitionsInfo] = field("0+", tag=PRIVATE_TAG)
 
 
 class TopicPartitionsInfo(Struct):

@@ -163,7 +163,10 @@ class ShareGroup:
             if other is not member:
                 names.update(other.metadata.subscribed_topic_names)
         image = self._context.image
-        self.set_topics(effects, self.topics.begin_initializing(partitions_of(topics_of(names, image), image)))
+        # Differs from Kafka, where `latest` skips the first records of a topic that is created after the subscription.
+        earlier_names = {name for each in self._members.values() for name in each.metadata.subscribed_topic_names}
+        partitions = partitions_of(topics_of(names, image), image)
+        self.set_topics(effects, self.topics.begin_initializing(partitions, topics_of(earlier_names, image)))
         # Nothing below may raise.
         effects.records += records
         member.metadata = metadata

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.wire.messages.share_records import ShareGroupStatePartitionMetadataValue, TopicInfo, TopicPartitionsInfo
+from cluster.wire.messages.share_state import NO_START_OFFSET
 
 Partitions = frozenset[TopicIdPartition]
 
@@ -20,6 +21,8 @@ class GroupTopics(NamedTuple):
     initializing: Partitions = frozenset()
     initialized: Partitions = frozenset()
     deleting: frozenset[Uuid] = frozenset()
+    #: The initializing partitions that were created after the group subscribed to their topic.
+    added: Partitions = frozenset()
 
     @property
     def is_settled(self) -> bool:
@@ -29,14 +32,27 @@ class GroupTopics(NamedTuple):
     def topic_ids(self) -> set[Uuid]:
         return {key.topic_id for key in self.initializing | self.initialized} | self.deleting
 
-    def begin_initializing(self, keys: Iterable[TopicIdPartition]) -> "GroupTopics":
-        """Add new partitions. Those of a topic that is being deleted must wait for the deletion."""
-        new = {key for key in keys if key not in self.initialized and key.topic_id not in self.deleting}
-        return self._replace(initializing=self.initializing | new)
+    def start_offsets(self) -> dict[TopicIdPartition, int]:
+        """Return the start offset of each initializing partition.
+
+        All records of an added partition are newer than the subscription, so `latest` must not skip any (KAFKA-20742).
+        """
+        return {key: 0 if key in self.added else NO_START_OFFSET for key in sorted(self.initializing)}
+
+    def begin_initializing(self, keys: Iterable[TopicIdPartition], subscribed: Iterable[Uuid] = ()) -> "GroupTopics":
+        """Add new partitions. Those of a topic that is being deleted must wait for the deletion.
+
+        `subscribed` has the topics whose names the group had subscribed to before, even if they did not exist then.
+        """
+        known = self.initializing | self.initialized
+        new = {key for key in keys if key not in known and key.topic_id not in self.deleting}
+        awaited = self.topic_ids().union(subscribed)
+        added = {key for key in new if key.topic_id in awaited}
+        return self._replace(initializing=self.initializing | new, added=self.added | added)
 
     def finish_initializing(self, keys: Iterable[TopicIdPartition]) -> "GroupTopics":
         done = self.initializing.intersection(keys)
-        return self._replace(initializing=self.initializing - done, initialized=self.initialized | done)
+        return GroupTopics(self.initializing - done, self.initialized | done, self.deleting, self.added - done)
 
     def begin_deleting(self, topic_ids: Collection[Uuid]) -> "GroupTopics":
         known = self.topic_ids().intersection(topic_ids)
@@ -50,6 +66,7 @@ class GroupTopics(NamedTuple):
             frozenset(key for key in self.initializing if key.topic_id not in topic_ids),
             frozenset(key for key in self.initialized if key.topic_id not in topic_ids),
             self.deleting.difference(topic_ids),
+            frozenset(key for key in self.added if key.topic_id not in topic_ids),
         )
 
     def to_record(self, image: MetadataImage) -> ShareGroupStatePartitionMetadataValue:
@@ -66,6 +83,7 @@ class GroupTopics(NamedTuple):
             initializing_topics=rows(self.initializing),
             initialized_topics=rows(self.initialized),
             deleting_topics=[TopicInfo(topic_id=each, topic_name=name_of(each)) for each in sorted(self.deleting)],
+            added_topics=rows(self.added),
         )
 
 
@@ -74,7 +92,9 @@ def topics_from_record(value: ShareGroupStatePartitionMetadataValue) -> GroupTop
         return frozenset(TopicIdPartition(row.topic_id, number) for row in rows for number in row.partitions)
 
     deleting = frozenset(row.topic_id for row in value.deleting_topics)
-    return GroupTopics(keys(value.initializing_topics), keys(value.initialized_topics), deleting)
+    return GroupTopics(
+        keys(value.initializing_topics), keys(value.initialized_topics), deleting, keys(value.added_topics)
+    )
 
 
 def by_topic(keys: Iterable[TopicIdPartition]) -> Mapping[Uuid, list[int]]:

@@ -43,6 +43,42 @@ def test_partitions_are_assigned_only_after_they_are_initialized():
     assert partitions(rig.share_join("m1")) == [0, 1]
 
 
+def start_offsets(rig):
+    return {key.partition: offset for key, offset in rig.group().topics.start_offsets().items()}
+
+
+def test_only_partitions_that_are_added_after_the_subscription_start_at_offset_0():
+    """KAFKA-20742. A first partition whose initialization is retried still follows share.auto.offset.reset."""
+    rig = ShareRig({"a": 2})
+    rig.share_beat("m1", 0, ["a"])
+    rig.apply_effects(
+        rig.shard.share.change_topics(
+            GROUP, lambda topics: topics.finish_initializing([min(topics.initializing)]), None
+        )
+    )
+    rig.set_topics({"a": 3})
+    rig.share_beat("m2", 0, ["a"])
+    rig.fail_over()
+    assert start_offsets(rig) == {1: -1, 2: 0}
+
+
+def test_a_partition_that_is_added_while_the_group_is_empty_starts_at_offset_0():
+    rig = ShareRig({"a": 1})
+    rig.share_join("m1")
+    rig.share_beat("m1", -1)
+    rig.set_topics({"a": 2})
+    rig.share_beat("m2", 0, ["a"])
+    assert start_offsets(rig) == {1: 0}
+
+
+def test_a_topic_that_is_created_after_the_subscription_starts_at_offset_0():
+    rig = ShareRig({})
+    epoch = rig.share_join("m1").member_epoch
+    rig.set_topics({"a": 1})
+    rig.share_beat("m1", epoch)
+    assert start_offsets(rig) == {0: 0}
+
+
 def test_a_member_that_missed_a_response_gets_its_assignment_again():
     rig = ShareRig({"a": 2})
     epoch = rig.share_join("m1").member_epoch
