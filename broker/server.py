@@ -16,6 +16,9 @@ from broker.api.coordinator_setup import BrokerCoordinators
 from broker.api.guards.access import access_control_of
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
+from broker.maintenance.log_maintenance import LogMaintenance
+from broker.maintenance.repair import LogRepair
+from broker.maintenance.scrubber import Scrubber
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.failover import FailoverTracker
 from broker.metadata.link.addresses import ControllerAddresses
@@ -37,12 +40,9 @@ from broker.replication.group_commit import GroupCommit
 from broker.replication.isr_updater import IsrUpdater
 from broker.replication.leader_session import SessionLimits
 from broker.replication.leader_streams import LeaderStreams
-from broker.replication.log_maintenance import LogMaintenance
 from broker.replication.manager import ReplicaManager
 from broker.replication.move_throttles import MoveThrottles
 from broker.replication.readiness import out_of_sync
-from broker.replication.repair import LogRepair
-from broker.replication.scrubber import Scrubber
 from broker.replication.throttles import Throttles
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.latencies import RequestLatencies

@@ -39,12 +39,12 @@ from broker.log.partition_log import FlushPlan, PartitionLog
 from broker.log.producer_state import ProducerEntry, ProducerStates
 from broker.log.reader import LogReader
 from broker.log.segment import Segment
-from broker.replication import repair
+from broker.maintenance import repair
+from broker.maintenance.scrubber import Scrubber
 from broker.replication.follower_session import FollowerSession
 from broker.replication.isr import CommittedIsr, PendingExpand
 from broker.replication.leader_session import LeaderSession
 from broker.replication.partition import LeaderRole, Partition
-from broker.replication.scrubber import Scrubber
 from broker.share.dead_letters import DeadLetterWriter
 from broker.share.partition import SharePartition
 from broker.share.settings import DeliveryDefaults
@@ -769,17 +769,17 @@ MUTANTS: Final = (
         test="tests/unit/controller/raft/test_election.py::test_a_vote_survives_a_restart",
     ),
     Mutant(reads_do_not_verify_checksums, ("H1", "H2", "S2"), draw=draw_with_bit_rot),
-    Mutant(leader_epochs_of_batches_are_not_verified, test="tests/unit/broker/replication/test_repair.py"),
+    Mutant(leader_epochs_of_batches_are_not_verified, test="tests/unit/broker/maintenance/test_repair.py"),
     Mutant(logs_are_not_scrubbed, ("H2",), draw=draw_with_bit_rot),
     Mutant(
         indexes_are_not_scrubbed,
-        test="tests/unit/broker/replication/test_repair.py::test_the_scrubber_rewrites_a_damaged_file_beside_the_log",
+        test="tests/unit/broker/maintenance/test_repair.py::test_the_scrubber_rewrites_a_damaged_file_beside_the_log",
     ),
     Mutant(a_repair_writes_nothing, ("H2", "L", "T3"), draw=draw_with_bit_rot),
     Mutant(a_controller_does_not_verify_its_files, ("H2",), draw=draw_with_bit_rot),
     Mutant(
         a_copy_from_a_diverged_replica_is_accepted,
-        test="tests/unit/broker/replication/test_repair.py::test_a_replica_whose_log_has_diverged_is_not_copied_from",
+        test="tests/unit/broker/maintenance/test_repair.py::test_a_replica_whose_log_has_diverged_is_not_copied_from",
     ),
     Mutant(
         a_controller_that_lost_its_journal_to_damage_votes_at_once,

@@ -14,9 +14,9 @@ full reports no usable bytes, because its reserve is not for records.
 from collections.abc import Iterable
 from typing import Protocol
 
+from broker.maintenance.repair import LogRepair
 from broker.replication.leaderless import LeaderlessLogs
 from broker.replication.partition import Partition
-from broker.replication.repair import LogRepair
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError

@@ -23,10 +23,10 @@ from broker.log.damage import (
 from broker.log.log_dir import LogDir
 from broker.log.scan import Damage, LogCorrupt
 from broker.log.segment import Segment
+from broker.maintenance.replica_copies import ReplicaCopies
+from broker.maintenance.segment_access import PAUSE_MS, SegmentAccess
 from broker.replication.flusher import Flusher
 from broker.replication.manager import ReplicaManager
-from broker.replication.replica_copies import ReplicaCopies
-from broker.replication.segment_access import PAUSE_MS, SegmentAccess
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.features import REPLICA_COPIES_MIN_LEVEL

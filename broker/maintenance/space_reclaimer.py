@@ -5,9 +5,9 @@ newest records are never replicated, and they would keep a whole segment on the 
 """
 
 from broker.log.log_dir import LogDir
+from broker.maintenance.segment_access import SegmentAccess
 from broker.replication.flusher import Flusher
 from broker.replication.partition import Partition
-from broker.replication.segment_access import SegmentAccess
 from cluster.records.record import build_empty_batch
 from cluster.seams import Clock
 

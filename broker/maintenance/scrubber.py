@@ -13,7 +13,7 @@ from broker.log.lookup import records_at
 from broker.log.scan import Damage
 from broker.log.segment import Segment
 from broker.log.txn_check import TxnIndexCheck
-from broker.replication.segment_access import SegmentAccess
+from broker.maintenance.segment_access import SegmentAccess
 from cluster.config.properties import BrokerProperties
 from cluster.errors import KafkaError
 from cluster.records.batch import BatchHeader

@@ -9,11 +9,11 @@ import pytest
 
 from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
-from broker.replication import log_maintenance
+from broker.maintenance import log_maintenance
+from broker.maintenance.log_maintenance import LogMaintenance
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
-from broker.replication.log_maintenance import LogMaintenance
 from broker.replication.manager import ReplicaManager
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties

@@ -11,11 +11,11 @@ from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.cleaner.policy import DirtyPart
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
+from broker.maintenance.segment_access import PAUSE_MS
+from broker.maintenance.space_reclaimer import reclaim_space
 from broker.replication.flusher import Flusher
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
-from broker.replication.segment_access import PAUSE_MS
-from broker.replication.space_reclaimer import reclaim_space
 from cluster.config.properties import BrokerProperties
 from cluster.seams import Clock, Unreadable
 from cluster.storage import FULL, free_files, is_nearly_full

@@ -11,14 +11,14 @@ from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
 from broker.log.scan import LogCorrupt
+from broker.maintenance.repair import DamagedRange, LogRepair
+from broker.maintenance.scrubber import Scrubber
+from broker.maintenance.segment_access import SegmentAccess
+from broker.maintenance.space_reclaimer import reclaim_space
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
 from broker.replication.manager import ReplicaManager
-from broker.replication.repair import DamagedRange, LogRepair
-from broker.replication.scrubber import Scrubber
-from broker.replication.segment_access import SegmentAccess
-from broker.replication.space_reclaimer import reclaim_space
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
 from cluster.errors import KafkaError

@@ -1,0 +1,1 @@
+"""Background work on logs: checkpoints, retention, compaction, scrubbing and repair."""
