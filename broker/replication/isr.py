@@ -7,6 +7,7 @@ a type. Broker ids are sorted. Sources: KIP-497, KIP-841, KIP-903, KIP-966.
 
 from collections.abc import Iterable
 
+from cluster.metadata.image import PartitionImage
 from cluster.value_class import value_class
 
 
@@ -63,6 +64,24 @@ class PendingShrink:
 
 
 IsrState = CommittedIsr | PendingExpand | PendingShrink
+
+
+def committed_epoch(isr: IsrState) -> int:
+    """Return the partition epoch of the last ISR that the controller has confirmed."""
+    return isr.partition_epoch if isinstance(isr, CommittedIsr) else isr.committed.partition_epoch
+
+
+def counted_replicas(image: PartitionImage, isr: IsrState | None) -> int:
+    """Return the number of replicas at which min.insync.replicas is capped. `isr` is None on a follower.
+
+    Differs from Kafka: a replica that a reassignment adds counts only while it is in the ISR or the ELR. Otherwise a
+    partition with one replica would refuse acks=all for as long as it is copied. ELR members count because the
+    controller relies on the high watermark standing still while there are any (KIP-966). An image that is older than
+    the leader's ISR may lack such members, so all its replicas count.
+    """
+    if isr is not None and committed_epoch(isr) > image.partition_epoch:
+        return len(image.replicas)
+    return len(image.replicas) - sum(each not in image.isr and each not in image.elr for each in image.adding_replicas)
 
 
 def advanced_high_watermark(current: int, end_offsets: Iterable[int], isr_size: int, min_isr: int) -> int:

@@ -444,3 +444,37 @@ def test_completed_transactions_stay_completed_after_a_crash_and_a_truncation(tm
     assert log.last_stable_offset(partition.high_watermark) == 2
     partition.truncate(2)
     assert log.last_stable_offset(partition.high_watermark) == 2
+
+
+def moving(isr, partition_epoch=0, elr=()):
+    """Return a partition of broker 1 to which a reassignment adds brokers 2 and 3."""
+    return replace(image(1, 4, isr, partition_epoch), adding_replicas=(2, 3), elr=elr)
+
+
+def test_replicas_that_are_being_added_do_not_stop_writes(tmp_path):
+    partition = replica(tmp_path, 1, min_insync_replicas=2)
+    partition.on_image(moving(isr=(1,)), now_ms=0)
+    partition.append(records("a"), ACKS_ALL, WALL_MS)
+    assert wait(partition, 1) == [ErrorCode.NONE]
+
+
+def test_the_high_watermark_stands_still_while_an_added_replica_is_in_the_elr(tmp_path):
+    """KIP-966: the controller may elect that replica as one that has all acknowledged records."""
+    partition = replica(tmp_path, 1, min_insync_replicas=2)
+    partition.on_image(moving(isr=(1,), elr=(2,)), now_ms=0)
+    partition.append(records("a"), ACKS_LEADER, WALL_MS)
+    assert partition.high_watermark == 0
+    partition.on_image(moving(isr=(1,), partition_epoch=1), now_ms=0)
+    assert partition.high_watermark == 1
+
+
+def test_an_added_replica_that_joins_and_leaves_before_any_image_arrives_stops_the_high_watermark(tmp_path):
+    partition = replica(tmp_path, 1, min_insync_replicas=2)
+    partition.on_image(moving(isr=(1,)), now_ms=0)
+    partition.on_follower_end_offset(2, 102, 0, now_ms=0)
+    joined = partition.decide_isr(0, everybody, EPOCHS)
+    partition.on_isr_response(joined, accepted(joined))
+    partition.append(records("a"), ACKS_ALL, WALL_MS)
+    left = partition.decide_isr(5000, everybody, EPOCHS)
+    partition.on_isr_response(left, accepted(left))
+    assert (role_of(partition).isr.isr, partition.high_watermark) == ((1,), 0)
