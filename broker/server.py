@@ -13,6 +13,7 @@ from dataclasses import replace
 from broker.api.admin.store_renewals import StoreReader
 from broker.api.assembly import build_apis
 from broker.api.coordinator_setup import BrokerCoordinators
+from broker.api.discovery.redirects import Redirects
 from broker.api.guards.access import access_control_of
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
@@ -37,6 +38,7 @@ from broker.quotas.token_bucket import TokenBucket
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
+from broker.replication.isolation import Isolation
 from broker.replication.isr_updater import IsrUpdater
 from broker.replication.leader_session import SessionLimits
 from broker.replication.leader_streams import LeaderStreams
@@ -393,6 +395,12 @@ class BrokerServer:
         self._offset_reports = OffsetReports(
             net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=ApiTable(coordinators.handlers)
         )
+        redirects = Redirects(
+            table=self._apis,
+            isolation=Isolation(replicas.leaders),
+            heartbeat_overdue_ms=link.heartbeat_overdue_ms,
+            clock=clock,
+        )
         isr_updater = IsrUpdater(broker_id=config.node_id, replicas=replicas, controller=link, clock=clock)
         self._maintenance = maintenance = LogMaintenance(
             logs=logs, replicas=replicas, flusher=flusher, clock=clock, properties=self._live
@@ -401,6 +409,7 @@ class BrokerServer:
             ("group-commit", group_commit.run()),
             ("isr", isr_updater.run()),
             ("deadlines", isr_updater.run_timers()),
+            ("redirects", redirects.run()),
             ("repair", repair.run()),
             ("scrubber", scrubber.run()),
             ("disk-reserve", self._watch_reserve()),

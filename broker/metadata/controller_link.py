@@ -81,6 +81,10 @@ class ControllerLink:
         """The addresses of all known controllers, sorted by id."""
         return self._context.controllers.all()
 
+    def heartbeat_overdue_ms(self) -> int:
+        """See `BrokerSession.heartbeat_overdue_ms`."""
+        return self._session.heartbeat_overdue_ms()
+
     def start(self) -> None:
         self._tasks = [
             self._spawner.spawn(self._discovery.run(), "controller-finder"),

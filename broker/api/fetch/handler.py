@@ -348,6 +348,8 @@ class _Fetch(DeferredResponse[FetchResponse]):
             return
         for part in changed:
             self._read(part)
+            # The client of an isolated leader is sent to another broker with its next request.
+            self._must_respond |= part.partition is not None and part.partition.is_isolated
         if self.is_ready:
             self._finish()
 

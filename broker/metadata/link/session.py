@@ -73,6 +73,10 @@ class BrokerSession:
         self._last_response_ms = context.clock.now_ms()
         context.net.serve_call(PROBE, self._on_probe)
 
+    def heartbeat_overdue_ms(self) -> int:
+        """Return for how long the next heartbeat response has been due; negative while it is not."""
+        return self._clock.now_ms() - self._last_response_ms - self._settings.heartbeat_interval_ms
+
     async def shut_down(self, timeout_ms: int) -> bool:
         """Request a controlled shutdown. Returns whether the controllers allowed the broker to stop.
 

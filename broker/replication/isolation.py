@@ -1,0 +1,53 @@
+"""Finds the partitions whose leadership this broker may have lost without being told. No I/O.
+
+A broker learns of an election from the controllers, or when its followers unsubscribe. Once it hears from neither, it
+is either cut off and already replaced, or the only survivor, and it cannot tell which. It therefore keeps serving reads
+of these partitions, but acknowledges no write that its successor would lack.
+
+Differs from Kafka, whose isolated leader acknowledges writes with acks=1 for as long as it is cut off.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from broker.replication.partition import LeaderRole, Partition
+
+#: How long a heartbeat response must be overdue. With the default interval, the broker's lease has then expired.
+OVERDUE_MS: Final = 1500
+#: How long the metadata may take to arrive once the controllers respond again.
+CATCH_UP_MS: Final = 1000
+
+
+class Isolation:
+    """`leaders` returns the partitions that this broker leads according to its metadata."""
+
+    def __init__(self, leaders: Callable[[], Iterable[Partition]]) -> None:
+        self._leaders = leaders
+        #: The partitions that are marked as isolated.
+        self.partitions: list[Partition] = []
+        self._caught_up_at_ms = 0
+
+    def on_tick(self, heartbeat_overdue_ms: int, now_ms: int) -> None:
+        """Mark the isolated partitions, and unmark the others."""
+        candidates: Iterable[Partition] = ()
+        if heartbeat_overdue_ms >= OVERDUE_MS:
+            self._caught_up_at_ms = now_ms + CATCH_UP_MS
+            candidates = self._leaders()
+        elif now_ms < self._caught_up_at_ms:
+            candidates = [partition for partition in self.partitions if partition.is_isolated]
+        isolated = dict.fromkeys(filter(_has_lost_its_followers, candidates))
+        for partition in self.partitions:
+            if partition not in isolated:
+                partition.set_isolated(on=False)
+        for partition in isolated:
+            partition.set_isolated(on=True)
+        self.partitions = list(isolated)
+
+
+def _has_lost_its_followers(partition: Partition) -> bool:
+    """Return whether another replica could win a clean election, and no such replica follows this leader."""
+    role, image = partition.role, partition.image
+    if not isinstance(role, LeaderRole) or image is None:
+        return False
+    successors = [each for broker, each in role.followers.items() if broker in role.isr.maximal or broker in image.elr]
+    return bool(successors) and all(each.request_echo is None for each in successors)

@@ -1,0 +1,155 @@
+"""A leader that hears from neither the controllers nor its followers refuses writes and sends clients elsewhere."""
+
+import asyncio
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from broker.api.discovery.redirects import FIRST_ROUND_MS, STAY_MS, Redirects
+from broker.api.fetch.handler import FetchApi
+from broker.api.produce.handler import ProduceApi
+from broker.replication.isolation import CATCH_UP_MS, OVERDUE_MS, Isolation
+from broker.replication.partition import ACKS_ALL
+from broker.requests.registry import ApiTable
+from broker.requests.responses import CloseConnection, RequestContext
+from cluster.errors import ErrorCode
+from cluster.metadata.image import MetadataImage
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tests.fakes.clocks import ManualClock
+from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, Stream, image, records, replica
+
+
+class Leader:
+    """Broker 1 with one partition, of which one record is committed. No follower is connected."""
+
+    def __init__(self, directory, state=None):
+        self.clock = ManualClock()
+        self.overdue_ms = 0
+        self.partition = partition = replica(directory, 1)
+        partition.on_image(state or image(1, 4), 0)
+        partition.append(records("a"), ACKS_ALL, WALL_MS)
+        for follower in (2, 3):
+            partition.on_follower_end_offset(follower, 100 + follower, 1, 0)
+        replicas = SimpleNamespace(
+            partition=lambda *_: partition,
+            partition_by_id=lambda *_: partition,
+            append=lambda _, *args, **options: partition.append(*args, **options),
+            on_storage_error=pytest.fail,
+        )
+        shared = {"broker_id": 1, "replicas": replicas, "images": SimpleNamespace(image=MetadataImage())}
+        self.table = ApiTable(
+            [
+                ProduceApi(**shared, clock=self.clock, txn_verifier=None),
+                FetchApi(**shared, clock=self.clock, max_bytes=1 << 20, unsent_bytes=lambda: 0, rack_aware=False),
+            ]
+        )
+        self.redirects = Redirects(
+            table=self.table,
+            isolation=Isolation(lambda: [partition]),
+            heartbeat_overdue_ms=lambda: self.overdue_ms,
+            clock=self.clock,
+        )
+
+    def lose_controllers(self):
+        self.overdue_ms = OVERDUE_MS
+        self.wait(0)
+        return self
+
+    def wait(self, duration_ms):
+        self.clock.advance(duration_ms)
+        self.redirects.check()
+
+    def send(self, request, version, client):
+        context = RequestContext(version, None, "PLAINTEXT", client, close_callbacks={})
+        return self.table[request.api.key].handle(request, context)
+
+    def write(self, client="producer"):
+        data = TopicProduceData(name="t", partition_data=[PartitionProduceData(index=0, records=records("b"))])
+        response = self.send(ProduceRequest(acks=1, timeout_ms=1000, topic_data=[data]), 9, client)
+        return response.responses[0].partition_responses[0].error_code
+
+    def read(self, offset, version=12):
+        return self.fetch(offset, version).responses[0].partitions[0]
+
+    def fetch(self, offset, version, **options):
+        topic = FetchTopic(partitions=[FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=1000)])
+        topic.topic, topic.topic_id = ("t", topic.topic_id) if version < 13 else ("", TOPIC_ID)
+        return self.send(FetchRequest(max_bytes=1000, topics=[topic], **options), version, "consumer")
+
+
+def test_a_producer_is_disconnected_and_gets_no_acknowledgement_when_it_comes_back(tmp_path):
+    leader = Leader(tmp_path).lose_controllers()
+    with pytest.raises(CloseConnection):
+        leader.write()
+    leader.wait(FIRST_ROUND_MS)
+    assert leader.write("new connection") == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert leader.partition.log.log_end_offset == 1
+
+
+def test_a_write_that_waits_for_the_followers_fails(tmp_path):
+    leader, results = Leader(tmp_path), []
+    leader.partition.append(records("b"), ACKS_ALL, WALL_MS)
+    leader.partition.wait_for(2, 30_000, results.append)
+    leader.lose_controllers()
+    assert results == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+
+
+@pytest.mark.parametrize("version", [12, 16])
+def test_a_consumer_at_the_end_gets_an_error_and_is_then_disconnected(tmp_path, version):
+    leader = Leader(tmp_path).lose_controllers()
+    assert leader.read(1, version).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    with pytest.raises(CloseConnection):
+        leader.read(1, version)
+
+
+def test_a_waiting_fetch_ends_when_the_isolation_begins(tmp_path):
+    leader, responses = Leader(tmp_path), []
+
+    async def fetch():
+        leader.fetch(1, 12, max_wait_ms=5000, min_bytes=1).deliver_to(responses.append)
+        leader.lose_controllers()
+        await asyncio.sleep(0)
+
+    asyncio.run(fetch())
+    assert len(responses) == 1
+
+
+def test_a_lone_survivor_can_be_read_to_its_end(tmp_path):
+    leader = Leader(tmp_path).lose_controllers()
+    leader.wait(FIRST_ROUND_MS)
+    assert leader.read(1).error_code == ErrorCode.NONE
+    leader.wait(10 * STAY_MS)
+    assert leader.read(0).records
+
+
+def test_a_leader_with_a_follower_goes_on_without_controllers(tmp_path):
+    leader = Leader(tmp_path)
+    follower = replica(tmp_path, 2)
+    follower.on_image(image(1, 4), 0)
+    Stream(leader.partition, follower, leader_id=1, follower_id=2).follow().pump()
+    leader.lose_controllers()
+    assert (leader.write(), leader.read(1).error_code) == (ErrorCode.NONE, ErrorCode.NONE)
+
+
+def test_a_leader_without_followers_goes_on_while_the_controllers_respond(tmp_path):
+    leader = Leader(tmp_path)
+    leader.overdue_ms = OVERDUE_MS - 1
+    leader.wait(60_000)
+    assert leader.write() == ErrorCode.NONE
+
+
+@pytest.mark.parametrize(("elr", "is_isolated"), [((), False), ((2,), True)])
+def test_the_only_in_sync_replica_is_isolated_only_if_another_could_be_elected(tmp_path, elr, is_isolated):
+    leader = Leader(tmp_path, replace(image(1, 4, isr=(1,)), elr=elr)).lose_controllers()
+    assert leader.partition.is_isolated == is_isolated
+
+
+def test_writes_resume_only_once_the_metadata_had_time_to_arrive(tmp_path):
+    leader = Leader(tmp_path).lose_controllers()
+    leader.overdue_ms = 0
+    leader.wait(CATCH_UP_MS - 1)
+    assert leader.partition.is_isolated
+    leader.wait(1)
+    assert (leader.write(), leader.read(1).error_code) == (ErrorCode.NONE, ErrorCode.NONE)
