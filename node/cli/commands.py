@@ -5,7 +5,6 @@ import shutil
 import sys
 import time
 from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -74,11 +73,11 @@ def serve(
     with reporting_errors("this node cannot start"):
         wrap_net = None
         if partitionable and file is not None:
+            from node.local import network_faults
             from node.local.cluster import load
-            from node.local.network_faults import make_partitionable
 
             nodes = {node.directory.name: node for node in load(file.parent.parent).nodes}
-            wrap_net = partial(make_partitionable, nodes[file.parent.name])
+            wrap_net = network_faults.partitionable(nodes[file.parent.name])
         sys.exit(serve_node(file, assignments, {} if no_environment else os.environ, wrap_net))
 
 

@@ -10,15 +10,26 @@ import os
 import signal
 from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
 
 from cluster.ids import Endpoint
 from cluster.seams import CallHandler, Net, Stream, StreamHandler, Unavailable
 from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST, LocalNode
+from node.runtime.role_process import NamedNetWrapper
 
 #: Notifies the roles that a partition has begun. Processes without a handler ignore this signal.
 PARTITION_SIGNAL = signal.SIGURG
 #: How long an incoming stream stalls before it is closed while the node is cut off.
 _STREAM_STALL_S = 2.0
+
+
+def partitionable(node: LocalNode) -> NamedNetWrapper:
+    """Return `make_partitionable` for this node, in a form that a role can take into a new program."""
+    return NamedNetWrapper(__name__, _wrap.__name__, (node.node_id, node.port, str(node.directory)))
+
+
+def _wrap(node_id: int, port: int, directory: str, net: Net) -> Net:
+    return make_partitionable(LocalNode(node_id, port, Path(directory)), net)
 
 
 def make_partitionable(node: LocalNode, net: Net) -> Net:

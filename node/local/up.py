@@ -33,7 +33,7 @@ from node.local.cluster import (
     stop_all,
 )
 from node.local.console_process import listen, start_console, stop_console
-from node.local.network_faults import make_partitionable
+from node.local.network_faults import partitionable
 from node.local.readiness import brokers_seen_by, brokers_seen_with_login, latest_problem_in_log
 from node.local.secure_clients import (
     JSON_FILE,
@@ -235,7 +235,7 @@ def _node_main(node: LocalNode) -> int:
     try:
         config = node.config()
         set_up_logging(f"node-{node.node_id}", config)
-        return run_node(config, partial(make_partitionable, node))
+        return run_node(config, partitionable(node), node.settings())
     except Exception as error:
         print(f"node {node.node_id} cannot start: {error}", file=sys.stderr)
         return 1

@@ -9,7 +9,7 @@ import asyncio
 import json
 import logging
 import socket
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
@@ -22,6 +22,8 @@ log = logging.getLogger(__name__)
 _TIMEOUT_S: Final = 4.0
 _REQUEST_BYTES_MAX: Final = 64
 _READ_BYTES: Final = 2**20
+#: The role sends this as soon as it has the socket.
+_RECEIPT: Final = b"+"
 
 
 class Request(StrEnum):
@@ -42,10 +44,16 @@ Reporter = Callable[[Request], Awaitable[Report]]
 
 
 class Channel:
-    def __init__(self) -> None:
-        self._monitor_end, self._role_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+    def __init__(self, descriptors: Sequence[int] = ()) -> None:
+        """Create a channel, or open an inherited one by its `descriptors`."""
+        inherited = [socket.socket(fileno=descriptor) for descriptor in descriptors]
+        self._monitor_end, self._role_end = inherited or socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
         self._monitor_end.setblocking(False)
         self._role_end.setblocking(False)
+
+    @property
+    def descriptors(self) -> tuple[int, int]:
+        return self._monitor_end.fileno(), self._role_end.fileno()
 
     def close(self) -> None:
         self._monitor_end.close()
@@ -62,12 +70,15 @@ class Channel:
 
     async def _exchange(self, request: Request) -> Any:
         ours, theirs = socket.socketpair()
+        loop = asyncio.get_running_loop()
         with ours:
+            ours.setblocking(False)
             with theirs:
                 socket.send_fds(self._monitor_end, [request.encode()], [theirs.fileno()])
-            ours.setblocking(False)
+                # macOS may deliver a dead socket if its last descriptor is closed while it is in transit.
+                await loop.sock_recv(ours, len(_RECEIPT))
             response = bytearray()
-            while data := await asyncio.get_running_loop().sock_recv(ours, _READ_BYTES):
+            while data := await loop.sock_recv(ours, _READ_BYTES):
                 response += data
         return json.loads(response)
 
@@ -88,7 +99,7 @@ class Channel:
 async def _respond(connection: socket.socket, reporter: Reporter, request: Request) -> None:
     with connection:
         connection.setblocking(False)
-        if _is_abandoned(connection):
+        if not _send_receipt(connection):
             return
         try:
             response = json.dumps(await reporter(request)).encode()
@@ -100,9 +111,10 @@ async def _respond(connection: socket.socket, reporter: Reporter, request: Reque
             await asyncio.get_running_loop().sock_sendall(connection, response)
 
 
-def _is_abandoned(connection: socket.socket) -> bool:
-    """Return whether the monitor has stopped waiting. Requests queue up while a role is busy or restarting."""
+def _send_receipt(connection: socket.socket) -> bool:
+    """Return False if the monitor has stopped waiting. Requests queue up while a role is busy or restarting."""
     try:
-        return not connection.recv(1)
-    except OSError as error:
-        return not isinstance(error, BlockingIOError)
+        connection.send(_RECEIPT)
+    except OSError:
+        return False
+    return True

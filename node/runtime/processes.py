@@ -13,13 +13,17 @@ import resource
 import select
 import signal
 import sys
+import time
 from collections.abc import Callable
 from contextlib import suppress
+from threading import Thread
 
 log = logging.getLogger(__name__)
 
 _PR_SET_PDEATHSIG = 1
+_PR_GET_PDEATHSIG = 2
 _PR_SET_NAME = 15
+_PARENT_CHECK_INTERVAL_S = 0.1
 
 #: Exit code of a role that refuses to run and has logged the reason.
 EXIT_REFUSED = 3
@@ -56,7 +60,7 @@ def _raise_open_file_limit() -> None:
 def fork(name: str, main: Callable[[], int], *, parent_death_signal: int | None, new_group: bool = False) -> int:
     """Run `main` in a child process, which exits with its result. Return the child's pid.
 
-    On Linux, the child receives `parent_death_signal` when this process dies for any reason. `new_group` makes the
+    The child receives `parent_death_signal` when this process dies for any reason. `new_group` makes the
     child a process group leader, so that it and its children can be signalled together.
 
     A group leader that must outlive this process also gets its own session: Linux divides CPU time between sessions
@@ -80,9 +84,7 @@ def fork(name: str, main: Callable[[], int], *, parent_death_signal: int | None,
             signal.signal(signal_number, signal.SIG_DFL)
         _set_name(name)
         if parent_death_signal is not None:
-            _prctl(_PR_SET_PDEATHSIG, parent_death_signal)
-            if os.getppid() != parent:
-                os._exit(0)
+            end_with_parent(parent, parent_death_signal)
         code = main()
     except BaseException:
         log.critical("%s failed", name, exc_info=True)
@@ -92,6 +94,24 @@ def fork(name: str, main: Callable[[], int], *, parent_death_signal: int | None,
                 stream.flush()
         # Not sys.exit, which would run cleanup code inherited from the parent.
         os._exit(code)
+
+
+def end_with_parent(parent: int, signal_number: int) -> None:
+    """Arrange that this process receives the signal when `parent` dies. Call it again after `exec`."""
+    _prctl(_PR_SET_PDEATHSIG, signal_number)
+    arranged = ctypes.c_int()
+    _prctl(_PR_GET_PDEATHSIG, ctypes.byref(arranged))
+    if os.getppid() != parent:
+        os._exit(0)
+    if arranged.value != signal_number:
+        # Only Linux sends the signal. The thread holds no lock, so this process may still fork.
+        Thread(target=_watch_parent, args=(parent, signal_number), name="parent-watch", daemon=True).start()
+
+
+def _watch_parent(parent: int, signal_number: int) -> None:
+    while os.getppid() == parent:
+        time.sleep(_PARENT_CHECK_INTERVAL_S)
+    os.kill(os.getpid(), signal_number)
 
 
 class SignalQueue:
@@ -139,6 +159,6 @@ def _set_name(name: str) -> None:
     _prctl(_PR_SET_NAME, name.encode()[:15])
 
 
-def _prctl(option: int, argument: int | bytes) -> None:
+def _prctl(option: int, argument: object) -> None:
     if sys.platform == "linux":
         ctypes.CDLL(None, use_errno=True).prctl(option, argument, 0, 0, 0)

@@ -19,10 +19,11 @@ from cluster.config.values import ConfigError
 from cluster.host.disk import HostDisk
 from cluster.ids import Endpoint
 from cluster.seams import Net
-from node.runtime import node_lock
+from node.runtime import node_lock, role_process
 from node.runtime.build import describe_build
 from node.runtime.logs import set_up_logging
 from node.runtime.processes import prepare_to_fork
+from node.runtime.role_process import NamedNetWrapper, exec_role
 from node.runtime.settings import Settings as Settings
 from node.runtime.settings import read_settings as read_settings
 
@@ -55,7 +56,7 @@ def serve_settings(settings: Settings, wrap_net: Callable[[Net], Net] | None = N
         log.warning("%s", warning)
     load_roles()
     prepare_to_fork()
-    return run_node(config, wrap_net)
+    return run_node(config, wrap_net, settings.values)
 
 
 def load_roles() -> None:
@@ -71,14 +72,17 @@ def load_roles() -> None:
     importlib.import_module("encodings.idna")
 
 
-def run_node(config: NodeConfig, wrap_net: Callable[[Net], Net] | None = None) -> int:
+def run_node(
+    config: NodeConfig, wrap_net: Callable[[Net], Net] | None = None, values: Mapping[str, str] | None = None
+) -> int:
     """Run as the node's supervisor process. Call `load_roles` first. Raises ConfigError, NodeRunning and OSError.
 
-    `wrap_net` wraps the network between nodes, so that a local cluster can be partitioned.
+    `wrap_net` wraps the network between nodes, so that a local cluster can be partitioned. `values` are the settings
+    behind `config`, with which the roles can start as new programs.
     """
     from node.monitoring.channel import Channel
     from node.runtime.roles import run_broker, run_controller, run_monitor
-    from node.runtime.supervisor import Supervisor
+    from node.runtime.supervisor import RoleMain, Supervisor
 
     log.info("blumfeld %s, %s", VERSION, describe_build())
     for line in describe_ports(config):
@@ -90,12 +94,15 @@ def run_node(config: NodeConfig, wrap_net: Callable[[Net], Net] | None = None) -
     channels = {} if config.metrics_bind is None else {role: Channel() for role in roles}
     try:
         check_ports(config)
-        return Supervisor(
-            config,
-            partial(run_controller, wrap_net=wrap_net, channel=channels.get("controller")),
-            partial(run_broker, wrap_net=wrap_net, channel=channels.get("broker")),
-            partial(run_monitor, channels=channels) if channels else None,
-        ).run()
+        mains: dict[str, RoleMain] = {
+            "controller": partial(run_controller, wrap_net=wrap_net, channel=channels.get("controller")),
+            "broker": partial(run_broker, wrap_net=wrap_net, channel=channels.get("broker")),
+            "monitor": partial(run_monitor, channels=channels),
+        }
+        if role_process.IS_FORK_UNSAFE and values is not None and isinstance(wrap_net, NamedNetWrapper | None):
+            descriptors = {role: channel.descriptors for role, channel in channels.items()}
+            mains = {role: partial(exec_role, role, values, wrap_net, lock, descriptors) for role in mains}
+        return Supervisor(config, mains["controller"], mains["broker"], mains["monitor"] if channels else None).run()
     finally:
         for channel in channels.values():
             channel.close()

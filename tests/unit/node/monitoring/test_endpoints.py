@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import socket
 import subprocess
 import sys
 
@@ -84,3 +85,21 @@ def test_an_unusable_metrics_address_is_refused(address):
 def test_the_roles_import_neither_an_http_server_nor_prometheus_client():
     code = "import sys, node.runtime.roles; print({'uvicorn', 'http.server', 'prometheus_client'} & set(sys.modules))"
     assert subprocess.check_output([sys.executable, "-c", code], text=True) == "set()\n"
+
+
+def test_the_socket_for_a_response_stays_open_in_the_monitor_until_the_role_has_it(tmp_path, monkeypatch):
+    """macOS may deliver a dead socket otherwise."""
+    send_fds, recv_fds, sent, is_intact = socket.send_fds, socket.recv_fds, [], []
+
+    def send(carrier, data, descriptors):
+        sent.extend(descriptors)
+        return send_fds(carrier, data, descriptors)
+
+    def receive(*arguments):
+        is_intact.append(os.path.exists(f"/dev/fd/{sent[-1]}"))
+        return recv_fds(*arguments)
+
+    monkeypatch.setattr(socket, "send_fds", send)
+    monkeypatch.setattr(socket, "recv_fds", receive)
+    assert get(tmp_path, "/livez", broker=report()) == (200, "ok\n")
+    assert is_intact == [True]
