@@ -3,7 +3,10 @@
  * This version only reports whether the records are well-formed. The reference produces the error message.
  * The bytes come from clients: every read is checked against the end of the record first.
  */
+#include <pyconfig.h>
+#ifndef Py_GIL_DISABLED /* Free-threaded Python has no limited API. */
 #define Py_LIMITED_API 0x030B0000
+#endif
 #include <Python.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -18,19 +21,25 @@ typedef struct {
     bool all_keyed;
 } Survey;
 
-/* Read a zigzag varint of at most 64 bits. Like all functions below, returns false for malformed input. */
-static inline bool read_varint(Reader *reader, int64_t *value)
+/* Read a zigzag varint of at most `bits` bits. Like all functions below, returns false for malformed input. */
+static inline bool read_zigzag(Reader *reader, int bits, int64_t *value)
 {
     uint64_t zigzag = 0;
-    for (int shift = 0; shift < 64 && reader->at < reader->end; shift += 7) {
+    for (int shift = 0; shift < bits && reader->at < reader->end; shift += 7) {
         uint64_t byte = *reader->at++;
         zigzag |= (byte & 0x7F) << shift;
         if (byte < 0x80) {
             *value = (int64_t)(zigzag >> 1) ^ -(int64_t)(zigzag & 1);
-            return shift < 63 || byte <= 1;
+            return shift + 7 <= bits || byte >> (bits - shift) == 0;
         }
     }
     return false;
+}
+
+/* Only the timestamp delta has 64 bits. Java's clients cannot read past another number of more than five bytes. */
+static inline bool read_varint(Reader *reader, int64_t *value)
+{
+    return read_zigzag(reader, 32, value);
 }
 
 /* Skip a length-prefixed field. A negative length means null. */
@@ -48,7 +57,9 @@ static inline bool walk_record(Reader record, int64_t index, Survey *survey)
 {
     int64_t timestamp_delta, offset_delta, key_length, length, headers;
     record.at++; /* attributes */
-    if (!read_varint(&record, &timestamp_delta) || !read_varint(&record, &offset_delta) || offset_delta != index)
+    if (!read_zigzag(&record, 64, &timestamp_delta))
+        return false;
+    if (!read_varint(&record, &offset_delta) || offset_delta != index)
         return false;
     if (!skip_field(&record, &key_length) || !skip_field(&record, &length))
         return false;

@@ -22,6 +22,7 @@ except ImportError:
 #: The continuation bit and the sign bit in the first byte of a varint.
 _LONG_OR_NEGATIVE: Final = 0x81
 _TWO_BYTES_END: Final = 1 << 14
+_INT32_BYTES_MAX: Final = 5
 
 
 class RecordsSummary(NamedTuple):
@@ -75,7 +76,8 @@ def walk_in_python(payload: Buffer, record_count: int) -> RecordsSummary:
                 number += (data[offset_at] << 7) - 0x80
                 offset_at += 1
                 if number >= _TWO_BYTES_END:
-                    number, offset_at = _long_number(data, timestamp_at)
+                    number, offset_at = decode_varint(data, timestamp_at)
+                    number = number << 1 ^ number >> 63
             delta = -(number + 1 >> 1) if number & 1 else number >> 1
             if delta > highest:
                 highest = delta
@@ -124,27 +126,35 @@ def walk_in_python(payload: Buffer, record_count: int) -> RecordsSummary:
     return RecordsSummary(lowest, highest, all_keyed)
 
 
+def _decode_int32(data: bytes, position: int) -> tuple[int, int]:
+    """Decode any number but the timestamp delta. Java's clients cannot read past one of more than five bytes."""
+    value, end = decode_varint(data, position)
+    if end - position > _INT32_BYTES_MAX or not -1 << 31 <= value < 1 << 31:
+        raise _invalid(f"the number at byte {position} has more than 32 bits")
+    return value, end
+
+
 def _long_number(data: bytes, position: int) -> tuple[int, int]:
     """Return the varint at `position`, still zigzag-encoded, and the position after it."""
-    value, position = decode_varint(data, position)
+    value, position = _decode_int32(data, position)
     return value << 1 ^ value >> 63, position
 
 
 def _skip_headers(data: bytes, position: int, end: int) -> int:
     """Skip the record headers, whose count is at `position`, and return the position after them."""
     number = data[position]
-    count, position = decode_varint(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
+    count, position = _decode_int32(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
     # A header takes at least two bytes.
     if not 0 <= 2 * count <= end - position:
         raise _invalid(f"{count} headers do not fit in {end - position} bytes")
     for _ in range(count):
         number = data[position]
-        length, position = decode_varint(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
+        length, position = _decode_int32(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
         if length < 0:
             raise _invalid(f"a header with a null key before byte {position}")
         position += length
         number = data[position]
-        length, position = decode_varint(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
+        length, position = _decode_int32(data, position) if number & _LONG_OR_NEGATIVE else (number >> 1, position + 1)
         if length > 0:
             position += length
     return position

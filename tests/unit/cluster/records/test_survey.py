@@ -1,6 +1,10 @@
 """Tests that the fast scan of produced batches, in both C and Python, agrees with fully decoding the records."""
 
+import shutil
+import subprocess
+import sysconfig
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from hypothesis import example, given
@@ -10,7 +14,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
 from cluster.records.record import NewRecord, build_batch, iterate_shapes
 from cluster.records.survey import HAS_C_WALK, RecordsSummary, survey_records, walk_in_python
-from cluster.records.varint import encode_varint
+from cluster.records.varint import decode_varint, encode_varint
 from cluster.seams import Buffer
 
 if HAS_C_WALK:
@@ -40,10 +44,30 @@ def payload_of(runs: list[tuple[NewRecord, int, int]]) -> tuple[bytes, int]:
 def look_at_each(payload: bytes, record_count: int) -> RecordsSummary:
     """Compute the expected summary by decoding every record."""
     found = list(iterate_shapes(payload, record_count))
-    if [shape.offset_delta for shape in found] != list(range(record_count)) or not found:
+    if [shape.offset_delta for shape in found] != list(range(record_count)) or not found or has_long_number(payload):
         raise KafkaError(ErrorCode.INVALID_RECORD)
     deltas = [shape.timestamp_delta for shape in found]
     return RecordsSummary(min(deltas), max(deltas), all(shape.has_key for shape in found))
+
+
+def has_long_number(payload: bytes) -> bool:
+    """Return whether well-formed records have more than 32 bits in a field that Kafka reads as an int."""
+    position, is_long = 0, False
+
+    def number(*, skips=False):
+        nonlocal position, is_long
+        value, end = decode_varint(payload, position)
+        is_long |= end - position > 5 or not -(2**31) <= value < 2**31
+        position = end + max(value, 0) * skips
+        return value
+
+    while position < len(payload):
+        number()
+        _, position = decode_varint(payload, position + 1)
+        number(), number(skips=True), number(skips=True)
+        for _ in range(2 * number()):
+            number(skips=True)
+    return is_long
 
 
 def outcome_of(
@@ -117,3 +141,27 @@ def test_the_scan_matches_decoding_for_edge_case_varints_in_each_field(number: b
         for replaced in (1, 2):
             record = b"".join((*fields[:at], number, *fields[at + replaced :]))
             check(encode_varint(len(record)) + record, 1)
+
+
+@pytest.mark.parametrize("size", [5, 6])
+@pytest.mark.parametrize("field", range(8))
+def test_only_the_timestamp_delta_may_have_more_than_five_bytes(field: int, size: int) -> None:
+    def number(place, value):
+        short = encode_varint(value)
+        return bytes([short[0] | 0x80]) + b"\x80" * (size - 2) + b"\0" if place == field else short
+
+    # Timestamp delta, offset delta, key length, value length, header count, header key length, header value length.
+    record = b"\0" + b"".join(number(*each) for each in enumerate((0, 0, -1, 0, 1, 0, -1)))
+    is_valid = size == 5 or field == 0
+    assert check(number(7, len(record)) + record, 1) == ((0, 0, False) if is_valid else ErrorCode.INVALID_RECORD)
+
+
+@pytest.mark.skipif(not HAS_C_WALK or not shutil.which("cc"), reason="needs a C compiler and Python's headers")
+@pytest.mark.parametrize("is_free_threaded", [False, True])
+def test_the_c_version_asks_for_the_limited_api_only_where_python_has_it(is_free_threaded: bool) -> None:
+    source = Path(__file__).parents[4] / "cluster" / "records" / "_survey.c"
+    if not source.exists() or sysconfig.get_config_var("Py_GIL_DISABLED"):
+        pytest.skip("needs the sources, and a Python with the GIL")
+    options = ["-E", "-dM", "-I", sysconfig.get_path("include"), *["-DPy_GIL_DISABLED"] * is_free_threaded]
+    macros = subprocess.check_output(["cc", *options, source], text=True)
+    assert ("#define Py_LIMITED_API" in macros) != is_free_threaded
