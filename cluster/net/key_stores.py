@@ -4,6 +4,7 @@ The format is detected from the content, because since Java 9 keytool also write
 never prompts for a password and never writes an unencrypted private key.
 """
 
+import logging
 import os
 import secrets
 import ssl
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
     from cryptography.x509 import Certificate
 
+log = logging.getLogger(__name__)
+
 #: Maximum file size, which exceeds any system's CA bundle.
 SIZE_MAX: Final = 16 * 2**20
 _BEGIN: Final = "-----BEGIN "
@@ -28,6 +31,7 @@ _DASHES: Final = "-----"
 _LINE: Final = 64
 _CERTIFICATE_LABELS: Final = ("CERTIFICATE", "X509 CERTIFICATE")
 _JCEKS_MAGIC: Final = b"\xce\xce\xce\xce"
+_RSASSA_PSS: Final = "1.2.840.113549.1.1.10"
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -100,6 +104,9 @@ def read_key_pair(
     own = [certificate for certificate in certificates if certificate.public_key() == private.public_key()]
     if not own:
         raise ConfigError(f"{source} holds no certificate that belongs to its private key")
+    # The attribute is new in cryptography 43.
+    if (algorithm := getattr(own[0], "public_key_algorithm_oid", None)) and algorithm.dotted_string == _RSASSA_PSS:
+        raise ConfigError(f"{source} holds an RSASSA-PSS key, which is not supported; use an RSA, EC or Ed25519 key")
     password = secrets.token_hex(16).encode()
     return KeyPair(
         key=private.private_bytes(
@@ -181,20 +188,33 @@ def _key_from_jks(
     from cryptography.hazmat.primitives.serialization import load_der_private_key
     from cryptography.x509 import InvalidVersion, load_der_x509_certificate
 
-    for encrypted_key, chain in _jks_entries(content, source, store_password):
-        if encrypted_key is None:
-            continue
-        try:
-            key = jks.decrypt_key(encrypted_key, key_password or store_password or "")
-            if key is not None:
-                return load_der_private_key(key, None), [load_der_x509_certificate(each) for each in chain]
-        except (ValueError, UnsupportedAlgorithm, InvalidVersion) as error:
-            raise ConfigError(f"{source}: the private key or its chain cannot be read: {error}") from None
-        if key_password:
-            raise ConfigError(f"{source}: ssl.key.password is not the password of the private key")
+    entries = _jks_entries(content, source, store_password)
+    keys = [(entry.encrypted_key, entry.certificates) for entry in entries if entry.encrypted_key is not None]
+    if not keys:
+        return None, []
+    encrypted_key, chain = keys[0]
+    try:
+        key = jks.decrypt_key(encrypted_key, key_password or store_password or "")
+        private = None if key is None else load_der_private_key(key, None)
+        certificates = [load_der_x509_certificate(each) for each in chain]
+    except (ValueError, UnsupportedAlgorithm, InvalidVersion) as error:
+        raise ConfigError(f"{source}: the private key or its chain cannot be read: {error}") from None
+    if private is None and key_password:
+        raise ConfigError(f"{source}: ssl.key.password is not the password of the private key")
+    if private is None:
         missing = "ssl.key.password" if store_password else "ssl.keystore.password"
         raise ConfigError(f"{source}: the private key is encrypted, and {missing} is not set")
-    return None, []
+    if len(keys) > 1 and certificates:
+        log.warning(
+            "%s holds %d private keys, and only the first is used: %s, serial number %x, valid until %s; "
+            "find the aliases with keytool -list -v, and remove the unwanted ones with keytool -delete",
+            source,
+            len(keys),
+            certificates[0].subject.rfc4514_string(),
+            certificates[0].serial_number,
+            f"{certificates[0].not_valid_after_utc:%Y-%m-%d}",
+        )
+    return private, certificates
 
 
 def _from_pkcs12(

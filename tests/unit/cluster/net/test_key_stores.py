@@ -5,11 +5,13 @@ import ssl
 
 import pytest
 from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import rsa
 from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config.values import ConfigError
 from cluster.net.key_stores import KeyPair, file_states, read_file, read_key_pair, trust
+from cluster.security import jks
 from tests.unit.cluster.security.certificate_authority import Authority, Issued, shake_hands
 
 AUTHORITY = Authority()
@@ -147,3 +149,27 @@ def test_arbitrary_file_content_raises_only_config_error(content: bytes) -> None
         read_key_pair(content, content, "x", key_password="p")
     with pytest.raises(ConfigError):
         trust(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), content, "x")
+
+
+@pytest.mark.skipif(not hasattr(ALICE.certificate, "public_key_algorithm_oid"), reason="needs cryptography 43")
+def test_an_rsassa_pss_key_is_refused_by_name():
+    key = rsa.generate_private_key(65537, 2048)
+    der = AUTHORITY._sign(key, ALICE.certificate.subject, AUTHORITY.own.key, is_authority=False, days=(-1, 1))
+    # Change the key's algorithm from rsaEncryption to RSASSA-PSS, without parameters.
+    rsa_encryption, pss = (bytes.fromhex("06092a864886f70d0101" + end) for end in ("010500", "0a3000"))
+    chain = ssl.DER_cert_to_PEM_cert(der.public_bytes(serialization.Encoding.DER).replace(rsa_encryption, pss))
+    with pytest.raises(ConfigError, match="the store holds an RSASSA-PSS key, which is not supported"):
+        read_key_pair(Issued(key, der).key_pem(), chain.encode(), "the store")
+
+
+def test_of_several_keys_in_a_jks_file_the_one_in_use_is_named(monkeypatch, caplog):
+    def entry(issued):
+        der, pkcs8 = serialization.Encoding.DER, serialization.PrivateFormat.PKCS8
+        key = issued.key.private_bytes(der, pkcs8, serialization.NoEncryption())
+        return jks.Entry(key, (issued.certificate.public_bytes(der),))
+
+    monkeypatch.setattr(jks, "decrypt_key", lambda key, _: key)
+    for entries, warnings in (([ALICE], 0), ([ALICE, BROKER], 1)):
+        monkeypatch.setattr(jks, "read_entries", lambda *_, entries=entries: list(map(entry, entries)))
+        assert read_key_pair(jks.MAGIC, b"", "the store").chain == ALICE.chain
+        assert caplog.text.count("the store holds 2 private keys, and only the first is used: CN=alice") == warnings
