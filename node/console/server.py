@@ -11,8 +11,9 @@ from client.cli.options import Target
 from node.console.access import AccessPolicy
 from node.console.app import create_app
 from node.console.session import Session
+from node.monitoring.http_protocol import EvictingHttpProtocol
 
-#: Further connections get the status 503.
+#: Beyond this many connections with a request in progress, requests get 503.
 _CONNECTIONS_MAX: Final = 200
 
 
@@ -23,6 +24,7 @@ async def serve(target: Target, local_directory: Path | None, listener: socket.s
         create_app(session, policy),
         interface="asgi3",
         lifespan="off",
+        http=EvictingHttpProtocol,
         ws="none",
         log_level="warning",
         proxy_headers=False,

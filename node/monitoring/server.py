@@ -14,10 +14,11 @@ import uvicorn
 from cluster.config.node import NodeConfig
 from node.monitoring.channel import Channel
 from node.monitoring.endpoints import Endpoints, text_page
+from node.monitoring.http_protocol import EvictingHttpProtocol
 
 log = logging.getLogger(__name__)
 
-#: Beyond this many connections, requests get 503.
+#: Beyond this many connections with a request in progress, requests get 503.
 _CONNECTIONS_MAX: Final = 256
 
 
@@ -36,6 +37,7 @@ def serve_metrics(config: NodeConfig, channels: Mapping[str, Channel]) -> None:
         partial(_respond, Endpoints(config, channels)),
         interface="asgi3",
         lifespan="off",
+        http=EvictingHttpProtocol,
         ws="none",
         log_config=None,
         access_log=False,
