@@ -31,6 +31,7 @@ from broker.requests.responses import (
     RequestContext,
     SaslHandler,
 )
+from cluster.net.failures import report_failure
 from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import RECEIVE_SIZE, ReceiveBuffer
 from cluster.seams import Buffer, Clock, Payload, Spawner, Task
@@ -402,8 +403,8 @@ class ClientConnection(asyncio.BufferedProtocol):
                     position += self._dispatch(view[frame.start : frame.end], position)
         except (FrameError, DecodeError, CloseConnection) as error:
             self._close_with_error(str(error))
-        except Exception:
-            log.exception("%r: a request failed unexpectedly", self)
+        except Exception as error:
+            report_failure(f"a request of {self!r}", error)
             self._close_with_error("a request failed")
         if self._closing:
             received.end = 0
@@ -569,8 +570,8 @@ class ClientConnection(asyncio.BufferedProtocol):
     async def _await_response(self, slot: _Slot, result: Coroutine[Any, Any, Response | Encoded]) -> None:
         try:
             response = await result
-        except Exception:
-            log.exception("%r: a request failed unexpectedly", self)
+        except Exception as error:
+            report_failure(f"a request of {self!r}", error)
             self._close_with_error("a request failed")
             return
         slot.deliver(response)

@@ -15,6 +15,7 @@ from urllib.parse import quote
 from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint
 from cluster.net.dialer import Dialer
+from cluster.net.failures import report_failure
 from cluster.net.grpc_net import PEER_KEY, GrpcNet
 from cluster.net.http2 import MAX_MESSAGE_BYTES, HeaderList, Headers, Http2Connection, Http2Stream
 from cluster.net.node_security import (
@@ -314,7 +315,7 @@ class LoopNet:
             return
         except Exception as error:
             if not isinstance(error, Unavailable):
-                log.exception("a request from %s failed unexpectedly", peer)
+                report_failure(f"a request from {peer}", error)
             trailers = (*pending_headers, *_error_trailers(_UNKNOWN, str(error)))
         stream.on_end = None
         stream.finish(trailers)
@@ -333,7 +334,7 @@ class LoopNet:
         except StreamBroken:
             pass
         except Exception as error:
-            log.exception("a stream from %s failed unexpectedly", peer)
+            report_failure(f"a stream from {peer}", error)
             trailers = _error_trailers(_UNKNOWN, str(error))
         finally:
             running.cancel()

@@ -79,7 +79,7 @@ class Port:
         for each in self._sockets:
             # Listen only now, because health checks treat an open port as a ready node.
             each.listen(self._backlog)
-            self._run(self._accept(each, connect, observer))
+            self._run(self._accept(each, connect, observer)).add_done_callback(self._on_accept_loop_end)
 
     def stop(self) -> None:
         """Accept no more connections, and close those that were not handed over yet."""
@@ -102,10 +102,16 @@ class Port:
             return False
         return True
 
-    def _run(self, work: Coroutine[Any, Any, None]) -> None:
+    def _run(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = asyncio.ensure_future(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+        return task
+
+    def _on_accept_loop_end(self, task: asyncio.Task[None]) -> None:
+        """End the process, which would otherwise look healthy while no connection to this port is served."""
+        if not task.cancelled():
+            raise AssertionError(f"listener {self._name} no longer accepts connections") from task.exception()
 
     async def _accept(self, listening: socket.socket, connect: Connect, observer: HandshakeObserver) -> None:
         loop = asyncio.get_running_loop()
@@ -115,6 +121,10 @@ class Port:
             except OSError as error:
                 if error.errno in _OUT_OF_RESOURCES:
                     await asyncio.sleep(_ACCEPT_BACKOFF_S)
+                continue
+            if not address:
+                # macOS accepts a connection that was reset while it waited, and gives no address for it.
+                client.close()
                 continue
             client.setblocking(False)
             with suppress(OSError):

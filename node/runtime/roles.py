@@ -13,7 +13,7 @@ import signal
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
-from typing import Protocol
+from typing import Any, Protocol
 
 import uvloop
 
@@ -212,6 +212,7 @@ def _run(role: str, config: NodeConfig, build: Callable[[], Server]) -> int:
     set_up_logging(name, config)
     _set_up_memory()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        runner.get_loop().set_exception_handler(_on_loop_exception)
         return runner.run(_serve(name, build))
 
 
@@ -261,6 +262,13 @@ async def _start_unless_stopped(stop: asyncio.Event, start: Awaitable[None]) -> 
     starting.cancel()
     await asyncio.wait([starting])
     return False
+
+
+def _on_loop_exception(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    """Log an exception of a callback or a request handler, and exit if it is a failed assertion."""
+    loop.default_exception_handler(context)
+    if isinstance(error := context.get("exception"), AssertionError):
+        _fail_stop("an assertion", error)
 
 
 def _fail_stop(task: str, error: BaseException) -> None:

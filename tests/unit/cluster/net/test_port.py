@@ -1,6 +1,7 @@
 """Tests for a port shared by clients and nodes."""
 
 import asyncio
+import socket
 from contextlib import asynccontextmanager
 
 import pytest
@@ -93,5 +94,23 @@ def test_port_zero_on_all_addresses_binds_the_same_port_for_ipv4_and_ipv6():
     async def scenario():
         async with shared_port("") as (_, ask_as_node, _):
             assert await ask_as_node("127.0.0.1") == await ask_as_node("::1") == b"node"
+
+    run(scenario)
+
+
+def test_a_connection_without_an_address_is_dropped_and_the_next_is_served(monkeypatch):
+    """On macOS, `accept` returns no address for a connection that was reset while it waited."""
+    accept, accepted = socket.socket.accept, []
+
+    def accept_like_macos(listening):
+        connection, address = accept(listening)
+        accepted.append(address)
+        return connection, None if len(accepted) == 1 else address
+
+    monkeypatch.setattr(socket.socket, "accept", accept_like_macos)
+
+    async def scenario():
+        async with shared_port() as (_, _, ask_as_client), asyncio.timeout(30):
+            assert (await ask_as_client(), await ask_as_client()) == (b"", b"client\n")
 
     run(scenario)

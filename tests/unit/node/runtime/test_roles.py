@@ -1,9 +1,11 @@
-"""Tests that a role exits with a one-line error when its disk fails, even during shutdown."""
+"""How a role exits when its disk fails, even during shutdown, or when it meets a bug."""
 
 import asyncio
 import logging
 import os
 import signal
+import subprocess
+import sys
 from collections.abc import Iterator
 
 import pytest
@@ -48,3 +50,80 @@ def test_a_disk_failure_during_shutdown_is_logged_in_one_line(
 
 def test_a_clean_shutdown_exits_with_zero() -> None:
     assert asyncio.run(_serve("broker-1", lambda: Stopping(None))) == 0
+
+
+FAILING_ROLE = """
+import asyncio, dataclasses, os, signal, sys
+from cluster.config.node import node_config
+from cluster.config.properties import BrokerProperties
+from cluster.ids import Endpoint
+from cluster.net.grpc_net import GrpcNet
+from cluster.net.loop_net import LoopNet
+from cluster.net.port import Port
+from node.runtime import roles
+from tests.unit.broker.network.wire_rig import Client, heartbeat, list_groups
+
+def fail(*_):
+    raise getattr(__builtins__, sys.argv[2])("a broken invariant")
+
+async def fail_later(*_):
+    fail()
+
+def client_with(api_key, handle):
+    client = Client()
+    table = client.connection._table
+    table[api_key] = dataclasses.replace(table[api_key], handle=handle)
+    return client
+
+async def handler():
+    client_with(12, fail).send(heartbeat(1))
+
+async def asynchronous_handler():
+    client_with(16, fail_later).send(list_groups(1))
+
+async def timer():
+    asyncio.get_running_loop().call_soon(fail)
+
+async def call_of_a_node():
+    server, caller = LoopNet("broker-1", (), GrpcNet("broker-1")), GrpcNet("broker-2")
+    server.serve_call("t.T/Fail", fail_later)
+    address = await server.start(Endpoint("127.0.0.1", 0))
+    await asyncio.gather(caller.call(address, "t.T/Fail", b"", 30_000), return_exceptions=True)
+    await caller.stop()
+    await server.stop()
+
+async def accept_loop():
+    port = Port("PLAINTEXT")
+    port._accept = fail_later
+    await port.bind(Endpoint("127.0.0.1", 0), 1)
+    port.start(None, None)
+
+class Role:
+    async def start(self):
+        await globals()[sys.argv[1]]()
+        for _ in range(5):
+            await asyncio.sleep(0)
+        os.kill(os.getpid(), signal.SIGTERM)
+
+    async def stop(self):
+        pass
+
+sys.exit(roles._run("broker", node_config(BrokerProperties.of({})), Role))
+"""
+
+
+@pytest.mark.parametrize(
+    ("place", "error", "code"),
+    [
+        ("handler", "AssertionError", EXIT_FAIL_STOP),
+        ("asynchronous_handler", "AssertionError", EXIT_FAIL_STOP),
+        ("timer", "AssertionError", EXIT_FAIL_STOP),
+        ("call_of_a_node", "AssertionError", EXIT_FAIL_STOP),
+        ("accept_loop", "TypeError", EXIT_FAIL_STOP),
+        ("handler", "TypeError", 0),
+    ],
+)
+def test_a_failed_assertion_or_accept_loop_ends_the_role(place, error, code):
+    done = subprocess.run([sys.executable, "-c", FAILING_ROLE, place, error], capture_output=True, text=True)
+    assert done.returncode == code, done.stderr
+    assert f"{error}: a broken invariant" in done.stderr
