@@ -9,19 +9,23 @@ COMPILED_SIM   := build/sim
 PROTOC         := build/protoc
 BIOME          := npx --yes @biomejs/biome@2.6.11
 PLAYWRIGHT     := playwright==1.66.1
+IS_SUPPORTED   := -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Blumfeld needs Python 3.11 or newer, but " \
+	+ sys.executable + " is " + sys.version.split()[0] + "; name a newer one, for example: make demo PYTHON=python3.13")'
 SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py' -o -name '*.c' -o -path '*/static/*')
 # Benchmarks measure what users install.
 MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
+E2E      := $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder tests/e2e
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs coverage lock format clean
+.PHONY: help demo check test test-long console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
 
 $(VENV)/runtime: pyproject.toml setup.py cluster/records/_survey.c
-	@test -d $(VENV) || $(PYTHON) -m venv $(VENV)
+	@# Replace an environment that an old Python has left, such as the 3.9 of macOS.
+	@$(BIN)/python $(IS_SUPPORTED) 2>/dev/null || { $(PYTHON) $(IS_SUPPORTED) && $(PYTHON) -m venv --clear $(VENV); }
 	@echo "installing blumfeld into $(VENV) ..."
 	@$(BIN)/pip install --quiet --disable-pip-version-check -e .
 	@$(BIN)/python -m compileall -q blumfeld broker client cluster controller node
@@ -65,16 +69,21 @@ $(PROTOC)/ready: Makefile
 demo: $(VENV)/runtime          ## start three nodes, kill a leader under load, and check that nothing is lost
 	@$(BIN)/blumfeld demo
 
-check: $(VENV)/development     ## lint, type checks, structure checks and unit tests; about two minutes
+check: $(VENV)/development     ## lint, type checks, structure checks and the quick unit tests
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
-	$(BIN)/pytest -n auto tests/test_tidy.py tests/unit
+	$(BIN)/pytest -n auto --dist worksteal -m 'not long' tests/test_tidy.py tests/unit
 
-test: check e2e                ## all tests that need only Python
+test: check                    ## check, and an end-to-end test of each promise; needs only Python
+	$(E2E) -m promise
 
-e2e: $(VENV)/development       ## end-to-end tests with real processes, real clients and killed nodes
-	$(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder tests/e2e
+test-long: $(VENV)/development ## the unit tests and end-to-end tests that `make test` leaves out
+	$(E2E) -m 'not promise'
+	$(BIN)/pytest -n auto --dist worksteal -m long tests/unit
+
+e2e: $(VENV)/development       ## all end-to-end tests, with real processes, real clients and killed nodes
+	$(E2E)
 
 console: $(VENV)/development   ## lint the console's page and test it in Chromium (needs Node.js, chromium); PICTURE=1 renews docs/console.png
 	$(BIOME) ci

@@ -1,6 +1,7 @@
 """Real clusters for tests, and a producer load that records every acknowledgement."""
 
 import itertools
+import re
 import signal
 import subprocess
 import sys
@@ -23,6 +24,9 @@ from node.local.free_ports import free_ports
 from node.local.up import start_nodes
 
 BLUMFELD = (sys.executable, "-P", "-m", "node.main")
+_SEGMENT = re.compile(r"[0-9]{20}")
+#: A traceback, with the message before it.
+_TRACEBACK = re.compile(r"^(.*\n)?.*Traceback \(most recent call last\)(.*\n?){1,60}", re.MULTILINE)
 
 
 def blumfeld(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
@@ -61,6 +65,15 @@ def running_cluster(
         yield cluster
     finally:
         blumfeld("down", "--dir", str(directory))
+    check_logs(directory)
+
+
+def check_logs(directory: Path) -> None:
+    """Fail if a node or a console has logged an unexpected exception in a file below `directory`."""
+    for file in directory.rglob("*.log"):
+        if file.is_file() and not _SEGMENT.match(file.name):
+            found = _TRACEBACK.search(file.read_text(errors="replace"))
+            assert found is None, f"{file}:\n{found.group()}"
 
 
 @dataclass

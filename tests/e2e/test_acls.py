@@ -3,7 +3,10 @@
 No client logs in: the ACLs distinguish clients by their loopback source address.
 """
 
+import socket
 from pathlib import Path
+
+import pytest
 
 from cluster.errors import ErrorCode
 from cluster.security.acls import CLUSTER_NAME, AclOperation, AclResourceType, PatternType, Permission
@@ -21,6 +24,15 @@ SETTINGS = {
 }
 
 
+def is_local(address: str) -> bool:
+    try:
+        socket.create_server((address, 0)).close()
+    except OSError:
+        return False
+    return True
+
+
+@pytest.mark.skipif(not is_local(READER), reason=f"{READER} is missing; on macOS: sudo ifconfig lo0 alias {READER}")
 def test_acls_apply_on_every_broker_at_once_and_survive_restarts(tmp_path: Path) -> None:
     with running_cluster(tmp_path, settings=SETTINGS) as cluster:
         cluster.create_topic("orders")

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from broker.coordinator.routing import partition_for
@@ -40,6 +41,7 @@ def committed(consumer: Consumer) -> list[int]:
     return [each.offset - each.partition for each in found]
 
 
+@pytest.mark.promise
 def test_no_acknowledged_commit_is_lost_with_its_coordinator(cluster: Cluster) -> None:
     cluster.create_topic(TOPIC, partitions=PARTITIONS)
     for round_number in range(ROUNDS):

@@ -294,6 +294,7 @@ def test_a_node_whose_data_directory_has_no_valid_identity_refuses_to_start(clus
     read_from_victim(cluster, "whose")
 
 
+@pytest.mark.promise
 def test_a_node_with_an_empty_disk_fetches_everything(cluster: Cluster) -> None:
     create_led_by_victim(cluster, "nothing")
     fill(cluster, "nothing")

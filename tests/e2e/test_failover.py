@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Producer
 
 from cluster.wire.messages.metadata import MetadataRequest
@@ -17,37 +18,38 @@ from node.local.readiness import brokers_seen_by
 from tests.e2e.harness import Cluster, Load, read_all, running_cluster, wait_for
 from tests.e2e.raw import Raw
 
-ROUNDS = 30
 PARTITIONS = 3
 
 
-def test_thirty_kills_lose_nothing(cluster: Cluster, record_property: Callable[[str, object], None]) -> None:
+@pytest.mark.parametrize("rounds", [pytest.param(4, marks=pytest.mark.promise), 30])
+def test_kills_lose_nothing(cluster: Cluster, record_property: Callable[[str, object], None], rounds: int) -> None:
     """Kill in turn: a partition leader, the active controller, a follower, and two nodes in a row."""
-    cluster.create_topic("orders", partitions=PARTITIONS)
+    topic = f"orders{rounds}"
+    cluster.create_topic(topic, partitions=PARTITIONS)
     outages: dict[str, list[float]] = {}
-    with Load(cluster.bootstrap, "orders", PARTITIONS) as load:
+    with Load(cluster.bootstrap, topic, PARTITIONS) as load:
         for round_number, kind in zip(
-            range(ROUNDS), itertools.cycle(("leader", "controller", "follower", "two")), strict=False
+            range(rounds), itertools.cycle(("leader", "controller", "follower", "two")), strict=False
         ):
-            cluster.wait_full_isr("orders")
-            victims = _victims(cluster, kind, round_number % PARTITIONS)
+            cluster.wait_full_isr(topic)
+            victims = _victims(cluster, topic, kind, round_number % PARTITIONS)
             killed_at = time.monotonic()
             for victim in victims:
                 cluster.kill(victim)
                 _wait_for_progress(load)
                 cluster.start(victim)
-                cluster.wait_full_isr("orders")
+                cluster.wait_full_isr(topic)
             outages.setdefault(kind, []).append(load.longest_outage_s(killed_at))
     load.check()
     lines = [f"{len(load.times)} acknowledged, 0 lost; longest silence of each round:"]
     for kind, seconds in outages.items():
         median, longest = statistics.median(seconds), max(seconds)
         lines.append(f"  {kind:10} median {median:.2f} s, longest {longest:.2f} s of {len(seconds)}")
-    record_property(f"{ROUNDS} kills", "\n".join(lines))
+    record_property(f"{rounds} kills", "\n".join(lines))
 
 
-def _victims(cluster: Cluster, kind: str, partition: int) -> list[int]:
-    leader = cluster.leader("orders", partition)
+def _victims(cluster: Cluster, topic: str, kind: str, partition: int) -> list[int]:
+    leader = cluster.leader(topic, partition)
     others = [node.node_id for node in cluster.local.nodes if node.node_id != leader]
     match kind:
         case "leader":
@@ -112,6 +114,7 @@ def test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log(cl
     _wait_for_equal_logs(cluster, "paused-0")
 
 
+@pytest.mark.promise
 def test_below_min_insync_replicas_writes_are_refused_and_reads_go_on(tmp_path: Path) -> None:
     with running_cluster(tmp_path / "c") as cluster:
         cluster.create_topic("t", partitions=1)
@@ -148,6 +151,7 @@ def _produce_once(bootstrap: str, topic: str) -> str | None:
     return responses[0] if responses else "undecided"
 
 
+@pytest.mark.promise
 def test_no_record_is_lost_when_all_nodes_are_killed_at_once(tmp_path: Path) -> None:
     with running_cluster(tmp_path / "c") as cluster:
         cluster.create_topic("t", partitions=PARTITIONS)

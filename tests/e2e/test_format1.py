@@ -16,12 +16,14 @@ def stored(tmp_path_factory):
         yield cluster
 
 
+@pytest.mark.promise
 def test_every_record_is_there(stored):
     records = read_all(stored.bootstrap, "orders", 2)
     assert [value for _, value in records[0]] == [b"%d" % number for number in range(1, 101)]
     assert run_command(stored, "topic", "list", "--format", "kafka").split() == ["orders", "users"]
 
 
+@pytest.mark.promise
 def test_a_compacted_topic_has_the_latest_value_of_every_key(stored):
     latest = dict(
         line.split(":") for line in run_command(stored, "cat", "-C", "-t", "users", "-e", "-q", "-K:").splitlines()

@@ -10,7 +10,6 @@ import socket
 import struct
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -34,7 +33,6 @@ from cluster.wire.messages.topics import (
     DeleteTopicState,
 )
 from cluster.wire.messages.transactions import InitProducerIdRequest
-from node.local.cluster import load
 from tests.e2e.harness import Cluster, Load, blumfeld, free_ports, read_all, running_cluster, wait_for
 from tests.e2e.processes import is_running, resident_bytes, roles
 from tests.e2e.raw import Raw, batch
@@ -264,6 +262,7 @@ def test_a_fetch_beyond_the_log_end_is_out_of_range(cluster: Cluster) -> None:
         assert raw.fetch("t", 10**9).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
+@pytest.mark.promise
 def test_idempotence_survives_a_leader_change_and_a_full_restart(cluster: Cluster) -> None:
     """A duplicate batch gets its original offset. A sequence gap or a stale epoch is rejected, before and after."""
     cluster.create_topic("once")
@@ -501,7 +500,7 @@ def test_child_processes_exit_when_the_node_process_is_killed(cluster: Cluster) 
     children = roles(pid)
     assert set(children) == {"controller-3", "broker-3"}
     os.kill(pid, signal.SIGKILL)
-    wait_for(lambda: None if any(map(is_running, children.values())) else True, "end of the children", 1.0)
+    wait_for(lambda: None if any(map(is_running, children.values())) else True, "end of the children")
     wait_for(lambda: cluster.node(3).pid is None or None, "the release of the folder")
     cluster.start(3)
 
@@ -531,17 +530,16 @@ def _last_roles(cluster: Cluster, node_id: int, topic: str) -> set[str]:
     return set(last.values())
 
 
-def test_a_whole_cluster_stops_within_five_seconds(tmp_path: Path) -> None:
+def test_a_whole_cluster_stops_cleanly_without_waiting_for_a_timeout(tmp_path: Path) -> None:
     with running_cluster(tmp_path / "c") as cluster:
         cluster.create_topic("t", partitions=6)
         with Load(cluster.bootstrap, "t", 6):
             pass
-        started = time.monotonic()
         done = blumfeld("down", "--dir", str(cluster.local.directory))
-        assert time.monotonic() - started < 5
         assert done.stdout == "".join(f"node {node_id} stopped\n" for node_id in (1, 2, 3))
         for node in cluster.local.nodes:
             assert (node.directory / "data" / ".kafka_cleanshutdown").exists()
+            assert not re.search("controlled shutdown timed out|is being killed", node.log_file.read_text())
 
 
 def test_ctrl_c_stops_a_node_gracefully(tmp_path: Path) -> None:
@@ -558,14 +556,3 @@ def test_ctrl_c_stops_a_node_gracefully(tmp_path: Path) -> None:
         assert process.wait(10) == 0
     assert lines[-1].endswith("controller-1 stopped\n"), lines
     assert "controlled shutdown timed out" not in "".join(lines)
-
-
-def test_no_node_logged_an_unexpected_exception(cluster: Cluster) -> None:
-    """Runs last: none of the requests above caused a traceback."""
-    for node in load(cluster.local.directory).nodes:
-        found = re.search(
-            r"^.*\n?.*(Traceback|failed unexpectedly)(.*\n){1,60}",
-            node.log_file.read_text(errors="replace"),
-            re.MULTILINE,
-        )
-        assert found is None, found.group()

@@ -20,7 +20,7 @@ from kafka.errors import KafkaError
 from tests.e2e import logins
 from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.logins import CERTIFICATE, MECHANISMS, PASSWORDS, Login
-from tests.e2e.processes import roles
+from tests.e2e.processes import command_line, roles
 from tests.e2e.secured import SecuredCluster, secured_cluster
 from tests.e2e.token_issuer import AUDIENCE, TokenIssuer, token_issuer
 from tests.unit.cluster.security.certificate_authority import Authority
@@ -29,7 +29,8 @@ SECURITY = "org.apache.kafka.common.security."
 #: A marker that is part of every secret, so that a leak can be found by searching for it.
 CANARY = "CANARY"
 SECRETS = {name: f"{CANARY}-{name}" for name in ("alice", "bob", "key", "store")}
-SESSION_MS = 2000
+#: librdkafka logs in again after nine tenths of a session, so the last tenth is the delay that it may suffer.
+SESSION_MS = 10_000
 LISTENERS = {"PLAINTEXT": "PLAINTEXT", "SECURE": "SASL_SSL", "MUTUAL": "SSL", "OPEN": "SASL_PLAINTEXT"}
 
 
@@ -125,7 +126,7 @@ def round_trip_kafka_python(bootstrap: str, login: Login, word: bytes, timeout_m
     settings = logins.kafka_python(login) | {"bootstrap_servers": bootstrap.split(",")}
     try:
         producer = KafkaProducer(**settings, bootstrap_timeout_ms=timeout_ms)
-        producer.send("words", word).get(timeout=5)
+        producer.send("words", word).get(timeout=timeout_ms / 1000 + 4)
         producer.close(timeout=1)
     except KafkaError:
         return False
@@ -193,7 +194,7 @@ def test_a_connection_stays_usable_across_reauthentication(secured: Secured) -> 
     alice = secured.alice("SCRAM-SHA-256")
     producer = Producer(logins.librdkafka(alice) | {"bootstrap.servers": secured.servers(alice), "retries": 0})
     outcomes: list[object] = []
-    end = time.monotonic() + 3.5 * SESSION_MS / 1000
+    end = time.monotonic() + 2.1 * SESSION_MS / 1000
     while time.monotonic() < end:
         producer.produce("words", b"again", on_delivery=lambda error, _: outcomes.append(error))
         producer.poll(0.05)
@@ -233,7 +234,7 @@ def test_no_secret_leaks_through_logs_configs_errors_or_process_lists(secured: S
         assert configs["ssl.key.password"].is_sensitive
         found += "".join(f"{config} {config.value}" for config in configs.values())
         for pid in (node.pid, *roles(node.pid or 0).values()):
-            found += Path(f"/proc/{pid}/cmdline").read_text()
+            found += command_line(pid)
         checked = blumfeld("config", "check", str(node.properties_file), check=False)
         found += checked.stdout + checked.stderr
         spoiled = node.directory / "spoiled.properties"

@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from blumfeld.sync import Consumer, Producer
 from node.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld
@@ -14,6 +16,7 @@ from tests.e2e.harness import blumfeld
 COMMAND = (sys.executable, "-P", "-m", "node.main")
 
 
+@pytest.mark.promise
 def test_a_secure_local_cluster_admits_only_its_users(tmp_path: Path) -> None:
     lab = tmp_path / "lab"
     up = blumfeld("up", "--secure", "--dir", str(lab), "--port", str(free_ports(3)), "--detach")

@@ -108,10 +108,10 @@ def test_a_worker_that_closes_uses_up_no_delivery_of_the_records_it_has_not_seen
 
 
 def test_the_time_for_a_job_starts_when_the_worker_takes_it(cluster):
-    make_queue(cluster, "queued", 3, "share.record.lock.duration.ms=1500")
-    with worker(cluster, "queued", share_acquire_mode="batch_optimized", max_poll_interval_ms=3000) as consumer:
+    make_queue(cluster, "queued", 3, "share.record.lock.duration.ms=3000")
+    with worker(cluster, "queued", share_acquire_mode="batch_optimized", max_poll_interval_ms=8000) as consumer:
         # The second job ends after the limit of its fetch, and the third does not even start within it.
-        for offset, duration_s in enumerate((2.3, 2.7, 0)):
+        for offset, duration_s in enumerate((5.5, 5.5, 0)):
             with take(consumer) as record:
                 assert (record.offset, record.delivery_count) == (offset, 1)
                 time.sleep(duration_s)
@@ -247,6 +247,7 @@ def test_a_worker_that_closes_leaves_its_group_though_the_coordinator_has_moved(
             cluster.start(coordinator)
 
 
+@pytest.mark.promise
 def test_a_new_leader_delivers_only_unaccepted_records(cluster):
     make_queue(cluster, "failover", 3)
     with worker(cluster, "failover") as consumer:

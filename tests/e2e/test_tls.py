@@ -1,15 +1,11 @@
 """Mutual TLS between nodes: the cluster works normally, and a node without a trusted certificate cannot join."""
 
 import shutil
-import time
 from pathlib import Path
 
 from node.local.cluster import HOST, start_node
 from node.local.readiness import brokers_seen_by
-from tests.e2e.harness import Load, blumfeld, read_all, running_cluster, wait_for
-
-#: Several times as long as a node needs to join.
-JOIN_WAIT_S = 5.0
+from tests.e2e.harness import Load, blumfeld, running_cluster, wait_for
 
 
 def test_a_cluster_with_certificates_fails_over_and_rejects_untrusted_nodes(tmp_path: Path) -> None:
@@ -20,9 +16,7 @@ def test_a_cluster_with_certificates_fails_over_and_rejects_untrusted_nodes(tmp_
             cluster.kill(leader)
             before = len(load.times)
             wait_for(lambda: len(load.times) > before + 500 or None, "writes going on")
-        assert not load.failed
-        read = [(int(value), offset) for offset, value in read_all(cluster.bootstrap, "orders", 1)[0]]
-        assert read == load.acknowledged[0], "acknowledged records are stored once and in order"
+        load.check()
 
         # The node restarts with a certificate of the same name from another CA.
         with running_cluster(tmp_path / "theirs", tls=True) as other_cluster:
@@ -30,8 +24,10 @@ def test_a_cluster_with_certificates_fails_over_and_rejects_untrusted_nodes(tmp_
             own = cluster.node(leader).directory / "node.pem"
             kept = own.read_bytes()
             shutil.copyfile(foreign, own)
+        log_file = cluster.node(leader).log_file
+        logged = len(log_file.read_text())
         start_node(cluster.node(leader))
-        time.sleep(JOIN_WAIT_S)
+        wait_for(lambda: "no TLS connection" in log_file.read_text()[logged:] or None, "a failed handshake")
         other = next(node for node in cluster.local.nodes if node.node_id != leader)
         assert leader not in brokers_seen_by(HOST, other.port, cluster.local.cluster_id)
         blumfeld("node", "kill", str(leader), "--dir", str(cluster.local.directory))

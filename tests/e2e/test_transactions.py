@@ -5,6 +5,7 @@ import threading
 import time
 from collections.abc import Callable
 
+import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from tests.e2e.harness import Cluster, wait_for
@@ -59,6 +60,7 @@ def read(cluster: Cluster, topic: str, *, committed: bool = True) -> list[list[b
     return found
 
 
+@pytest.mark.promise
 def test_a_transaction_is_read_when_it_is_committed_and_never_when_it_is_aborted(cluster: Cluster) -> None:
     cluster.create_topic("first", partitions=PARTITIONS)
     producer = transactional(cluster, "first")

@@ -77,6 +77,7 @@ def append_followed(log: PartitionLog, epoch: int, batches: list[bytearray]) -> 
     log.append_as_follower(pieces)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("first_seed", [*range(0, 400, 50), 10_750])
 def test_truncated_records_never_reappear_among_later_writes(first_seed: int) -> None:
     for seed in range(first_seed, first_seed + 50):

@@ -117,8 +117,8 @@ def test_data_lost_in_a_failed_simulated_sync_stays_readable_until_settle() -> N
 
 def test_files_are_synced_on_macos_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """macOS has no fdatasync. The test substitutes F_GETFD for F_FULLFSYNC."""
-    monkeypatch.delattr(os, "fdatasync")
-    monkeypatch.delattr(os, "posix_fadvise")
+    monkeypatch.delattr(os, "fdatasync", raising=False)
+    monkeypatch.delattr(os, "posix_fadvise", raising=False)
     monkeypatch.setattr(fcntl, "F_FULLFSYNC", fcntl.F_GETFD, raising=False)
     file = HostDisk(str(tmp_path)).open("a", create=True)
     file.sync()

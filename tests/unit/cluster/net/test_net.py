@@ -196,6 +196,7 @@ def test_a_multipart_message_arrives_whole_and_in_order(run: Run, tmp_path: Path
     run(scenario)
 
 
+@pytest.mark.long
 def test_a_message_may_hold_the_largest_batch(run: Run, tmp_path: Path) -> None:
     size = 100 * 2**20
     file = HostDisk(str(tmp_path)).open("a", create=True)

@@ -75,6 +75,7 @@ async def transfer(size, bits_a_second, is_upload):
         await server.stop()
 
 
+@pytest.mark.long
 def test_a_message_that_takes_longer_than_the_keepalive_timeout_arrives():
     async def main():
         links = ((900_000, 2e6), (8_000_000, 20e6))

@@ -5,6 +5,7 @@ import pytest
 from tests.unit.controller.raft.storm import storm
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(20))
 def test_no_fault_that_raft_allows_breaks_safety_or_prevents_agreement(seed: int) -> None:
     rig = storm(seed)
@@ -15,6 +16,7 @@ def test_five_voters_survive_the_same_faults() -> None:
     storm(1, 30_000, size=5)
 
 
+@pytest.mark.long
 def test_without_the_sync_before_sending_a_power_loss_breaks_safety() -> None:
     """This shows that the storms can detect bugs: the only change is the missing barrier."""
     violations = 0

@@ -204,6 +204,7 @@ def test_a_snapshot_returns_its_voters_or_is_refused(state, position, flipped):
         decode_snapshot(bytes(data))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(8))
 def test_no_fault_during_changes_creates_two_majorities_or_loses_a_command(seed):
     rig = storm(seed, 40_000, size=5, changes_voters=True)

@@ -311,6 +311,7 @@ def test_responses_and_log_are_the_same_with_and_without_bursts(requests, log_se
     assert together == asyncio.run(outcome(requests, config, others))
 
 
+@pytest.mark.long
 @on_loop
 async def test_bursts_are_equivalent_for_every_pair_of_log_configs():
     header = {"producer_id": 7, "producer_epoch": 0, "compression": CompressionType.SNAPPY}
@@ -337,6 +338,7 @@ async def test_segments_roll_by_time_within_a_burst():
     assert await outcome([b"".join(requests)], config) == await outcome(requests, config)
 
 
+@pytest.mark.long
 @given(pipelines(), some_of(LOG_SETTINGS))
 def test_a_follower_stores_the_same_whether_batches_come_together_or_alone(requests, log_settings):
     config = LogConfig(**log_settings)

@@ -84,6 +84,7 @@ def records(log: PartitionLog) -> dict[int, Record]:
     return {record.offset: record for record in found}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("power_loss", [False, True])
 def test_a_crash_at_any_change_leaves_every_segment_old_or_new(seed: int, power_loss: bool) -> None:
