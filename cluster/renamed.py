@@ -40,7 +40,7 @@ RENAMED: Final = {
         "listed": "format_list",
         "moved": "format_offset_changes",
     },
-    "client.cli.local": {
+    "client.local_cluster": {
         "temporary_cluster": "find_temporary_cluster",
         "way_on": "restart_advice",
     },
@@ -70,7 +70,7 @@ RENAMED: Final = {
     "client.cli.terminal": {
         "say": "echo",
     },
-    "client.cli.topic.guarantee": {
+    "client.reports.guarantee": {
         "Durability.in_words": "Durability.describe",
     },
     "client.cli.topic.view": {

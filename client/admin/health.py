@@ -18,6 +18,8 @@ from cluster.storage import FREE_BYTES_MIN, is_nearly_full
 
 #: A controller that is unresponsive or behind for longer is unhealthy. Kafka's controller.quorum.fetch.timeout.ms.
 _CONTROLLER_LAG_MS_MAX: Final = 2000
+#: A broker gets a third of a check's timeout to describe its disks, and at least this long.
+_BROKER_TIMEOUT_MS_MIN: Final = 3000
 _NO_COPY: Final = "and no replica has a sound copy: see blumfeld topic give-up --help"
 #: Errors that mean a check was impossible, not that the cluster is unhealthy, with the reason to display.
 _UNCHECKED_REASONS: Final = {
@@ -44,19 +46,6 @@ class PartitionState(StrEnum):
     UNDER_REPLICATED = "under-replicated"
     UNDER_MIN_ISR = "under min ISR"
     OFFLINE = "offline"
-
-
-async def min_insync_replicas(admin: Admin, topics: Sequence[TopicMetadata], timeout_ms: int) -> dict[str, int]:
-    """Return min.insync.replicas of each topic whose config the user may read. Raises KafkaError."""
-    resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in topics]
-    configs = await admin.describe_configs(resources, names=["min.insync.replicas"], timeout_ms=timeout_ms)
-    return {
-        resource.name: int(entry.value or 1)
-        for resource, entries in configs.items()
-        if not isinstance(entries, KafkaError)
-        for entry in entries
-        if entry.name == "min.insync.replicas"
-    }
 
 
 def is_outage(quorum: QuorumDescription | KafkaError) -> bool:
@@ -227,6 +216,45 @@ class Health:
                 yield f"{damage} are damaged on broker {node_id}, {state}"
             yield from (f"the disk of broker {node_id} is full" for each in dirs if is_full(each))
             yield from (f"the disk of broker {node_id} fails: {each.error}" for each in dirs if each.error is not None)
+
+
+async def check_health(admin: Admin, timeout_ms: int) -> Health:
+    """Collect the cluster's health. Raises KafkaError if no broker is reachable."""
+    await admin.open(timeout_ms)
+    # Make the calls that may wait for a failover first, so that the later calls see the state after it.
+    in_service = [broker.node_id for broker in (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers]
+    log_dirs = await admin.describe_log_dirs(in_service, timeout_ms=max(timeout_ms // 3, _BROKER_TIMEOUT_MS_MIN))
+    quorum = await try_describe_quorum(admin, timeout_ms)
+    cluster = await admin.describe_cluster(timeout_ms=timeout_ms)
+    topics = await admin.list_topics(internal=True, timeout_ms=timeout_ms)
+    return Health(
+        cluster=cluster,
+        quorum=quorum,
+        topics=topics,
+        log_dirs={each.node_id: log_dirs[each.node_id] for each in cluster.brokers if each.node_id in log_dirs},
+        min_insync=await min_insync_replicas(admin, topics, timeout_ms),
+    )
+
+
+async def try_describe_quorum(admin: Admin, timeout_ms: int) -> QuorumDescription | KafkaError:
+    """Return the controller quorum, or the error that prevented describing it."""
+    try:
+        return await admin.describe_quorum(timeout_ms=timeout_ms)
+    except KafkaError as error:
+        return error
+
+
+async def min_insync_replicas(admin: Admin, topics: Sequence[TopicMetadata], timeout_ms: int) -> dict[str, int]:
+    """Return min.insync.replicas of each topic whose config the user may read. Raises KafkaError."""
+    resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in topics]
+    configs = await admin.describe_configs(resources, names=["min.insync.replicas"], timeout_ms=timeout_ms)
+    return {
+        resource.name: int(entry.value or 1)
+        for resource, entries in configs.items()
+        if not isinstance(entries, KafkaError)
+        for entry in entries
+        if entry.name == "min.insync.replicas"
+    }
 
 
 def controller_state(voter: Voter, quorum: QuorumDescription) -> ControllerState:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from client.wording import count as count
+from client.wording import join_ids as join_ids
 from cluster.printable import one_line
 from cluster.renamed import add_former_names
 
@@ -31,11 +32,6 @@ def format_size(size_bytes: int | None) -> str:
         if size_bytes >= scale:
             return f"{size_bytes / scale:,.1f} {unit}"
     return f"{size_bytes} B"
-
-
-def join_ids(numbers: Iterable[int]) -> str:
-    """Format numbers as `1,2,3`, or `-` if there are none."""
-    return ",".join(map(str, numbers)) or "-"
 
 
 add_former_names(__name__)

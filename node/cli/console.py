@@ -6,8 +6,8 @@ import socket
 
 import click
 
-from client.cli.local import LOCAL_DIRECTORY_KEY
 from client.cli.options import HELP_OPTIONS, Target, target_options
+from client.local_cluster import LOCAL_DIRECTORY_KEY
 from cluster.config.addresses import is_loopback
 from node.cli.errors import reporting_errors
 

@@ -16,7 +16,7 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from client.cli.failures import EXIT_DENIED, EXIT_NOT_FOUND, EXIT_USAGE, exit_code_of, format_error
+from client.reports.errors import ErrorKind, kind_of
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 from cluster.wire.primitives import EncodeError
@@ -50,7 +50,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
 
 BODY_BYTES_MAX: Final = 2 * 2**20
 _REQUEST_TIMEOUT_S: Final = 60.0
-_STATUS_BY_EXIT_CODE: Final = {EXIT_USAGE: 400, EXIT_DENIED: 403, EXIT_NOT_FOUND: 404}
+_STATUSES: Final = {ErrorKind.INVALID: 400, ErrorKind.DENIED: 403, ErrorKind.NOT_FOUND: 404, ErrorKind.FAILED: 502}
 _HEADERS: Final = {
     # Plotly sets inline styles. Scripts come only from our own files.
     "content-security-policy": "default-src 'self'; style-src 'self' 'unsafe-inline'; frame-ancestors 'none'; "
@@ -94,7 +94,7 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
     except (BadRequest, ConfigError, EncodeError, ClientDisconnect) as error:
         return _error(400, str(error))
     except KafkaError as error:
-        return _error(_STATUS_BY_EXIT_CODE.get(exit_code_of(error), 502), format_error(error))
+        return _error(_STATUSES[kind_of(error)], session.format_error(error))
     except TimeoutError:
         return _error(504, f"the request took more than {_REQUEST_TIMEOUT_S:.0f} s; check the cluster's status")
 

@@ -9,12 +9,11 @@ from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.admin.group_offsets import group_offsets, set_group_offsets
 from client.admin.groups import GroupListing
 from client.admin.transactions import OPEN_STATES
-from client.cli.group.share_view import share_group_json, totals
-from client.cli.group.view import LagView, group_json, lag_json
-from client.cli.offset_search import offsets_at
-from client.cli.position import Position, PositionError, parse_position
 from client.config import CONSUMER_KEYS
 from client.consumer.consumer import Consumer
+from client.offset_search import offsets_at
+from client.positions import Position, PositionError, parse_position
+from client.reports.groups import LagView, group_json, lag_json, share_group_json, totals
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from node.console.arguments import Arguments, BadRequest

@@ -4,18 +4,17 @@ import asyncio
 import logging
 import time
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
-from client.cli.failures import format_error
-from client.cli.output import count
 from client.config import Setting
 from client.monitor.monitor import POINTS_MAX, Monitor
 from client.monitor.timeline import Change, Source
 from client.verify.history import Kind
 from client.verify.report import Report, percentiles_ms
 from client.verify.workload import NOTABLE_STALL_S, Stall, Workload, WorkloadSettings
+from client.wording import count
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 
@@ -34,7 +33,10 @@ _RECENT_S: Final = 3.0
 class LoadRunner:
     """Runs one workload at a time, and keeps the figures of the latest."""
 
-    def __init__(self, config: Mapping[str, Setting], monitor: Monitor) -> None:
+    def __init__(
+        self, config: Mapping[str, Setting], monitor: Monitor, format_error: Callable[[KafkaError], str]
+    ) -> None:
+        self._format_error = format_error
         self._config = config
         self._monitor = monitor
         self._task: asyncio.Task[None] | None = None
@@ -116,7 +118,8 @@ class LoadRunner:
                 self._state, self._ended_s = "checking", time.monotonic()
                 self._report = report = await workload.finish()
         except (KafkaError, ConfigError) as error:
-            self._state, self._error = "failed", format_error(error) if isinstance(error, KafkaError) else str(error)
+            self._state = "failed"
+            self._error = self._format_error(error) if isinstance(error, KafkaError) else str(error)
         except Exception:
             log.exception("the test load failed")
             self._state, self._error = "failed", "an unexpected error; see the console's log"

@@ -7,7 +7,6 @@ from dataclasses import asdict
 from typing import Any, Final
 
 from client.admin.health import PartitionState
-from client.cli.failures import format_error
 from client.monitor.snapshot import Snapshot
 from client.monitor.timeline import Source
 from node.console.arguments import Arguments, BadRequest
@@ -24,7 +23,7 @@ async def status(session: Session, arguments: Arguments) -> dict[str, Any]:
     monitor = await session.current_monitor()
     view: dict[str, Any] = {"bootstrap_servers": session.bootstrap_servers, "problems": [], "unchecked": []}
     if monitor.error is not None:
-        return view | {"verdict": "unreachable", "problems": [format_error(monitor.error)]}
+        return view | {"verdict": "unreachable", "problems": [session.format_error(monitor.error)]}
     if monitor.snapshot is None:
         return view | {"verdict": "connecting"}
     health = monitor.snapshot.health

@@ -11,11 +11,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from client.cli.offset_search import offsets_at
-from client.cli.position import AtOffset, Last
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
+from client.offset_search import offsets_at
+from client.positions import AtOffset, Last
 from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition

@@ -7,7 +7,7 @@ from typing import Final
 
 import uvicorn
 
-from client.cli.options import Target
+from client.target import Target
 from node.console.access import AccessPolicy
 from node.console.app import create_app
 from node.console.session import Session

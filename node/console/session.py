@@ -8,10 +8,12 @@ from pathlib import Path
 from typing import Final
 
 from client.admin.admin import Admin
-from client.cli.options import Target
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
 from client.monitor.monitor import Monitor
 from client.network.client import Cluster
+from client.reports.errors import describe_error
+from client.target import Target
+from cluster.errors import KafkaError
 from node.console.load import LoadRunner
 from node.local.cluster import ClusterError, load
 
@@ -32,7 +34,7 @@ class Session:
         self._config = target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}, client_id="blumfeld-console")
         self._admin_config = self.config_for({key: None for key in PRODUCER_KEYS if key in CONSUMER_KEYS})
         self.monitor = Monitor(self._admin_config)
-        self.load = LoadRunner(self._config, self.monitor)
+        self.load = LoadRunner(self._config, self.monitor, self.format_error)
         self.searches = asyncio.Semaphore(_SEARCHES_MAX)
         self._cluster = Cluster(client_config(self._admin_config))
         self._cluster.falls_back = True
@@ -45,6 +47,9 @@ class Session:
         """The client for the user's requests. It prefers the broker from which the monitor reads metadata."""
         self._cluster.preferred_broker = self.monitor.source
         return Admin(cluster=self._cluster)
+
+    def format_error(self, error: KafkaError) -> str:
+        return describe_error(error, self.local_directory)
 
     def config_for(self, keys: Mapping[str, object]) -> dict[str, Setting]:
         """Return the settings for a client that knows `keys`, without a group or a transactional id."""

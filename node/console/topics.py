@@ -6,8 +6,7 @@ from typing import Any, Final
 
 from client.admin.admin import AlterOperation, ConfigChange, ConfigResource, ConfigSource, NewTopic, ResourceType
 from client.admin.health import PartitionState
-from client.cli.failures import format_error
-from client.cli.topic.run import describe_topic_view
+from client.reports.topics import describe_topic_view
 from cluster.errors import KafkaError
 from node.console.arguments import INT32_MAX, Arguments
 from node.console.overview import partition_page
@@ -62,7 +61,7 @@ async def history(session: Session, arguments: Arguments) -> dict[str, Any]:
     try:
         decisions = await session.admin.describe_history(topic=arguments.text("name"), limit=_DECISIONS_SHOWN)
     except KafkaError as error:
-        return {"decisions": [], "error": format_error(error)}
+        return {"decisions": [], "error": session.format_error(error)}
     return {"decisions": [asdict(decision) for decision in reversed(decisions)]}
 
 

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from client.cli.local import CLIENT_FILE, CLUSTER_FILE
+from client.local_cluster import CLIENT_FILE, CLUSTER_FILE
 from cluster.config.properties import parse_properties, render_properties
 from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST, ClusterError, LocalCluster, reconfigure_node, secure
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import click
 
-from client.cli.local import CLIENT_FILE
+from client.local_cluster import CLIENT_FILE
 from cluster.config.properties import parse_assignments
 from cluster.host.rng import SystemRng
 from cluster.ids import Endpoint, format_uuid

@@ -13,8 +13,8 @@ from client.admin.admin import (
     ConfigSource,
     ResourceType,
 )
-from client.admin.health import Health, min_insync_replicas
-from client.admin.quorum import QuorumDescription
+from client.admin.health import check_health as check_health
+from client.admin.health import try_describe_quorum as try_describe_quorum
 from client.cli.cluster.health_view import health_json, health_text
 from client.cli.failures import EXIT_UNHEALTHY, CommandFailed, fail_on_errors
 from client.cli.options import Target
@@ -26,8 +26,6 @@ from cluster.host.clock import SystemClock
 
 #: Pause between two checks of `status --wait`.
 _CHECK_INTERVAL_MS: Final = 500
-#: A broker gets a third of a check's timeout to describe its disks, and at least this long.
-_BROKER_TIMEOUT_MS_MIN: Final = 3000
 #: Minimum timeout of the last check of `status --wait`, so that it reports a real problem instead of timing out.
 _CHECK_TIMEOUT_MS_MIN: Final = 3000
 
@@ -51,32 +49,6 @@ async def status(target: Target, *, wait: bool, style: str) -> None:
     echo(as_json(health_json(health)) if style == "json" else health_text(health))
     if problems:
         raise CommandFailed(f"the cluster is not healthy: {problems[0]}", EXIT_UNHEALTHY)
-
-
-async def check_health(admin: Admin, timeout_ms: int) -> Health:
-    """Collect the cluster's health. Raises KafkaError if no broker is reachable."""
-    await admin.open(timeout_ms)
-    # Make the calls that may wait for a failover first, so that the later calls see the state after it.
-    in_service = [broker.node_id for broker in (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers]
-    log_dirs = await admin.describe_log_dirs(in_service, timeout_ms=max(timeout_ms // 3, _BROKER_TIMEOUT_MS_MIN))
-    quorum = await try_describe_quorum(admin, timeout_ms)
-    cluster = await admin.describe_cluster(timeout_ms=timeout_ms)
-    topics = await admin.list_topics(internal=True, timeout_ms=timeout_ms)
-    return Health(
-        cluster=cluster,
-        quorum=quorum,
-        topics=topics,
-        log_dirs={each.node_id: log_dirs[each.node_id] for each in cluster.brokers if each.node_id in log_dirs},
-        min_insync=await min_insync_replicas(admin, topics, timeout_ms),
-    )
-
-
-async def try_describe_quorum(admin: Admin, timeout_ms: int) -> QuorumDescription | KafkaError:
-    """Return the controller quorum, or the error that prevented describing it."""
-    try:
-        return await admin.describe_quorum(timeout_ms=timeout_ms)
-    except KafkaError as error:
-        return error
 
 
 async def unregister(target: Target, node_id: int, *, force: bool) -> None:

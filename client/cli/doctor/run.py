@@ -4,7 +4,7 @@ import asyncio
 from dataclasses import asdict
 
 from client.admin.admin import Admin
-from client.cli.cluster.run import check_health
+from client.admin.health import check_health
 from client.cli.doctor.addresses import bootstrap_finding, broker_findings
 from client.cli.doctor.findings import Finding, Severity, format_findings
 from client.cli.doctor.probe import Failure, Probe, Step, probe

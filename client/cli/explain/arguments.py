@@ -8,7 +8,7 @@ from typing import Final
 
 import click
 
-from client.cli.position import Since, parse_position
+from client.positions import Since, parse_position
 
 _NUMBER: Final = re.compile("[0-9]{1,9}")
 _TIME_OF_DAY: Final = re.compile(r"[0-9]{1,2}:[0-9]{2}(:[0-9]{2}(\.[0-9]+)?)?")

@@ -107,7 +107,7 @@ def seek(name: str, where: str, topics: tuple[str, ...], share: bool, dry_run: b
     """
     from client.cli import failures
     from client.cli.group import run
-    from client.cli.position import PositionError, parse_position
+    from client.positions import PositionError, parse_position
     from cluster.host.clock import SystemClock
 
     try:

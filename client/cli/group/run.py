@@ -9,13 +9,13 @@ from client.cli.failures import CommandFailed, exit_code_of, fail_on_errors
 from client.cli.group import view as group_view
 from client.cli.group.dead_letters import TOPIC_KEY, dead_letter_obstacle
 from client.cli.group.share_view import format_share_group, share_group_json
-from client.cli.offset_search import offsets_at
 from client.cli.options import Target
 from client.cli.output import as_json, count, table
-from client.cli.position import Position
 from client.cli.terminal import echo
 from client.consumer.consumer import Consumer
 from client.errors import failure
+from client.offset_search import offsets_at
+from client.positions import Position
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition

@@ -1,25 +1,14 @@
 """Formats share groups as tables or JSON. No I/O."""
 
-from collections.abc import Iterable, Sequence
-from typing import Any, Final
+from collections.abc import Sequence
 
 from client.admin.groups import GroupDescription
 from client.admin.share_groups import ShareProgress
-from client.cli.group.view import format_members, group_json
+from client.cli.group.view import format_members
 from client.cli.output import table
+from client.reports.groups import SHARE_COUNTS, totals
+from client.reports.groups import share_group_json as share_group_json
 from cluster.printable import one_line
-
-_COUNTS: Final = ("lag", "waiting", "held", "given_up")
-
-
-def totals(progress: Sequence[ShareProgress]) -> dict[str, int | None]:
-    """Return the sum of each count over the partitions where it is known, or None if it is known nowhere."""
-    return {name: _sum(getattr(each, name) for each in progress) for name in _COUNTS}
-
-
-def _sum(numbers: Iterable[int | None]) -> int | None:
-    known = [number for number in numbers if number is not None]
-    return sum(known) if known else None
 
 
 def format_share_group(group: GroupDescription, progress: Sequence[ShareProgress], *, with_members: bool) -> str:
@@ -35,7 +24,7 @@ def format_share_group(group: GroupDescription, progress: Sequence[ShareProgress
             (
                 each.partition.topic,
                 str(each.partition.partition),
-                *(_number(getattr(each, name)) for name in ("start_offset", *_COUNTS)),
+                *(_number(getattr(each, name)) for name in ("start_offset", *SHARE_COUNTS)),
             )
             for each in progress
         ]
@@ -43,15 +32,6 @@ def format_share_group(group: GroupDescription, progress: Sequence[ShareProgress
     if with_members and group.members:
         parts.append(format_members(group))
     return "\n".join(parts)
-
-
-def share_group_json(group: GroupDescription, progress: Sequence[ShareProgress]) -> dict[str, Any]:
-    partitions = [
-        each.partition._asdict() | {name: getattr(each, name) for name in ("start_offset", *_COUNTS)}
-        for each in progress
-    ]
-    summary = {f"total_{name}": total for name, total in totals(progress).items()}
-    return group_json(group, ()) | summary | {"in_words": [], "partitions": partitions}
 
 
 def _number(number: int | None) -> str:

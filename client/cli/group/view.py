@@ -1,39 +1,17 @@
 """Formats groups as tables, sentences, JSON or the output of Kafka's tool. No I/O."""
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, Final
+from collections.abc import Collection, Mapping, Sequence
 
-from client.admin.groups import GroupDescription, GroupListing, GroupMember, PartitionLag
-from client.cli.output import as_json, count, table
-from client.group.protocol import by_topic
+from client.admin.groups import GroupDescription, GroupListing, PartitionLag
+from client.cli.output import as_json, table
 from client.offsets import OffsetAndMetadata
+from client.reports.groups import RECONCILED_TYPES, format_partitions, summary_sentences, total_lag
+from client.reports.groups import LagView as LagView
+from client.reports.groups import group_json as group_json
+from client.reports.groups import lag_json as lag_json
 from cluster.ids import TopicPartition
 from cluster.printable import one_line
 from cluster.renamed import add_former_names
-
-#: An explanation of each group state.
-_STATES: Final = {
-    "Stable": "every member has its partitions",
-    "Empty": "it has no members; what it committed stays until it expires",
-    "PreparingRebalance": "members are joining: the group waits until all have let go of their partitions",
-    "CompletingRebalance": "all members have joined; one of them divides the partitions",
-    "Assigning": "the coordinator divides the partitions",
-    "Reconciling": "partitions are on their way from one member to another",
-    "NotReady": "topics of its topology are missing or wrongly partitioned; the application's log names them",
-    "Dead": "the group is being removed",
-}
-#: The group types that have epochs and a target assignment.
-_RECONCILED_TYPES: Final = ("consumer", "streams")
-
-
-@dataclass(frozen=True, slots=True)
-class LagView:
-    """A group, its lag per partition, and the age in ms of each partition's oldest unread record."""
-
-    group: GroupDescription
-    lags: tuple[PartitionLag, ...]
-    ages: Mapping[TopicPartition, int]
 
 
 def format_list(groups: Sequence[GroupListing]) -> str:
@@ -73,7 +51,7 @@ def format_members(group: GroupDescription) -> str:
             member.client_id or "-",
             member.host or "-",
             str(len(member.assignment)),
-            _partitions(member.assignment),
+            format_partitions(member.assignment),
         )
         for member in group.members
     ]
@@ -82,38 +60,12 @@ def format_members(group: GroupDescription) -> str:
 
 def _history_table(group: GroupDescription, wall_ms: int) -> str:
     """Format the group's rebalance history, newest last."""
-    column = "EPOCH" if group.type in _RECONCILED_TYPES else "GENERATION"
+    column = "EPOCH" if group.type in RECONCILED_TYPES else "GENERATION"
     rows = [
         (f"{format_age(max(0, wall_ms - each.timestamp))} ago", str(each.generation), each.text)
         for each in group.history
     ]
     return table(("WHEN", column, "WHY"), rows)
-
-
-def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]:
-    """Describe the group's condition in short sentences."""
-    sentences = [_STATES.get(group.state, "this state is not known here")]
-    for member in group.members:
-        revoking = member.assignment - member.target
-        if group.type in _RECONCILED_TYPES and revoking:
-            sentences.append(f"{_name(member)} has still to give up {_partitions(revoking)}")
-        incoming = member.target - member.assignment
-        if group.type in _RECONCILED_TYPES and incoming:
-            sentences.append(f"{_name(member)} is about to get {_partitions(incoming)}")
-    idle = [member for member in group.members if not member.assignment and not member.target]
-    if idle and group.state == "Stable":
-        have = "has" if len(idle) == 1 else "have"
-        sentences.append(f"{count(len(idle), 'member')} {have} nothing to read: there are more members than partitions")
-    unread = [each.partition for each in lags if each.member is None and each.lag]
-    if unread and group.members and group.state == "Stable":
-        sentences.append(f"nobody reads {_partitions(unread)}, where records are waiting")
-    uncommitted = [each.partition for each in lags if each.committed is None]
-    if uncommitted and group.members:
-        sentences.append(f"nothing is committed of {_partitions(uncommitted)}")
-    unknown_end = [each.partition for each in lags if each.end is None]
-    if unknown_end:
-        sentences.append(f"{_partitions(unknown_end)} did not tell where it ends: deleted, or without a leader")
-    return sentences
 
 
 def format_kafka_description(group: GroupDescription, lags: Sequence[PartitionLag]) -> str:
@@ -161,54 +113,6 @@ def format_lag(view: LagView, *, wide: bool) -> str:
     return "\n".join([one_line(header), table(columns, rows)])
 
 
-def group_json(group: GroupDescription, lags: Sequence[PartitionLag]) -> dict[str, Any]:
-    return {
-        "group": group.group_id,
-        "state": group.state,
-        "type": group.type,
-        "protocol_type": group.protocol_type,
-        "assignor": group.assignor,
-        "coordinator": group.coordinator,
-        "total_lag": _total_lag(lags),
-        "in_words": summary_sentences(group, lags),
-        "why": [
-            {"timestamp": each.timestamp, "generation": each.generation, "text": each.text} for each in group.history
-        ],
-        "members": [
-            {
-                "member": member.member_id,
-                "instance": member.group_instance_id,
-                "client": member.client_id,
-                "host": member.host,
-                "topics": sorted(member.topics),
-                "partitions": dict(by_topic(member.assignment)),
-            }
-            for member in group.members
-        ],
-    }
-
-
-def lag_json(view: LagView) -> dict[str, Any]:
-    return {
-        "group": view.group.group_id,
-        "state": view.group.state,
-        "total_lag": _total_lag(view.lags),
-        "oldest_unread_ms": max(view.ages.values(), default=None),
-        "partitions": [
-            {
-                "topic": each.partition.topic,
-                "partition": each.partition.partition,
-                "current_offset": each.committed.offset if each.committed is not None else None,
-                "log_end_offset": each.end,
-                "lag": each.lag,
-                "time_lag_ms": view.ages.get(each.partition),
-                "member": each.member.member_id if each.member is not None else None,
-            }
-            for each in view.lags
-        ],
-    }
-
-
 def format_offset_changes(
     before: Mapping[TopicPartition, OffsetAndMetadata],
     after: Mapping[TopicPartition, int],
@@ -253,25 +157,12 @@ def _lag_row(each: PartitionLag, ages: Mapping[TopicPartition, int], *, wide: bo
     return row
 
 
-def _total_lag(lags: Iterable[PartitionLag]) -> int:
-    return sum(each.lag or 0 for each in lags)
-
-
 def _total(lags: Sequence[PartitionLag]) -> str:
-    return f"TOTAL-LAG {_total_lag(lags):,}"
+    return f"TOTAL-LAG {total_lag(lags):,}"
 
 
 def _or_dash(number: int | None) -> str:
     return "-" if number is None else f"{number}"
-
-
-def _name(member: GroupMember) -> str:
-    return one_line(member.group_instance_id or member.member_id)
-
-
-def _partitions(partitions: Iterable[TopicPartition]) -> str:
-    """Format partitions as `orders/0,1 users/3`, or `-` if there are none."""
-    return " ".join(f"{topic}/{','.join(map(str, numbers))}" for topic, numbers in by_topic(partitions)) or "-"
 
 
 add_former_names(__name__)

@@ -129,9 +129,9 @@ def start(
     With `like_kcat`, error messages use kcat's option names and JSON output uses kcat's fields.
     """
     from client.cli import failures
-    from client.cli.position import PositionError, parse_position
     from client.cli.records import run_consume
     from client.cli.records.record_format import FormatError, Render, compile_format, render_json, render_kcat_json
+    from client.positions import PositionError, parse_position
     from cluster.host.clock import SystemClock
 
     if as_json and template is not None:

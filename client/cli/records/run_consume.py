@@ -6,10 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from client.cli.offset_search import offsets_at
 from client.cli.options import Target
 from client.cli.output import count
-from client.cli.position import Beginning, Position
 from client.cli.records.deleted_topics import DeletionCheck
 from client.cli.records.record_format import Render
 from client.cli.terminal import echo
@@ -17,6 +15,8 @@ from client.config import CONSUMER_KEYS, consumer_config
 from client.consumer.consumer import Consumer
 from client.errors import failure
 from client.network.client import Cluster
+from client.offset_search import offsets_at
+from client.positions import Beginning, Position
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.renamed import add_former_names

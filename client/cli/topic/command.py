@@ -217,8 +217,8 @@ def delete_records(name: str, partitions: tuple[int, ...], before: str, target: 
       blumfeld topic delete-records orders -p 0 --before 1000
     """
     from client.cli import failures
-    from client.cli.position import PositionError, parse_position
     from client.cli.topic import run
+    from client.positions import PositionError, parse_position
     from cluster.host.clock import SystemClock
 
     try:

@@ -17,29 +17,25 @@ from client.admin.admin import (
     ResourceType,
 )
 from client.admin.cluster import ElectionType, LogDir
-from client.admin.health import is_full, is_outage
-from client.admin.quorum import QuorumDescription
-from client.cli.cluster.run import try_describe_quorum
+from client.admin.health import is_full, is_outage, try_describe_quorum
 from client.cli.failures import fail_on_errors
-from client.cli.offset_search import offsets_at
 from client.cli.options import Target
 from client.cli.output import as_json, count, join_ids, table
-from client.cli.position import End, Position
 from client.cli.terminal import echo
 from client.cli.topic import view as topic_view
-from client.cli.topic.guarantee import Controllers
 from client.cli.topic.unclean import format_outlook, read_outlooks
-from client.cli.topic.view import TopicView
 from client.errors import ClientError, failure
 from client.network.metadata import ClusterDescription, TopicMetadata
+from client.offset_search import offsets_at
 from client.offsets import EARLIEST, LATEST, OffsetAndTimestamp
+from client.positions import End, Position
+from client.reports.topics import OPTIONAL_TIMEOUT_MS, TopicView, configs_of, view_of
+from client.reports.topics import describe_topic_view as describe_topic_view
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 
 _REPLICATION_FACTOR: Final = 3
 _MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
-#: Timeout for requests that only add optional detail, so that a node that is down does not delay the command.
-_OPTIONAL_TIMEOUT_MS: Final = 1500
 
 
 async def create(
@@ -72,7 +68,7 @@ async def create(
         entries = created.configs or tuple(
             ConfigEntry(key, value, ConfigSource.TOPIC) for key, value in configs.items()
         )
-        view = _view(metadata, entries, cluster, await try_describe_quorum(admin, _OPTIONAL_TIMEOUT_MS))
+        view = view_of(metadata, entries, cluster, await try_describe_quorum(admin, OPTIONAL_TIMEOUT_MS))
         view = replace(view, is_config_complete=bool(created.configs))
         if style == "json":
             echo(as_json(topic_view.topic_json(view)))
@@ -106,7 +102,7 @@ async def _broker_problems(admin: Admin) -> tuple[list[int], list[int]]:
     """Return the ids of the brokers in service that have a full disk, and of those that do not respond."""
     full, unresponsive = [], []
     in_service = [broker.node_id for broker in (await admin.describe_cluster()).brokers]
-    for node_id, dirs in (await admin.describe_log_dirs(in_service, timeout_ms=_OPTIONAL_TIMEOUT_MS)).items():
+    for node_id, dirs in (await admin.describe_log_dirs(in_service, timeout_ms=OPTIONAL_TIMEOUT_MS)).items():
         if not isinstance(dirs, KafkaError):
             if any(map(is_full, dirs)):
                 full.append(node_id)
@@ -123,7 +119,7 @@ async def full_disks(admin: Admin) -> list[int]:
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        quorum = await try_describe_quorum(admin, _OPTIONAL_TIMEOUT_MS)
+        quorum = await try_describe_quorum(admin, OPTIONAL_TIMEOUT_MS)
         cluster = await admin.describe_cluster()
         errors: list[KafkaError] = []
         topics: list[TopicMetadata] = []
@@ -135,12 +131,12 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
                     topics.append(result)
         else:
             topics = await admin.list_topics()
-        views = [_view(topic, await _configs_of(admin, topic.name), cluster, quorum) for topic in topics]
+        views = [view_of(topic, await configs_of(admin, topic.name), cluster, quorum) for topic in topics]
         if style != "kafka":
             # Without a controller a dead leader is never replaced, so use a short timeout.
-            views = await _with_offsets(admin, views, _OPTIONAL_TIMEOUT_MS if is_outage(quorum) else None)
+            views = await _with_offsets(admin, views, OPTIONAL_TIMEOUT_MS if is_outage(quorum) else None)
             log_dirs = await admin.describe_log_dirs(
-                [broker.node_id for broker in cluster.brokers], timeout_ms=_OPTIONAL_TIMEOUT_MS
+                [broker.node_id for broker in cluster.brokers], timeout_ms=OPTIONAL_TIMEOUT_MS
             )
             views = [_with_sizes(view, log_dirs) for view in views]
     if is_outage(quorum):
@@ -155,15 +151,6 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
     if not views and not errors and style == "table":
         echo("no topics yet -> create one: blumfeld topic create orders", err=True)
     fail_on_errors(errors)
-
-
-async def describe_topic_view(admin: Admin, name: str) -> TopicView:
-    """Return a topic with its config and guarantee, but without offsets. Raises KafkaError."""
-    topic = (await admin.describe_topics([name]))[name]
-    if isinstance(topic, KafkaError):
-        raise topic
-    quorum = await try_describe_quorum(admin, _OPTIONAL_TIMEOUT_MS)
-    return _view(topic, await _configs_of(admin, name), await admin.describe_cluster(), quorum)
 
 
 async def alter(target: Target, name: str, changes: Mapping[str, str], removals: Collection[str]) -> None:
@@ -317,28 +304,6 @@ async def delete(target: Target, names: Sequence[str]) -> None:
         if error is None:
             echo(f"deleted {name}")
     fail_on_errors([error for error in results.values() if error is not None])
-
-
-def _view(
-    topic: TopicMetadata,
-    configs: tuple[ConfigEntry, ...],
-    cluster: ClusterDescription,
-    quorum: QuorumDescription | KafkaError,
-) -> TopicView:
-    brokers = {broker.node_id: broker for broker in (*cluster.brokers, *cluster.fenced)}
-    controllers = None
-    if isinstance(quorum, QuorumDescription):
-        ids = tuple(voter.node_id for voter in quorum.voters)
-        controllers = Controllers(ids=ids, combined=len(brokers.keys() & ids))
-    return TopicView(topic=topic, configs=configs, brokers=brokers, starts={}, ends={}, controllers=controllers)
-
-
-async def _configs_of(admin: Admin, name: str) -> tuple[ConfigEntry, ...]:
-    resource = ConfigResource(ResourceType.TOPIC, name)
-    configs = (await admin.describe_configs([resource])).get(resource, ())
-    if isinstance(configs, KafkaError):
-        raise configs
-    return configs
 
 
 async def _with_offsets(admin: Admin, views: Sequence[TopicView], timeout_ms: int | None) -> list[TopicView]:

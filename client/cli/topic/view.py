@@ -4,68 +4,17 @@ The `kafka` format matches the output of Apache Kafka's kafka-topics tool, for s
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
 from typing import Any, Final
 
-from client.admin.admin import ConfigEntry, ConfigSource
+from client.admin.admin import ConfigSource
 from client.cli.output import as_json, format_size, join_ids, table
-from client.cli.topic.guarantee import Controllers, Durability
-from client.network.metadata import Broker, PartitionMetadata, TopicMetadata
+from client.network.metadata import PartitionMetadata, TopicMetadata
+from client.reports.topics import TopicView as TopicView
 from cluster.ids import format_uuid
 from cluster.renamed import add_former_names
 
 #: The config keys that determine a topic's durability guarantee.
 DURABILITY_KEYS: Final = ("min.insync.replicas", "flush.messages", "flush.ms")
-_NEVER: Final = (1 << 63) - 1
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TopicView:
-    """The data collected about a topic. `starts` and `ends` omit partitions whose offsets could not be looked up."""
-
-    topic: TopicMetadata
-    configs: tuple[ConfigEntry, ...]
-    brokers: Mapping[int, Broker]
-    starts: Mapping[int, int]
-    ends: Mapping[int, int]
-    #: The bytes in each partition's log on its leader. Omits partitions whose leader did not report it.
-    sizes: Mapping[int, int] = field(default_factory=dict)
-    #: The free space on the fullest disk that holds a replica, with the id of its broker; None if unknown.
-    least_free: tuple[int, int] | None = None
-    controllers: Controllers | None = None
-    #: False if the user may not read the topic's config, so `configs` has only the keys that the user set.
-    is_config_complete: bool = True
-
-    @property
-    def replication_factor(self) -> int:
-        return max((len(partition.replicas) for partition in self.topic.partitions.values()), default=0)
-
-    @property
-    def durability(self) -> Durability:
-        values = {entry.name: entry.value for entry in self.configs}
-        return Durability(
-            replication_factor=min((len(each.replicas) for each in self.topic.partitions.values()), default=0),
-            min_insync_replicas=int(values.get("min.insync.replicas") or 1),
-            flush_messages=int(values.get("flush.messages") or _NEVER),
-            flush_ms=int(values.get("flush.ms") or _NEVER),
-            unclean_elections=(values.get("unclean.leader.election.enable") or "").strip().lower() == "true",
-            controllers=self.controllers,
-        )
-
-    @property
-    def guarantee(self) -> str:
-        caveat = " Settings that this user may not read are assumed to have Kafka's defaults."
-        return self.durability.describe() + ("" if self.is_config_complete else caveat)
-
-    @property
-    def size_bytes(self) -> int | None:
-        """The size of one copy of the topic, or None if that of a partition is unknown."""
-        return sum(self.sizes.values()) if len(self.sizes) == len(self.topic.partitions) else None
-
-    @property
-    def own_configs(self) -> dict[str, str]:
-        """The config keys that are overridden for this topic."""
-        return {entry.name: entry.value or "" for entry in self.configs if entry.source is ConfigSource.TOPIC}
 
 
 def format_headline(view: TopicView, note: str = "") -> str:

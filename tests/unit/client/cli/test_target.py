@@ -10,9 +10,9 @@ import pytest
 from click.testing import CliRunner
 
 from client.cli import options
-from client.cli.local import has_own_cluster_file
 from client.cli.options import DEFAULT_SERVER, SERVERS_VARIABLE, duration_ms
 from client.cli.topic.command import topic
+from client.local_cluster import has_own_cluster_file
 from node.runtime import node_lock
 from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster

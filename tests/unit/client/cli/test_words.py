@@ -4,12 +4,12 @@ import pytest
 
 from client.cli.failures import exit_code_of, format_error
 from client.cli.output import count, table
-from client.cli.position import AtOffset, Beginning, End, Last, PositionError, Since, parse_position
 from client.cli.records.record_format import FormatError, compile_format
-from client.cli.topic.guarantee import Controllers, Durability
 from client.cli.topic.view import format_state
 from client.errors import disconnected, failure
 from client.network.metadata import PartitionMetadata
+from client.positions import AtOffset, Beginning, End, Last, PositionError, Since, parse_position
+from client.reports.guarantee import Controllers, Durability
 from cluster.errors import ErrorCode
 
 

@@ -7,10 +7,10 @@ import stat
 import pytest
 from click.testing import CliRunner
 
-from client.cli.local import find_temporary_cluster
 from client.cli.options import read_client_file
 from client.cli.topic.command import topic
 from client.config import client_config
+from client.local_cluster import find_temporary_cluster
 from client.security.login import credentials_of
 from client.security.tls import ClientTls
 from cluster.config.properties import BrokerProperties

@@ -6,7 +6,7 @@ The text assumes producers with acks=all; weaker settings give weaker guarantees
 from dataclasses import dataclass
 from typing import Final
 
-from client.cli.output import count, join_ids
+from client.wording import count, join_ids
 from cluster.outage import majority
 from cluster.renamed import add_former_names
 

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Protocol, assert_never
 
-from client.cli.position import AtOffset, Beginning, End, Last, Position, Since
 from client.errors import ClientError
 from client.offsets import OffsetAndTimestamp
+from client.positions import AtOffset, Beginning, End, Last, Position, Since
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 

@@ -3,10 +3,13 @@
 Examples: beginning, end, 42, -10 (the last ten of each partition), 2026-03-01T12:00:00Z, @1767225600000 (ms), 10m.
 """
 
+import re
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Final
 
-from client.cli.options import duration_ms
+_UNITS_MS: Final = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+_DURATION: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?)\s*(ms|s|m|h|d)?")
 
 
 class PositionError(ValueError):
@@ -45,6 +48,12 @@ class Since:
 
 
 Position = Beginning | End | AtOffset | Last | Since
+
+
+def duration_ms(text: str) -> int | None:
+    """Parse "500ms", "2s", "10m", "1h" or "2d" to milliseconds. A bare number is seconds. Return None if invalid."""
+    match = _DURATION.fullmatch(text.strip())
+    return round(float(match[1]) * _UNITS_MS[match[2] or "s"]) if match else None
 
 
 def parse_position(text: str, now_ms: int) -> Position:

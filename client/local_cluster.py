@@ -11,7 +11,7 @@ from cluster.renamed import add_former_names
 CLUSTER_FILE: Final = "cluster.json"
 #: The file with the client settings of a secured cluster; see `blumfeld up --secure`.
 CLIENT_FILE: Final = "client.properties"
-#: The key in click's `Context.meta` that holds the directory of the command's local cluster.
+#: The key under which a command remembers the directory of its local cluster.
 LOCAL_DIRECTORY_KEY: Final = "blumfeld.folder"
 
 

@@ -1,0 +1,143 @@
+"""Describes groups and their lag in sentences and as JSON data. No I/O."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from client.admin.groups import GroupDescription, GroupMember, PartitionLag
+from client.admin.share_groups import ShareProgress
+from client.group.protocol import by_topic
+from client.wording import count
+from cluster.ids import TopicPartition
+from cluster.printable import one_line
+
+#: The numbers that are reported for each partition of a share group.
+SHARE_COUNTS: Final = ("lag", "waiting", "held", "given_up")
+#: An explanation of each group state.
+_STATES: Final = {
+    "Stable": "every member has its partitions",
+    "Empty": "it has no members; what it committed stays until it expires",
+    "PreparingRebalance": "members are joining: the group waits until all have let go of their partitions",
+    "CompletingRebalance": "all members have joined; one of them divides the partitions",
+    "Assigning": "the coordinator divides the partitions",
+    "Reconciling": "partitions are on their way from one member to another",
+    "NotReady": "topics of its topology are missing or wrongly partitioned; the application's log names them",
+    "Dead": "the group is being removed",
+}
+#: The group types that have epochs and a target assignment.
+RECONCILED_TYPES: Final = ("consumer", "streams")
+
+
+@dataclass(frozen=True, slots=True)
+class LagView:
+    """A group, its lag per partition, and the age in ms of each partition's oldest unread record."""
+
+    group: GroupDescription
+    lags: tuple[PartitionLag, ...]
+    ages: Mapping[TopicPartition, int]
+
+
+def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]:
+    """Describe the group's condition in short sentences."""
+    sentences = [_STATES.get(group.state, "this state is not known here")]
+    for member in group.members:
+        revoking = member.assignment - member.target
+        if group.type in RECONCILED_TYPES and revoking:
+            sentences.append(f"{_name(member)} has still to give up {format_partitions(revoking)}")
+        incoming = member.target - member.assignment
+        if group.type in RECONCILED_TYPES and incoming:
+            sentences.append(f"{_name(member)} is about to get {format_partitions(incoming)}")
+    idle = [member for member in group.members if not member.assignment and not member.target]
+    if idle and group.state == "Stable":
+        have = "has" if len(idle) == 1 else "have"
+        sentences.append(f"{count(len(idle), 'member')} {have} nothing to read: there are more members than partitions")
+    unread = [each.partition for each in lags if each.member is None and each.lag]
+    if unread and group.members and group.state == "Stable":
+        sentences.append(f"nobody reads {format_partitions(unread)}, where records are waiting")
+    uncommitted = [each.partition for each in lags if each.committed is None]
+    if uncommitted and group.members:
+        sentences.append(f"nothing is committed of {format_partitions(uncommitted)}")
+    unknown_end = [each.partition for each in lags if each.end is None]
+    if unknown_end:
+        sentences.append(f"{format_partitions(unknown_end)} did not tell where it ends: deleted, or without a leader")
+    return sentences
+
+
+def group_json(group: GroupDescription, lags: Sequence[PartitionLag]) -> dict[str, Any]:
+    return {
+        "group": group.group_id,
+        "state": group.state,
+        "type": group.type,
+        "protocol_type": group.protocol_type,
+        "assignor": group.assignor,
+        "coordinator": group.coordinator,
+        "total_lag": total_lag(lags),
+        "in_words": summary_sentences(group, lags),
+        "why": [
+            {"timestamp": each.timestamp, "generation": each.generation, "text": each.text} for each in group.history
+        ],
+        "members": [
+            {
+                "member": member.member_id,
+                "instance": member.group_instance_id,
+                "client": member.client_id,
+                "host": member.host,
+                "topics": sorted(member.topics),
+                "partitions": dict(by_topic(member.assignment)),
+            }
+            for member in group.members
+        ],
+    }
+
+
+def lag_json(view: LagView) -> dict[str, Any]:
+    return {
+        "group": view.group.group_id,
+        "state": view.group.state,
+        "total_lag": total_lag(view.lags),
+        "oldest_unread_ms": max(view.ages.values(), default=None),
+        "partitions": [
+            {
+                "topic": each.partition.topic,
+                "partition": each.partition.partition,
+                "current_offset": each.committed.offset if each.committed is not None else None,
+                "log_end_offset": each.end,
+                "lag": each.lag,
+                "time_lag_ms": view.ages.get(each.partition),
+                "member": each.member.member_id if each.member is not None else None,
+            }
+            for each in view.lags
+        ],
+    }
+
+
+def share_group_json(group: GroupDescription, progress: Sequence[ShareProgress]) -> dict[str, Any]:
+    partitions = [
+        each.partition._asdict() | {name: getattr(each, name) for name in ("start_offset", *SHARE_COUNTS)}
+        for each in progress
+    ]
+    summary = {f"total_{name}": total for name, total in totals(progress).items()}
+    return group_json(group, ()) | summary | {"in_words": [], "partitions": partitions}
+
+
+def totals(progress: Sequence[ShareProgress]) -> dict[str, int | None]:
+    """Return the sum of each count over the partitions where it is known, or None if it is known nowhere."""
+    return {name: _sum(getattr(each, name) for each in progress) for name in SHARE_COUNTS}
+
+
+def _sum(numbers: Iterable[int | None]) -> int | None:
+    known = [number for number in numbers if number is not None]
+    return sum(known) if known else None
+
+
+def total_lag(lags: Iterable[PartitionLag]) -> int:
+    return sum(each.lag or 0 for each in lags)
+
+
+def format_partitions(partitions: Iterable[TopicPartition]) -> str:
+    """Format partitions as `orders/0,1 users/3`, or `-` if there are none."""
+    return " ".join(f"{topic}/{','.join(map(str, numbers))}" for topic, numbers in by_topic(partitions)) or "-"
+
+
+def _name(member: GroupMember) -> str:
+    return one_line(member.group_instance_id or member.member_id)

@@ -1,0 +1,41 @@
+"""The cluster that a command or the console connects to, and the client settings for it."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Final
+
+from client.config import CLIENT_KEYS
+from cluster.config.values import Key
+
+#: A short connect timeout leaves time to try another broker if the first is frozen or gone.
+_CONNECT_TIMEOUT_MS_MAX: Final = 3_000
+_REQUEST_TIMEOUT_MS_MAX: Final = 30_000
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Target:
+    """The cluster that a command connects to, with its timeout and client settings."""
+
+    bootstrap_servers: str
+    timeout_ms: int
+    #: The -X settings, by Kafka's dotted names. They may include passwords.
+    settings: dict[str, str] = field(repr=False)
+    #: The settings from a file, which may include keys for other kinds of client.
+    file_settings: dict[str, str] = field(default_factory=dict, repr=False)
+    #: True if the user passed --timeout.
+    is_timeout_given: bool = False
+
+    def config(
+        self, keys: Mapping[str, Key] | None = None, /, **settings: str | int | bool
+    ) -> dict[str, str | int | bool]:
+        """Return the config for a client that supports `keys`. The user's own settings override `settings`."""
+        defaults: dict[str, str | int | bool] = {
+            "client.id": "blumfeld-cli",
+            "default.api.timeout.ms": self.timeout_ms,
+            "socket.connection.setup.timeout.ms": min(self.timeout_ms, _CONNECT_TIMEOUT_MS_MAX),
+            "request.timeout.ms": min(self.timeout_ms, _REQUEST_TIMEOUT_MS_MAX),
+        }
+        command_defaults = {name.replace("_", "."): value for name, value in settings.items()}
+        known = {**CLIENT_KEYS, **(keys or {})}
+        from_file = {name: value for name, value in self.file_settings.items() if name in known}
+        return defaults | command_defaults | from_file | self.settings | {"bootstrap.servers": self.bootstrap_servers}
