@@ -4,11 +4,12 @@ The codec for each (message, version) is generated on first use and cached. `hea
 headers, and `frames` finds the frame boundaries.
 """
 
+from collections.abc import Iterator
 from typing import Final, TypeVar
 
 from cluster.seams import Buffer
-from cluster.wire.decoder import Decoder, compile_decoder
-from cluster.wire.encoder import Encoder, compile_encoder
+from cluster.wire.decoder import Decoder, StepwiseDecoder, compile_decoder, compile_stepwise_decoder
+from cluster.wire.encoder import Encoder, StepwiseEncoder, compile_encoder, compile_stepwise_encoder
 from cluster.wire.primitives import DecodeError
 from cluster.wire.schema import Data, Message, Records
 
@@ -18,6 +19,8 @@ DataT = TypeVar("DataT", bound=Data)
 # These caches are bounded, because only supported versions are added.
 _decoders: Final[dict[tuple[type[Message], int], Decoder]] = {}
 _encoders: Final[dict[tuple[type[Message], int], Encoder]] = {}
+_stepwise_decoders: Final[dict[tuple[type[Message], int], StepwiseDecoder]] = {}
+_stepwise_encoders: Final[dict[tuple[type[Message], int], StepwiseEncoder]] = {}
 
 
 def decode_message(cls: type[MessageT], version: int, buffer: Buffer, position: int = 0) -> MessageT:
@@ -57,6 +60,27 @@ def write_message(message: Message, version: int, parts: list[Buffer], buffers: 
     if encoder is None:
         encoder = _encoders[key] = compile_encoder(*key)
     encoder(message, parts, buffers)
+
+
+def read_message_in_steps(
+    cls: type[MessageT], version: int, buffer: Buffer, position: int, step: int
+) -> Iterator[tuple[MessageT, int] | None]:
+    """Like `read_message` for a supported `version`. Yields None after each `step` array elements, then the result."""
+    decoder = _stepwise_decoders.get((cls, version))
+    if decoder is None:
+        decoder = _stepwise_decoders[cls, version] = compile_stepwise_decoder(cls, version)
+    return decoder(buffer, position, step)
+
+
+def write_message_in_steps(
+    message: Message, version: int, parts: list[Buffer], buffers: list[Buffer], step: int
+) -> Iterator[None]:
+    """Like `write_message`, but yields after each `step` array elements."""
+    key = (type(message), version)
+    encoder = _stepwise_encoders.get(key)
+    if encoder is None:
+        encoder = _stepwise_encoders[key] = compile_stepwise_encoder(*key)
+    return encoder(message, parts, buffers, step)
 
 
 def encode_message(message: Message, version: int) -> bytes:

@@ -6,7 +6,7 @@ checks the end position, and array counts are checked against the remaining byte
 `DecodeError`.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import cache
 from struct import error as struct_error
 from typing import Any, Final, NamedTuple, assert_never
@@ -29,9 +29,11 @@ from cluster.wire.schema import (
 from cluster.wire.source import Source
 
 Decoder = Callable[[Buffer, int], tuple[Any, int]]
+#: Also takes a number of array elements, after each run of which it yields None. It yields its result last.
+StepwiseDecoder = Callable[[Buffer, int, int], Iterator[tuple[Any, int] | None]]
 
-#: The most elements in all arrays of one request. An element of one byte takes fifty when it is decoded, and decoding
-#: blocks the event loop, so the limit on a request's bytes is not enough.
+#: The most elements in all arrays of one request. An element of one byte takes fifty when it is decoded, so the limit
+#: on a request's bytes is not enough.
 REQUEST_ELEMENTS_MAX: Final = 1_000_000
 _TOO_MANY_ELEMENTS: Final = f"the request has more than {REQUEST_ELEMENTS_MAX:,} array elements; split it"
 #: For each variable-length type: its length format in non-flexible versions, and the expression that reads it.
@@ -46,8 +48,13 @@ _array_unpackers: Final = cache(ArrayUnpackers)
 
 def compile_decoder(cls: type[Message], version: int) -> Decoder:
     """Generate the decoder of `cls` for a supported `version`. Takes about a millisecond."""
-    assert version in cls.versions, (cls, version)
-    return _Generator(cls, version).generate()
+    decoder: Decoder = _Generator(cls, version, is_stepwise=False).generate()
+    return decoder
+
+
+def compile_stepwise_decoder(cls: type[Message], version: int) -> StepwiseDecoder:
+    decoder: StepwiseDecoder = _Generator(cls, version, is_stepwise=True).generate()
+    return decoder
 
 
 class _RunField(NamedTuple):
@@ -57,16 +64,19 @@ class _RunField(NamedTuple):
 
 
 class _Generator:
-    def __init__(self, cls: type[Message], version: int) -> None:
+    def __init__(self, cls: type[Message], version: int, *, is_stepwise: bool) -> None:
+        assert version in cls.versions, (cls, version)
         self._cls = cls
         self._version = version
         self._flexible = version in cls.flexible
         self._counts_elements = issubclass(cls, Request)
-        self._source = Source({"uvarint": decode_uvarint, "skip_tags": skip_tags, "new": object.__new__})
+        self._source = Source(
+            {"uvarint": decode_uvarint, "skip_tags": skip_tags, "new": object.__new__}, is_stepwise=is_stepwise
+        )
         #: Pending fixed-size fields, which are read with a single `unpack`.
         self._run: list[_RunField] = []
 
-    def generate(self) -> Decoder:
+    def generate(self) -> Any:
         source, label = self._source, f"{self._cls.__name__} v{self._version}"
         fields = source.fields
 
@@ -75,7 +85,9 @@ class _Generator:
             return DecodeError(label, failing_field(failure, fields), position, reason)
 
         source.scope |= {"fail": fail, "DecodeFailure": (IndexError, struct_error, ValueError, OverflowError)}
-        with source.block("def decode(buffer, position):"):
+        with source.block(f"def decode(buffer, position{', step' * source.is_stepwise}):"):
+            if source.is_stepwise:
+                source.line("left = step")
             with source.block("try:"):
                 source.line("end = len(buffer)")
                 source.line("view = memoryview(buffer)")
@@ -83,11 +95,10 @@ class _Generator:
                     source.line("elements = 0")
                 self._read_struct("message", self._cls)
                 self._flush()
-                source.line("return message, position")
+                source.line(f"{'yield' if source.is_stepwise else 'return'} message, position")
             with source.block("except DecodeFailure as failure:"):
                 source.line("raise fail(failure, position) from None")
-        decoder: Decoder = source.compile("decode", f"<decoder of {label}>")
-        return decoder
+        return source.compile("decode", f"<decoder of {label}>")
 
     def _flush(self) -> None:
         """Emit the code that unpacks the pending fields."""
@@ -229,6 +240,7 @@ class _Generator:
                 self._read(item, element, nullable=False)
             self._flush()
             source.line(f"{append}({item})")
+            source.pause_point()
 
     def _size_min(self, wire_type: WireType) -> int:
         """Return the minimum encoded size of this type, which is at least 1."""

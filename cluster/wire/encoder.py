@@ -5,7 +5,7 @@ preceding parts are joined and moved to `buffers`, followed by the records. The 
 `parts`. A value that does not fit its field raises `EncodeError`. Fields that the version lacks are omitted.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import cache
 from struct import error as struct_error
 from typing import Any, Final, NamedTuple, assert_never
@@ -35,6 +35,8 @@ from cluster.wire.schema import (
 from cluster.wire.source import Source
 
 Encoder = Callable[[Any, list[Buffer], list[Buffer]], None]
+#: Also takes a number of array elements, after each run of which it yields None.
+StepwiseEncoder = Callable[[Any, list[Buffer], list[Buffer], int], Iterator[None]]
 
 _LENGTH_CODES: Final = {"str": "h", "bytes": "i", "records": "i"}
 _array_packers: Final = cache(ArrayPackers)
@@ -42,8 +44,13 @@ _array_packers: Final = cache(ArrayPackers)
 
 def compile_encoder(cls: type[Message], version: int) -> Encoder:
     """Generate the encoder of `cls` for a supported `version`. Takes about a millisecond."""
-    assert version in cls.versions, (cls, version)
-    return _Generator(cls, version).generate()
+    encoder: Encoder = _Generator(cls, version, is_stepwise=False).generate()
+    return encoder
+
+
+def compile_stepwise_encoder(cls: type[Message], version: int) -> StepwiseEncoder:
+    encoder: StepwiseEncoder = _Generator(cls, version, is_stepwise=True).generate()
+    return encoder
 
 
 class _Pending(NamedTuple):
@@ -54,7 +61,8 @@ class _Pending(NamedTuple):
 
 
 class _Generator:
-    def __init__(self, cls: type[Message], version: int) -> None:
+    def __init__(self, cls: type[Message], version: int, *, is_stepwise: bool) -> None:
+        assert version in cls.versions, (cls, version)
         self._cls = cls
         self._version = version
         self._flexible = version in cls.flexible
@@ -65,14 +73,15 @@ class _Generator:
                 "encode_tags": encode_tags,
                 "records_size": records_size,
                 "put_records": put_records,
-            }
+            },
+            is_stepwise=is_stepwise,
         )
         #: Pending fixed-size values, which are written with a single `pack`.
         self._run: list[_Pending] = []
         #: The name of the function that the generated code calls to append bytes.
         self._put = "put"
 
-    def generate(self) -> Encoder:
+    def generate(self) -> Any:
         source, label = self._source, f"{self._cls.__name__} v{self._version}"
         fields = source.fields
 
@@ -80,15 +89,18 @@ class _Generator:
             return EncodeError(f"{label}: {failing_field(failure, fields)}: {failure}")
 
         source.scope |= {"fail": fail, "EncodeFailure": (struct_error, TypeError, AttributeError, UnicodeError)}
-        with source.block("def encode(message, parts, buffers):"):
+        with source.block(f"def encode(message, parts, buffers{', step' * source.is_stepwise}):"):
+            if source.is_stepwise:
+                # A message without arrays needs a generator, too.
+                source.line("if False: yield None")
+                source.line("left = step")
             with source.block("try:"):
                 source.line("put = parts.append")
                 self._write_struct("message", self._cls)
                 self._flush()
             with source.block("except EncodeFailure as failure:"):
                 source.line("raise fail(failure) from None")
-        encoder: Encoder = source.compile("encode", f"<encoder of {label}>")
-        return encoder
+        return source.compile("encode", f"<encoder of {label}>")
 
     def _flush(self) -> None:
         """Emit the code that packs the pending values."""
@@ -233,6 +245,7 @@ class _Generator:
             else:
                 self._write(item, element, nullable=False)
             self._flush()
+            source.pause_point()
 
     def _write_integers(self, array: str, length: str, code: str) -> None:
         """Emit code that writes the pending values and an integer array, in one `pack` if the length is fixed-size."""

@@ -6,12 +6,13 @@ them after the correlation id, except in ApiVersions. Requests are decoded in `r
 import every API. Source: the protocol guide; KIP-482 (flexible headers), KIP-511 (ApiVersions).
 """
 
+from collections.abc import Iterator
 from struct import Struct
 from typing import Any, Final, TypeVar
 
 from cluster.errors import ErrorCode
 from cluster.seams import Buffer
-from cluster.wire.codec import decode_message, write_message
+from cluster.wire.codec import decode_message, write_message, write_message_in_steps
 from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.primitives import DecodeError, EncodeError, skip_tags
 from cluster.wire.schema import Request, Response
@@ -50,6 +51,42 @@ def encode_response(message: Response, version: int, correlation_id: int) -> lis
     parts: list[Buffer] = []
     buffers: list[Buffer] = []
     write_message(message, version, parts, buffers)
+    return _with_header(message, version, correlation_id, parts, buffers)
+
+
+def begin_response(
+    message: Response, version: int, correlation_id: int, step: int
+) -> list[Buffer] | Iterator[list[Buffer] | None]:
+    """Like `encode_response`, but stop after `step` array elements. Raises EncodeError, also when it is resumed.
+
+    A longer response gives an iterator, which encodes as many again for each None, and yields the buffers last.
+    """
+    parts: list[Buffer] = []
+    buffers: list[Buffer] = []
+    steps = write_message_in_steps(message, version, parts, buffers, step)
+    for _ in steps:
+        return _resume_response(steps, message, version, correlation_id, parts, buffers)
+    return _with_header(message, version, correlation_id, parts, buffers)
+
+
+def _resume_response(
+    steps: Iterator[None],
+    message: Response,
+    version: int,
+    correlation_id: int,
+    parts: list[Buffer],
+    buffers: list[Buffer],
+) -> Iterator[list[Buffer] | None]:
+    for _ in steps:
+        _seal(parts, buffers)
+        parts.clear()
+        yield None
+    yield _with_header(message, version, correlation_id, parts, buffers)
+
+
+def _with_header(
+    message: Response, version: int, correlation_id: int, parts: list[Buffer], buffers: list[Buffer]
+) -> list[Buffer]:
     tags = b"\0" if _has_tagged_header(message, version) else b""
     if not buffers:
         body = b"".join(parts)

@@ -15,8 +15,9 @@ def _big_endian(codes: str) -> Struct:
 class Source:
     """A function under construction. `scope` becomes its globals."""
 
-    def __init__(self, scope: dict[str, Any]) -> None:
+    def __init__(self, scope: dict[str, Any], *, is_stepwise: bool) -> None:
         self.scope = scope
+        self.is_stepwise = is_stepwise
         #: The dotted path of the field that each line handles.
         self.fields: list[str] = []
         self._lines: list[str] = []
@@ -47,6 +48,12 @@ class Source:
         before, self._path = self._path, path
         yield
         self._path = before
+
+    def pause_point(self) -> None:
+        """In a stepwise function, count one array element, and yield None after each `step` of them."""
+        if self.is_stepwise:
+            self.line("left -= 1")
+            self.line("if not left: left = step; yield None")
 
     def name(self, prefix: str) -> str:
         """Return an unused local variable name."""
