@@ -31,6 +31,7 @@ from cluster.metadata.records import (
     ResourceType,
     TopicRecord,
 )
+from cluster.metadata.request_limits import PARTITIONS_MAX, TOPICS_MAX
 from cluster.metadata.results import (
     CreatedTopic,
     DeletedTopic,
@@ -52,10 +53,6 @@ from controller.decision import (
 )
 from controller.placement import Candidate, place
 
-#: Maximum number of new partitions per request.
-PARTITIONS_MAX = 10_000
-#: Maximum number of topics per request.
-TOPICS_MAX = 10_000
 REPLICAS_MAX = 32_767
 #: For a name with more dot- or underscore-separated parts than this, collisions are found by scanning all topics.
 _PIECES_MAX = 8

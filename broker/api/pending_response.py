@@ -3,12 +3,16 @@
 These classes connect a request handler to a coordinator's state machine.
 """
 
-from collections.abc import Callable, Sequence
-from typing import Generic, TypeVar
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Any, Generic, TypeVar
 
-from broker.coordinator.effects import Caller, Waiter
+from broker.coordinator.effects import Caller, Effects, Waiter
+from broker.coordinator.shard import Query, ShardT
 from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext, ResponseT, await_response
+from broker.requests.turns import in_turns
 from cluster.errors import ErrorCode
+from cluster.steps import Budget, Steps
 
 PartT = TypeVar("PartT")
 
@@ -84,6 +88,39 @@ class _Part(Generic[PartT, ResponseT]):
 
     def fail(self, code: ErrorCode) -> None:
         self.respond(self._make_error(code))
+
+
+def list_shards(
+    query_partition: Callable[[int, Query[ShardT], Waiter], None],
+    partitions: Sequence[int],
+    list_shard: Callable[[ShardT, Waiter], Effects],
+    size: Callable[[ShardT], int],
+    assemble: Callable[[Sequence[Any]], ResponseT],
+) -> HandlerResult[ResponseT]:
+    """Query each shard, and pause between large ones. `assemble` gets each shard's reply or its error code."""
+    pending = PendingResponse[ResponseT]()
+    collector = PartCollector[Any, ResponseT](len(partitions), pending, assemble)
+    budget = Budget()
+    is_pause_due = False
+
+    def query(waiter: Waiter, shard: ShardT) -> Effects:
+        nonlocal is_pause_due
+        is_pause_due = budget.spend(size(shard))
+        return list_shard(shard, waiter)
+
+    def query_all() -> Steps[None]:
+        for index, partition in enumerate(partitions):
+            if is_pause_due:
+                yield
+            waiter = collector.part(index, lambda code: code)
+            query_partition(partition, partial(query, waiter), waiter)
+
+    async def wait(rest: Awaitable[None]) -> ResponseT:
+        await rest
+        return await pending.wait()
+
+    rest = in_turns(query_all())
+    return pending.result if rest is None else wait(rest)
 
 
 def caller_of(context: RequestContext) -> Caller:

@@ -4,24 +4,26 @@ Requests are dispatched while their bytes are still in the receive buffer, so a 
 keeps beyond its call. The connection stops reading while too much is in flight or the client is not reading its
 responses. It therefore never holds more than its limits plus one response.
 
+A large request is decoded, served and encoded in steps, between which the event loop serves other connections. This
+connection dispatches no later request until the last slice has been served, so requests take effect in their order.
+
 Every request gets one response, in order, unless the connection closes first. A produce request with `acks=0` gets
 none. Source: the protocol guide; KIP-511 (unsupported versions).
 """
 
 import asyncio
-import logging
 from collections import deque
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final, Protocol, cast
 
-from broker.api.produce.bursts import Burst, find_burst
+from broker.network.merger import RequestMerger
 from broker.quotas.client_quotas import ClientBuckets
 from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.latencies import RequestLatencies
-from broker.requests.registry import ApiTable, Route
+from broker.requests.registry import ApiTable, MergedRequest, Route
 from broker.requests.responses import (
-    BurstRejected,
     CloseCallbacks,
     CloseConnection,
     DeferredResponse,
@@ -31,24 +33,23 @@ from broker.requests.responses import (
     RequestContext,
     SaslHandler,
 )
+from broker.requests.turns import Timed
+from cluster import steps
 from cluster.net.failures import report_failure
 from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import RECEIVE_SIZE, ReceiveBuffer
 from cluster.seams import Buffer, Clock, Payload, Spawner, Task
 from cluster.security.hosts import client_host
 from cluster.security.principals import ANONYMOUS
-from cluster.wire.codec import read_message
+from cluster.wire.codec import read_message, read_message_in_steps
 from cluster.wire.frames import SIZE_SIZE, FrameError, NeedMore, find_frame
-from cluster.wire.headers import encode_response
+from cluster.wire.headers import begin_response
 from cluster.wire.messages.api_versions import API_VERSIONS
-from cluster.wire.messages.produce import ProduceRequest, ProduceResponse
 from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
 from cluster.wire.primitives import DecodeError, EncodeError
 from cluster.wire.registry import api_name
 from cluster.wire.requests import decode_request_header
 from cluster.wire.schema import Request, Response
-
-log = logging.getLogger(__name__)
 
 #: The size of the receive buffer of a new or idle connection. Most of a broker's thousands of connections are idle.
 IDLE_SIZE: Final = 4 * 1024
@@ -113,16 +114,17 @@ class ConnectionLogin(SaslHandler, Protocol):
 
 
 class _Slot:
-    """The place in the response queue for one request, or for a burst of Produce requests (see `bursts`)."""
+    """The place in the response queue for one request, or for several that were merged."""
 
     __slots__ = (
         "_connection",
         "api_key",
         "buckets",
         "buffers",
-        "burst",
         "correlation_id",
         "deferred",
+        "is_sliced",
+        "merged",
         "requests",
         "size",
         "started_s",
@@ -136,7 +138,7 @@ class _Slot:
         version: int,
         size: int,
         buckets: ClientBuckets | None,
-        burst: Burst | None,
+        merged: MergedRequest | None,
     ) -> None:
         self._connection = connection
         self.correlation_id = correlation_id
@@ -145,8 +147,10 @@ class _Slot:
         self.size = size
         #: The client's quotas; None if the cluster has none.
         self.buckets = buckets
-        self.burst = burst
-        self.requests = 1 if burst is None else len(burst.correlation_ids)
+        self.merged = merged
+        self.requests = 1 if merged is None else merged.count
+        #: Whether the request is served in slices, so that later requests wait for it.
+        self.is_sliced = False
         #: The encoded response; None until it is ready. A deque if part of it is still in a file.
         self.buffers: list[Buffer] | deque[Payload] | None = None
         #: The pending response, which is cancelled if the connection closes first.
@@ -214,8 +218,9 @@ class ClientConnection(asyncio.BufferedProtocol):
         #: Totals over `_slots`.
         self._queued_bytes = 0
         self._queued_requests = 0
-        #: How many requests of a rejected burst remain to be served one by one.
-        self._unmerged_requests = 0
+        self._merger = RequestMerger()
+        #: Whether a large request is being decoded or served in steps.
+        self._is_stepping = False
         self._reading_paused = False
         self._writing_paused = False
         #: The bytes in the transport's buffer when it paused writing; 0 while it is not paused.
@@ -315,7 +320,7 @@ class ClientConnection(asyncio.BufferedProtocol):
     @property
     def idle(self) -> bool:
         """Whether the connection is only waiting for the client to send a request or to read its responses."""
-        return self._writing_paused or not self._slots
+        return self._writing_paused or not (self._slots or self._is_stepping)
 
     def shrink(self) -> None:
         """Shrink the receive buffer if no large frame has arrived since the last call. An idle one shrinks further."""
@@ -363,6 +368,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._closing
             or self._writing_paused
             or self._is_throttled
+            or self._is_stepping
             or self._queued_bytes > self._limits.queued_bytes
             or self._queued_requests >= self._limits.requests
         )
@@ -401,11 +407,8 @@ class ClientConnection(asyncio.BufferedProtocol):
                     position = frame.end
                 else:
                     position += self._dispatch(view[frame.start : frame.end], position)
-        except (FrameError, DecodeError, CloseConnection) as error:
-            self._close_with_error(str(error))
         except Exception as error:
-            report_failure(f"a request of {self!r}", error)
-            self._close_with_error("a request failed")
+            self._on_failure(error)
         if self._closing:
             received.end = 0
             return False
@@ -439,10 +442,6 @@ class ClientConnection(asyncio.BufferedProtocol):
                 raise CloseConnection(f"{api_name(api_key)} version {version} is not supported")
             self._fill(self._append_slot(correlation_id, version, len(frame)), route.unsupported)
             return size
-        request, end = read_message(route.request, version, frame, body_offset)
-        # Ignore trailing bytes, as Kafka does: librdkafka sends three after its Metadata request for all topics.
-        if end > len(frame):
-            raise DecodeError(route.api.name, "", len(frame), "truncated")
         context = self._context
         if context is None or context.api_version != version or context.client_id != client_id:
             context = self._context = RequestContext(
@@ -455,60 +454,77 @@ class ClientConnection(asyncio.BufferedProtocol):
                 self._login,
                 self._close_callbacks,
             )
-        buckets = self._request_throttle.of(context, self._clock.now_ms()) if self._quotas.limits else None
-        if position + size < self._received.end and (
-            taken := self._try_burst(route, request, context, position, body_offset, buckets)
-        ):
-            return taken
-        if buckets is None:
-            result = route.handle(request, context)
+        # An array element has at least one byte, so a request of this size needs no pause.
+        if size <= steps.WORK_PER_STEP:
+            decoded: tuple[Request[Any], int] | None = read_message(route.request, version, frame, body_offset)
         else:
-            result = self._handle_within_quotas(route, request, context, len(frame), buckets)
-        if result is not None:
-            self._fill_when_ready(self._append_slot(correlation_id, version, len(frame), buckets), route, result)
+            decoded = next(read_message_in_steps(route.request, version, frame, body_offset, steps.WORK_PER_STEP))
+        if decoded is None:
+            # Start over on a copy, because the receive buffer is reused.
+            decoding = read_message_in_steps(route.request, version, bytearray(frame), body_offset, steps.WORK_PER_STEP)
+            self._is_stepping = True
+            on_decoded = partial(self._on_decoded, route, context, correlation_id, len(frame))
+            self._step_soon(decoding, on_decoded, self._buckets_of(context))
+            return size
+        request = _checked(route, decoded, len(frame))
+        is_followed = route.merge is not None and position + size < self._received.end
+        if is_followed and (taken := self._handle_merged(route, request, context, position, body_offset)):
+            return taken
+        self._handle(route, request, context, correlation_id, len(frame))
         return size
 
-    def _try_burst(
-        self,
-        route: Route,
-        first: Request[Any],
-        context: RequestContext,
-        position: int,
-        body_offset: int,
-        buckets: ClientBuckets | None,
+    def _on_decoded(
+        self, route: Route, context: RequestContext, correlation_id: int, size: int, decoded: tuple[Request[Any], int]
+    ) -> None:
+        self._is_stepping = False
+        if not self._closing:
+            self._handle(route, _checked(route, decoded, size), context, correlation_id, size)
+
+    def _handle(
+        self, route: Route, request: Request[Any], context: RequestContext, correlation_id: int, size: int
+    ) -> None:
+        """Serve one request."""
+        buckets = self._buckets_of(context)
+        started_ms = 0
+        result: HandlerResult[Any] = None
+        if buckets is not None:
+            started_ms = self._clock.now_ms()
+            result = self._request_throttle.on_request(request, size, buckets, started_ms)
+        if result is None and route.split is not None:
+            result = route.split(request, context)
+            self._is_stepping = result is not None
+        if result is None:
+            result = route.handle(request, context)
+        if buckets is not None:
+            self._charge_request_time(buckets, started_ms)
+        if result is not None:
+            slot = self._append_slot(correlation_id, context.api_version, size, buckets)
+            slot.is_sliced = self._is_stepping
+            self._fill_when_ready(slot, route, result)
+
+    def _handle_merged(
+        self, route: Route, first: Request[Any], context: RequestContext, position: int, body_offset: int
     ) -> int:
         """Serve the burst that starts with `first`. Returns its size, or 0 if `first` must be served alone."""
-        if self._unmerged_requests:
-            self._unmerged_requests -= 1
-            return 0
-        if not isinstance(first, ProduceRequest):
-            return 0
-        limits, version = self._limits, context.api_version
+        limits, buckets, started_ms = self._limits, self._buckets_of(context), self._clock.now_ms()
         size_max = limits.queued_bytes - self._queued_bytes
-        started_ms = self._clock.now_ms()
         if buckets is not None and buckets.produce is not None:
             # End the burst at the quota. The request that exceeds it is served alone, and throttles later requests.
             size_max = int(min(size_max, buckets.produce.left(started_ms)))
         received = self._received.view[position : min(self._received.end, position + size_max)]
-        requests_left = limits.requests - self._queued_requests
-        found = find_burst(received, first, version, body_offset, limits.request_bytes, requests_left)
-        if found is None:
-            return 0
-        burst, request = found
-        count = len(burst.correlation_ids)
-        try:
-            result = route.handle(request, context)
-        except BurstRejected:
-            self._unmerged_requests = count - 1
-            return 0
-        finally:
-            if buckets is not None:
-                self._charge_request_time(buckets, started_ms)
+        requests_max = limits.requests - self._queued_requests
+        served = self._merger.serve(route, first, context, received, body_offset, limits.request_bytes, requests_max)
         if buckets is not None:
-            self._request_throttle.on_write(burst.size - count * SIZE_SIZE, buckets, started_ms)
+            self._charge_request_time(buckets, started_ms)
+        if served is None:
+            return 0
+        merged, result = served
+        if buckets is not None:
+            self._request_throttle.on_write(merged.size - merged.count * SIZE_SIZE, buckets, started_ms)
         if result is not None:
-            self._fill_when_ready(self._append_slot(0, version, burst.size, buckets, burst), route, result)
-        return burst.size
+            slot = self._append_slot(0, context.api_version, merged.size, buckets, merged)
+            self._fill_when_ready(slot, route, result)
+        return merged.size
 
     def _fill_when_ready(self, slot: _Slot, route: Route, result: HandlerResult[Any]) -> None:
         """Fill `slot` with the handler's response, now or when it is ready."""
@@ -523,13 +539,30 @@ class ClientConnection(asyncio.BufferedProtocol):
         else:
             self._fill(slot, result)
 
-    def _handle_within_quotas(
-        self, route: Route, request: Request[Any], context: RequestContext, size: int, buckets: ClientBuckets
-    ) -> HandlerResult[Any]:
+    def _step_soon(self, work: Iterator[Any], on_done: Callable[[Any], None], buckets: ClientBuckets | None) -> None:
+        """Advance `work` once in each turn of the event loop until it yields its result, and pass that to `on_done`."""
+        assert self._loop is not None
+        self._loop.call_soon(self._step, work, on_done, buckets)
+
+    def _step(self, work: Iterator[Any], on_done: Callable[[Any], None], buckets: ClientBuckets | None) -> None:
+        if self._transport is None:
+            return
         started_ms = self._clock.now_ms()
-        result = self._request_throttle.on_request(request, size, buckets, started_ms) or route.handle(request, context)
-        self._charge_request_time(buckets, started_ms)
-        return result
+        try:
+            result = next(work)
+            if buckets is not None:
+                self._charge_request_time(buckets, started_ms)
+            if result is None:
+                self._step_soon(work, on_done, buckets)
+                return
+            on_done(result)
+        except Exception as error:
+            self._on_failure(error)
+            return
+        self._go_on()
+
+    def _buckets_of(self, context: RequestContext) -> ClientBuckets | None:
+        return self._request_throttle.of(context, self._clock.now_ms()) if self._quotas.limits else None
 
     def _charge_request_time(self, buckets: ClientBuckets, started_ms: int) -> None:
         """Charge the time since `started_ms` to the client, and throttle it if it has exceeded a quota."""
@@ -567,14 +600,22 @@ class ClientConnection(asyncio.BufferedProtocol):
         else:
             self._fill(slot, result)
 
-    async def _await_response(self, slot: _Slot, result: Coroutine[Any, Any, Response | Encoded]) -> None:
+    async def _await_response(self, slot: _Slot, result: Coroutine[Any, Any, Response | Encoded | None]) -> None:
+        work: Awaitable[Response | Encoded | None] = result
+        if slot.buckets is not None and slot.buckets.request_time is not None:
+            work = Timed(result, self._clock.now_ms, partial(self._charge_request_time, slot.buckets))
         try:
-            response = await result
+            response = await work
         except Exception as error:
-            report_failure(f"a request of {self!r}", error)
-            self._close_with_error("a request failed")
+            self._on_failure(error)
             return
-        slot.deliver(response)
+        if slot.is_sliced:
+            self._is_stepping = False
+        if response is None:
+            slot.deferred, slot.buffers = None, []
+            self._go_on()
+        else:
+            slot.deliver(response)
 
     def _append_slot(
         self,
@@ -582,9 +623,9 @@ class ClientConnection(asyncio.BufferedProtocol):
         version: int,
         size: int,
         buckets: ClientBuckets | None = None,
-        burst: Burst | None = None,
+        merged: MergedRequest | None = None,
     ) -> _Slot:
-        slot = _Slot(self, correlation_id, version, size, buckets, burst)
+        slot = _Slot(self, correlation_id, version, size, buckets, merged)
         self._slots.append(slot)
         self._queued_bytes += size
         self._queued_requests += slot.requests
@@ -601,20 +642,33 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._request_throttle.on_response(response, slot.buckets, self._clock.now_ms())
             self._throttle()
         if isinstance(response, Encoded):
-            slot.buffers = [response.frame(slot.correlation_id)]
-        elif slot.burst is not None:
-            slot.buffers = [slot.burst.responses(cast(ProduceResponse, response), slot.version)]
+            self._on_encoded(slot, [response.frame(slot.correlation_id)])
+        elif slot.merged is not None:
+            self._on_encoded(slot, [slot.merged.responses(response, slot.version)])
         else:
-            slot.buffers = encode_response(response, slot.version, slot.correlation_id)
-            if len(slot.buffers) > 1 and not all(isinstance(buffer, Buffer) for buffer in slot.buffers):
-                slot.buffers = deque(slot.buffers)
-        buffers = slot.buffers
+            encoding = begin_response(response, slot.version, slot.correlation_id, steps.WORK_PER_STEP)
+            if isinstance(encoding, list):
+                self._on_encoded(slot, encoding)
+            else:
+                self._step_soon(encoding, partial(self._on_encoded, slot), slot.buckets)
+
+    def _on_encoded(self, slot: _Slot, buffers: list[Buffer]) -> None:
+        is_in_memory = len(buffers) == 1 or all(isinstance(buffer, Buffer) for buffer in buffers)
+        slot.buffers = buffers if is_in_memory else deque(buffers)
         size = len(buffers[0]) if len(buffers) == 1 else sum(map(len, buffers))
         slot.size += size
         self._queued_bytes += size
         latencies = self._latencies
         if latencies is not None and slot.api_key >= 0:
             latencies.by_api_key[slot.api_key].observe(latencies.now_s() - slot.started_s, slot.requests)
+
+    def _on_failure(self, error: Exception) -> None:
+        """Close the connection because a request has raised `error`."""
+        if isinstance(error, (FrameError, DecodeError, CloseConnection)):
+            self._close_with_error(str(error))
+        else:
+            report_failure(f"a request of {self!r}", error)
+            self._close_with_error("a request failed")
 
     def _close_with_error(self, reason: str) -> None:
         """Close the connection because of a bad request. Responses that are ready are still sent."""
@@ -644,10 +698,13 @@ class ClientConnection(asyncio.BufferedProtocol):
         try:
             for slot, response in delivered:
                 self._fill(slot, response)
-        except EncodeError:
-            log.exception("%r: a response cannot be encoded", self)
-            self._close_with_error("a request failed")
+        except EncodeError as error:
+            self._on_failure(error)
             return
+        self._go_on()
+
+    def _go_on(self) -> None:
+        """Send the ready responses, and dispatch the requests that had to wait."""
         self._send_ready()
         if self._reading_paused and not self._blocked:
             self._serve()
@@ -698,6 +755,15 @@ class ClientConnection(asyncio.BufferedProtocol):
     def _close_when_empty(self) -> None:
         if self._closing and not self._slots and self._transport is not None and not self._transport.is_closing():
             self._transport.close()
+
+
+def _checked(route: Route, decoded: tuple[Request[Any], int], size: int) -> Request[Any]:
+    """Return the request that was decoded from a frame of `size` bytes. Raises DecodeError if it is truncated."""
+    request, end = decoded
+    # Ignore trailing bytes, as Kafka does: librdkafka sends three after its Metadata request for all topics.
+    if end > size:
+        raise DecodeError(route.api.name, "", size, "truncated")
+    return request
 
 
 def _peer(address: object) -> tuple[str, str]:

@@ -58,7 +58,8 @@ class Peers:
     def _route(self, key: int) -> Route:
         if key in self._private:
             return self._private[key]
-        assert key in _SERVED_APIS, f"API {key} is not served between brokers"
+        if key not in _SERVED_APIS:
+            raise Unavailable(f"API {key} is not served between brokers")
         return self._table()[key]
 
     async def send(self, broker_id: int, request: Request[ResponseT], version: int, timeout_ms: int) -> ResponseT:
@@ -78,7 +79,8 @@ class Peers:
     async def _serve(self, caller: str, encoded_request: bytes) -> bytes:
         """Serve another broker's request. A bad request raises an exception, which the caller sees as Unavailable."""
         key, version = _HEADER.unpack_from(encoded_request)
-        assert caller.startswith("broker-"), f"{caller} is not a broker"
+        if not caller.startswith("broker-"):
+            raise Unavailable(f"{caller} is not a broker")
         api = self._route(key).api
         # An append modifies the records in place, so they need a writable buffer.
         request = decode_message(api.request, version, bytearray(encoded_request), _HEADER.size)
@@ -86,4 +88,4 @@ class Peers:
 
     async def _handle(self, caller: str, api: Api, request: Request[Any], version: int) -> Any:
         context = RequestContext(version, caller, listener="", client_address=caller, principal=node(caller))
-        return await await_response(self._route(api.key).handle(request, context))
+        return await await_response(self._route(api.key).serve(request, context))

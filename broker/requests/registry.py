@@ -4,8 +4,8 @@ A handler is an object whose methods are decorated with `serves`. The table is b
 ApiVersions advertises the table, so a broker advertises exactly what it serves.
 """
 
-from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Final, NamedTuple, TypeVar
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from broker.requests.responses import Encoded, HandlerResult, RequestContext
 from cluster.value_class import value_class
@@ -13,6 +13,26 @@ from cluster.wire.schema import Api, Request, parse_versions
 
 Handle = Callable[[Any, RequestContext], HandlerResult[Any]]
 MethodT = TypeVar("MethodT", bound=Callable[..., object])
+
+
+class MergedRequest(Protocol):
+    """Requests that arrived together, and that their handler serves as the one `request`."""
+
+    request: Request[Any]
+    #: How many requests there are, and their total size as received.
+    count: int
+    size: int
+
+    def responses(self, response: Any, version: int) -> bytes:
+        """Return the encoded responses to all requests, given the `response` to the merged one."""
+        ...
+
+
+#: Merges the requests at the start of the received bytes, if that is possible. It is also given the first of them, its
+#: version and the offset of its body, the size limit of one request, and the most requests that it may take.
+Merge = Callable[[memoryview, Any, int, int, int, int], MergedRequest | None]
+#: Returns the coroutine that serves a large request in slices, or None if the request is small.
+Split = Callable[[Any, RequestContext], Coroutine[Any, Any, Any] | None]
 
 
 class VersionRange(NamedTuple):
@@ -49,6 +69,13 @@ class Route:
     handle: Handle
     #: The response to an unsupported version. If there is none, the connection is closed.
     unsupported: Encoded | None
+    merge: Merge | None = None
+    split: Split | None = None
+
+    def serve(self, request: Request[Any], context: RequestContext) -> HandlerResult[Any]:
+        """Handle a request that may be large."""
+        in_slices = None if self.split is None else self.split(request, context)
+        return self.handle(request, context) if in_slices is None else in_slices
 
 
 #: What `serves` recorded, by method. Methods of compiled classes cannot hold attributes.

@@ -5,7 +5,7 @@ server.properties, the built-in default. Below the topic's own config, a value a
 Source: KIP-226 (sources, synonyms).
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from enum import IntEnum
 from typing import Final
 
@@ -70,24 +70,37 @@ class ConfigEntries:
         self._broker_id = broker_id
         self._properties = properties
         self._topic_configs = topic_configs
+        #: The entries of a topic that sets no key, and the configs of the image that they were built from.
+        self._topic_defaults: dict[str, ConfigEntry] = {}
+        self._default_source: object = None
         #: Keys that tools look for, although this node may have been configured with a synonym.
         self._aliases = {
             "broker.id": str(broker_id),
             "log.dirs": properties.text("log.dirs") or properties.text("log.dir"),
         }
 
-    def of_topic(self, image: MetadataImage, topic: str) -> Iterator[ConfigEntry]:
-        """Yield the entries of a topic, sorted by name."""
-        overrides = image.topic_config(topic)
-        for name in sorted(TOPIC_KEYS):
-            key = TOPIC_KEYS[name]
-            synonyms = [Synonym(name, overrides[name], ConfigSource.TOPIC)] if name in overrides else []
-            if key.broker_key:
-                synonyms += self._broker_synonyms(image, (key.broker_key, *_COARSER_UNIT_KEYS.get(key.broker_key, ())))
-            else:
-                synonyms.append(Synonym(name, key.default, ConfigSource.DEFAULT))
-            value = self._topic_configs.text(image, topic, name)
-            yield _entry(key, value, synonyms, read_only=False)
+    def of_topic(self, image: MetadataImage, topic: str, keys: Collection[str] = ()) -> Iterable[ConfigEntry]:
+        """Return the entries of a topic, sorted by name: those of `keys`, or all if there are none.
+
+        Topics that do not set a key share one entry for it.
+        """
+        if image.configs is not self._default_source:
+            self._default_source = image.configs
+            self._topic_defaults = {name: self._topic_entry(image, "", name) for name in sorted(TOPIC_KEYS)}
+        entries = self._topic_defaults
+        if keys:
+            entries = {name: entries[name] for name in sorted(entries.keys() & keys)}
+        own = {name: self._topic_entry(image, topic, name) for name in image.topic_config(topic) if name in entries}
+        return (entries | own).values()
+
+    def _topic_entry(self, image: MetadataImage, topic: str, name: str) -> ConfigEntry:
+        key, overrides = TOPIC_KEYS[name], image.topic_config(topic)
+        synonyms = [Synonym(name, overrides[name], ConfigSource.TOPIC)] if name in overrides else []
+        if key.broker_key:
+            synonyms += self._broker_synonyms(image, (key.broker_key, *_COARSER_UNIT_KEYS.get(key.broker_key, ())))
+        else:
+            synonyms.append(Synonym(name, key.default, ConfigSource.DEFAULT))
+        return _entry(key, self._topic_configs.text(image, topic, name), synonyms, read_only=False)
 
     def of_broker(self, image: MetadataImage) -> Iterator[ConfigEntry]:
         """Yield the entries of this broker, sorted by name."""

@@ -15,7 +15,8 @@ subscriptions (KIP-1000); version 1 the requested types, or all (KIP-1142).
 """
 
 import logging
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from itertools import repeat
 from typing import Final
 
 from broker.api.admin import broker_loggers
@@ -25,7 +26,8 @@ from broker.api.admin.store_renewals import StoreReader, renewal_keys
 from broker.metadata.cluster_view import live_brokers
 from broker.metadata.commands import TIMEOUT_MS_MIN, Controller, submit_and_wait
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
+from broker.requests.turns import in_turns
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import (
@@ -37,8 +39,10 @@ from cluster.metadata.commands import (
     IncrementalAlterConfigs,
     ReplaceConfigs,
 )
+from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.metadata.results import CommandFailed, ConfigsAltered
+from cluster.steps import Steps, collect
 from cluster.topic_names import is_legal_name
 from cluster.wire.messages.configs import (
     ALTER_CONFIGS,
@@ -101,26 +105,33 @@ class ConfigsApi:
 
     @serves(DESCRIBE_CONFIGS, "0-4")
     def describe_configs(self, request: DescribeConfigsRequest, context: RequestContext) -> DescribeConfigsResponse:
-        return DescribeConfigsResponse(results=[self._describe(resource, request) for resource in request.resources])
+        # Topics share most entries, so each entry is converted once. It is kept, so that its id is not reused.
+        converted: dict[int, tuple[ConfigEntry, DescribeConfigsResourceResult]] = {}
+        synonyms, documentation = request.include_synonyms, request.include_documentation
 
-    def _describe(self, resource: DescribeConfigsResource, request: DescribeConfigsRequest) -> DescribeConfigsResult:
+        def convert(entry: ConfigEntry) -> DescribeConfigsResourceResult:
+            if id(entry) not in converted:
+                converted[id(entry)] = entry, _describe_entry(entry, synonyms=synonyms, documentation=documentation)
+            return converted[id(entry)][1]
+
+        return DescribeConfigsResponse(results=[self._describe(resource, convert) for resource in request.resources])
+
+    def _describe(
+        self, resource: DescribeConfigsResource, convert: Callable[[ConfigEntry], DescribeConfigsResourceResult]
+    ) -> DescribeConfigsResult:
         result = DescribeConfigsResult(resource_type=resource.resource_type, resource_name=resource.resource_name)
+        keys = frozenset(resource.configuration_keys or ())
         try:
-            entries = self._entries_of(resource)
+            entries = self._entries_of(resource, keys)
         except KafkaError as error:
             result.error_code = error.code
             result.error_message = error.message
             return result
-        keys = resource.configuration_keys
-        result.configs = [
-            _describe_entry(entry, synonyms=request.include_synonyms, documentation=request.include_documentation)
-            for entry in entries
-            if not keys or entry.key.name in keys
-        ]
+        result.configs = [convert(entry) for entry in entries if not keys or entry.key.name in keys]
         return result
 
-    def _entries_of(self, resource: DescribeConfigsResource) -> Iterable[ConfigEntry]:
-        """Return the entries of one resource. Raises KafkaError."""
+    def _entries_of(self, resource: DescribeConfigsResource, keys: Collection[str]) -> Iterable[ConfigEntry]:
+        """Return the entries of one resource, which include those of `keys`. Raises KafkaError."""
         image, name = self._controller.image, resource.resource_name
         match resource.resource_type:
             case ResourceType.TOPIC:
@@ -128,7 +139,7 @@ class ConfigsApi:
                     raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, "the topic name is invalid")
                 if name not in image.topic_ids:
                     raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"topic {name} does not exist")
-                return self._entries.of_topic(image, name)
+                return self._entries.of_topic(image, name, keys)
             case ResourceType.BROKER if name == "":
                 return self._entries.of_all_brokers(image)
             case ResourceType.BROKER if name == str(self._broker_id):
@@ -279,24 +290,27 @@ class ConfigsApi:
     @serves(LIST_CONFIG_RESOURCES, "0-1")
     def list_config_resources(
         self, request: ListConfigResourcesRequest, context: RequestContext
-    ) -> ListConfigResourcesResponse:
+    ) -> HandlerResult[ListConfigResourcesResponse]:
         if not _LISTABLE.issuperset(request.resource_types):
             return ListConfigResourcesResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
         types: Collection[int] = (ResourceType.CLIENT_METRICS,)
         if context.api_version >= _FIRST_VERSION_WITH_TYPES:
             types = request.resource_types or _LISTABLE
-        image = self._controller.image
-        resources = [(int(kind), name) for kind, name in image.configs if kind in _LISTED_WHEN_SET]
-        resources += ((int(ResourceType.TOPIC), name) for name in image.topic_ids)
-        for broker in live_brokers(image, context.listener):
-            resources += ((kind, str(broker.node_id)) for kind in (int(ResourceType.BROKER), BROKER_LOGGER))
-        return ListConfigResourcesResponse(
-            config_resources=[
-                ConfigResource(resource_name=name, resource_type=kind)
-                for kind, name in sorted(resources)
-                if kind in types
-            ]
-        )
+        return in_turns(_list_resources(self._controller.image, frozenset(types), context.listener))
+
+
+def _list_resources(image: MetadataImage, types: Collection[int], listener: str) -> Steps[ListConfigResourcesResponse]:
+    resources = yield from collect(
+        (int(kind), name) if kind in _LISTED_WHEN_SET else None for kind, name in image.configs
+    )
+    resources += zip(repeat(int(ResourceType.TOPIC)), image.topic_ids)
+    for broker in live_brokers(image, listener):
+        resources += ((kind, str(broker.node_id)) for kind in (int(ResourceType.BROKER), BROKER_LOGGER))
+    listed = yield from collect(
+        ConfigResource(resource_name=name, resource_type=kind) if kind in types else None
+        for kind, name in sorted(resources)
+    )
+    return ListConfigResourcesResponse(config_resources=listed)
 
 
 def _describe_entry(entry: ConfigEntry, *, synonyms: bool, documentation: bool) -> DescribeConfigsResourceResult:

@@ -11,10 +11,12 @@ from collections.abc import Iterable
 
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
+from broker.requests.turns import in_turns
 from cluster.metadata.commands import AlterPartitionReassignments, PartitionReassignment
-from cluster.metadata.image import PartitionImage, TopicImage
+from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.results import CommandFailed
+from cluster.steps import Budget, Steps, collect
 from cluster.wire.messages.cluster_admin import (
     ALTER_PARTITION_REASSIGNMENTS,
     LIST_PARTITION_REASSIGNMENTS,
@@ -73,35 +75,41 @@ class ReassignmentsApi:
     @serves(LIST_PARTITION_REASSIGNMENTS, "0")
     def list_partition_reassignments(
         self, request: ListPartitionReassignmentsRequest, context: RequestContext
-    ) -> ListPartitionReassignmentsResponse:
-        image = self._controller.image
-        requested: dict[str, Iterable[int] | None] = dict.fromkeys(sorted(image.topic_ids))
-        if request.topics is not None:
-            requested = {topic.name: topic.partition_indexes for topic in request.topics}
-        listed = []
-        for name, numbers in requested.items():
-            topic = image.topic(name)
-            ongoing = [] if topic is None else _ongoing_reassignments(topic, numbers)
-            if ongoing:
-                listed.append(OngoingTopicReassignment(name=name, partitions=ongoing))
-        return ListPartitionReassignmentsResponse(topics=listed)
+    ) -> HandlerResult[ListPartitionReassignmentsResponse]:
+        return in_turns(_list_reassignments(self._controller.image, request))
 
 
-def _ongoing_reassignments(topic: TopicImage, numbers: Iterable[int] | None) -> list[OngoingPartitionReassignment]:
-    """Return the reassignments in progress among the partitions `numbers`; None means all partitions."""
-    partitions = topic.partitions
-    existing = range(len(partitions))
-    return [
-        OngoingPartitionReassignment(
-            partition_index=number,
-            replicas=partitions[number].replicas,
-            adding_replicas=partitions[number].adding_replicas,
-            removing_replicas=partitions[number].removing_replicas,
+def _list_reassignments(
+    image: MetadataImage, request: ListPartitionReassignmentsRequest
+) -> Steps[ListPartitionReassignmentsResponse]:
+    requested: dict[str, Iterable[int] | None]
+    if request.topics is None:
+        requested = dict.fromkeys(sorted(image.topic_ids))
+    else:
+        requested = {topic.name: topic.partition_indexes for topic in request.topics}
+    listed, budget = [], Budget()
+    for name, numbers in requested.items():
+        topic = image.topic(name)
+        if topic is None:
+            continue
+        existing = range(len(topic.partitions))
+        ongoing = yield from collect(
+            _ongoing_reassignment(number, topic.partitions[number]) if number in existing else None
+            for number in (existing if numbers is None else numbers)
         )
-        for number in (existing if numbers is None else numbers)
-        if number in existing and _is_reassigning(partitions[number])
-    ]
+        if ongoing:
+            listed.append(OngoingTopicReassignment(name=name, partitions=ongoing))
+        if budget.spend(len(existing)):
+            yield
+    return ListPartitionReassignmentsResponse(topics=listed)
 
 
-def _is_reassigning(partition: PartitionImage) -> bool:
-    return bool(partition.adding_replicas or partition.removing_replicas)
+def _ongoing_reassignment(number: int, partition: PartitionImage) -> OngoingPartitionReassignment | None:
+    if not (partition.adding_replicas or partition.removing_replicas):
+        return None
+    return OngoingPartitionReassignment(
+        partition_index=number,
+        replicas=partition.replicas,
+        adding_replicas=partition.adding_replicas,
+        removing_replicas=partition.removing_replicas,
+    )

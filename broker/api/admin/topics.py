@@ -12,13 +12,14 @@ The response is sent once every live broker has applied the change, so the next 
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import Final
+from functools import partial
+from typing import Any, Final
 
 from broker.api.admin.config_entries import ConfigEntries
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.quotas.mutation_quota import MESSAGE as QUOTA_EXCEEDED
 from broker.quotas.mutation_quota import MutationQuota
-from broker.requests.registry import serves
+from broker.requests.registry import Handle, serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
@@ -32,13 +33,16 @@ from cluster.metadata.commands import (
     NewTopic,
     TopicReference,
 )
+from cluster.metadata.request_limits import PARTITIONS_MAX, TOPICS_MAX
 from cluster.metadata.results import CommandFailed, CreatedTopic
+from cluster.steps import Steps, collect
 from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.topics import (
     CREATE_PARTITIONS,
     CREATE_TOPICS,
     DELETE_TOPICS,
     CreatableTopic,
+    CreatableTopicConfig,
     CreatableTopicConfigs,
     CreatableTopicResult,
     CreatePartitionsAssignment,
@@ -52,12 +56,12 @@ from cluster.wire.messages.topics import (
     DeleteTopicsRequest,
     DeleteTopicsResponse,
 )
+from cluster.wire.schema import Response
 
 _FIRST_CREATE_VERSION_WITH_CONFIGS: Final = 5
 _FIRST_CREATE_VERSION_WITH_QUOTAS: Final = 6
 _FIRST_DELETE_VERSION_WITH_QUOTAS: Final = 5
 _FIRST_PARTITIONS_VERSION_WITH_QUOTAS: Final = 3
-_FIRST_DELETE_VERSION_BY_ID: Final = 6
 _FIRST_DELETE_VERSION_WITH_DISABLED: Final = 3
 
 #: The name and the id of a topic to delete. None and the zero id mean "not given".
@@ -84,6 +88,23 @@ class TopicsApi:
         self._controller = controller
         self._configs = configs
         self._deletion_enabled = deletion_enabled
+
+    def refusal(
+        self, request: CreateTopicsRequest | CreatePartitionsRequest | DeleteTopicsRequest
+    ) -> Steps[Handle | None]:
+        """Check the limits of a request that is served in slices, of which the controller sees only one at a time."""
+        count = len(request.topics) + (len(request.topic_names) if isinstance(request, DeleteTopicsRequest) else 0)
+        if count > TOPICS_MAX:
+            return partial(_refuse, f"{count} topics in one request; at most {TOPICS_MAX} are allowed")
+        partitions = 0
+        if isinstance(request, CreateTopicsRequest):
+            partitions = sum((yield from collect(map(self._requested_partitions, request.topics))))
+        elif isinstance(request, CreatePartitionsRequest):
+            partitions = sum((yield from collect(map(self._added_partitions, request.topics))))
+        if partitions > PARTITIONS_MAX:
+            excess = f"Excessively large number of partitions per request: {partitions}; {PARTITIONS_MAX} are allowed."
+            return partial(_refuse, excess)
+        return None
 
     @serves(CREATE_TOPICS, "2-7")
     async def create_topics(self, request: CreateTopicsRequest, context: RequestContext) -> CreateTopicsResponse:
@@ -123,10 +144,11 @@ class TopicsApi:
             else:
                 created = {topic.name: topic for topic in result.topics}
         with_configs = context.api_version >= _FIRST_CREATE_VERSION_WITH_CONFIGS
+        configs = {topic.name: topic.configs if request.validate_only else () for topic in request.topics}
         return CreateTopicsResponse(
             topics=[
-                self._creation_result(name, created.get(name), failure, request, with_configs)
-                for name in dict.fromkeys(topic.name for topic in request.topics)
+                self._creation_result(name, created.get(name), failure, given, with_configs)
+                for name, given in configs.items()
             ]
         )
 
@@ -135,7 +157,7 @@ class TopicsApi:
         name: str,
         topic: CreatedTopic | None,
         failure: CommandFailed | None,
-        request: CreateTopicsRequest,
+        given: Sequence[CreatableTopicConfig],
         with_configs: bool,
     ) -> CreatableTopicResult:
         if name in INTERNAL_TOPICS:
@@ -154,12 +176,7 @@ class TopicsApi:
             )
         configs: Sequence[CreatableTopicConfigs] = ()
         if with_configs:
-            given = {}
-            if request.validate_only:
-                given = {
-                    config.name: config.value for item in request.topics if item.name == name for config in item.configs
-                }
-            configs = self._effective_configs(name, given)
+            configs = self._effective_configs(name, {config.name: config.value for config in given})
         return CreatableTopicResult(
             name=name,
             topic_id=topic.topic_id,
@@ -187,10 +204,7 @@ class TopicsApi:
 
     @serves(DELETE_TOPICS, "1-6")
     async def delete_topics(self, request: DeleteTopicsRequest, context: RequestContext) -> DeleteTopicsResponse:
-        if context.api_version >= _FIRST_DELETE_VERSION_BY_ID:
-            requested = [(state.name, state.topic_id) for state in request.topics]
-        else:
-            requested = [(name, ZERO_UUID) for name in request.topic_names]
+        requested = _to_delete(request)
         if not self._deletion_enabled:
             supports_error = context.api_version >= _FIRST_DELETE_VERSION_WITH_DISABLED
             code = ErrorCode.TOPIC_DELETION_DISABLED if supports_error else ErrorCode.INVALID_REQUEST
@@ -207,7 +221,8 @@ class TopicsApi:
             ambiguous, ErrorCode.INVALID_REQUEST, "give each topic once, either by name or by id"
         )
         strict = context.api_version >= _FIRST_DELETE_VERSION_WITH_QUOTAS
-        unambiguous = [reference for reference in counts if reference not in ambiguous]
+        rejected = set(ambiguous)
+        unambiguous = [reference for reference in counts if reference not in rejected]
         admitted, throttled = self._quota.split(context, unambiguous, self._partition_count, strict=strict)
         responses += _deletion_errors(throttled, ErrorCode.THROTTLING_QUOTA_EXCEEDED, QUOTA_EXCEEDED)
         if admitted:
@@ -294,6 +309,23 @@ class TopicsApi:
                 for topic in result.topics
             ]
         )
+
+
+def _refuse(message: str, request: Any, _context: RequestContext) -> Response:
+    code = ErrorCode.POLICY_VIOLATION
+    if isinstance(request, DeleteTopicsRequest):
+        return DeleteTopicsResponse(responses=_deletion_errors(_to_delete(request), code, message))
+    errors: list[Any] = [{"name": topic.name, "error_code": code, "error_message": message} for topic in request.topics]
+    if isinstance(request, CreateTopicsRequest):
+        return CreateTopicsResponse(topics=[CreatableTopicResult(**error) for error in errors])
+    return CreatePartitionsResponse(results=[CreatePartitionsTopicResult(**error) for error in errors])
+
+
+def _to_delete(request: DeleteTopicsRequest) -> list[TopicNameOrId]:
+    """Return the topics of either list: `topics` from version 6 on, and `topic_names` before."""
+    return [(state.name, state.topic_id) for state in request.topics] or [
+        (name, ZERO_UUID) for name in request.topic_names
+    ]
 
 
 def _assignments(given: Sequence[CreatePartitionsAssignment] | None) -> tuple[tuple[int, ...], ...]:

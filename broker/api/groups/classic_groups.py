@@ -21,7 +21,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from broker.api.groups.group_description import describe_each, with_requested_fields
-from broker.api.pending_response import PartCollector, PendingResponse, caller_of
+from broker.api.pending_response import PartCollector, PendingResponse, caller_of, list_shards
 from broker.coordinator.effects import Effects, Now, Waiter
 from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
 from broker.coordinator.groups.shard import GroupShard
@@ -154,15 +154,13 @@ class GroupsApi:
     def list_groups(self, request: ListGroupsRequest, context: RequestContext) -> HandlerResult[ListGroupsResponse]:
         states = {state.lower() for state in request.states_filter}
         kinds = {kind.lower() for kind in request.types_filter}
-        partitions = self._groups.partitions
-        pending = PendingResponse[ListGroupsResponse]()
-        collector = PartCollector[ListedPart, ListGroupsResponse](len(partitions), pending, _merge_listings)
-        for index, partition in enumerate(partitions):
-            self._list(partition, collector.part(index, _list_error), states, kinds)
-        return pending.result
-
-    def _list(self, partition: int, waiter: Waiter, states: set[str], kinds: set[str]) -> None:
-        self._groups.query_partition(partition, lambda shard: shard.list_groups(waiter, states, kinds), waiter)
+        return list_shards(
+            self._groups.query_partition,
+            self._groups.partitions,
+            lambda shard, waiter: shard.list_groups(waiter, states, kinds),
+            lambda shard: shard.group_count,
+            _merge_listings,
+        )
 
     @serves(DELETE_GROUPS, "0-2")
     def delete_groups(
@@ -231,10 +229,6 @@ def _describe_error(group_id: str, code: ErrorCode) -> DescribedGroup:
 
 def _delete_error(group_id: str, code: ErrorCode) -> DeletableGroupResult:
     return DeletableGroupResult(group_id=group_id, error_code=code)
-
-
-def _list_error(code: ErrorCode) -> ListedPart:
-    return code
 
 
 def _merge_listings(parts: Sequence[ListedPart]) -> ListGroupsResponse:

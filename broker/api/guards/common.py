@@ -8,17 +8,21 @@ This module has the two common kinds of guard: one permission for a whole reques
 """
 
 from collections import Counter
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from functools import partial
 from typing import Any, Final
 
 from broker.api.guards.access import DENIAL_CODES, AccessControl
 from broker.requests.registry import Handle
 from broker.requests.responses import DeferredResponse, Encoded, HandlerResult, RequestContext
+from broker.requests.turns import as_future, finish, in_turns
 from broker.security.authorizer import CLUSTER, Resource
+from cluster import steps
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.security.acls import AclOperation, AclResourceType
+from cluster.steps import Steps
+from cluster.wire.codec import read_message_in_steps
 from cluster.wire.headers import decode_response
 from cluster.wire.schema import Request, Response, Struct
 
@@ -172,6 +176,33 @@ def map_response(
     if isinstance(result, Coroutine):
         return _await_and_change(result, change, request, version)
     return _apply_change(result, change, request, version)
+
+
+def map_response_in_steps(
+    result: HandlerResult[Any], change: Callable[[Any], Steps[None]], request: Request[Any], version: int
+) -> HandlerResult[Any]:
+    """Like `map_response`, for a response that grows with the cluster."""
+
+    def apply(response: Any) -> Steps[Any]:
+        if isinstance(response, Encoded):
+            response = yield from _decode(response, request.api.response, version)
+        yield from change(response)
+        return response
+
+    async def apply_later(response: Awaitable[Any]) -> Any:
+        return await finish(apply(await response))
+
+    if isinstance(result, DeferredResponse):
+        return apply_later(as_future(result))
+    return apply_later(result) if isinstance(result, Coroutine) else in_turns(apply(result))
+
+
+def _decode(response: Encoded, cls: type[Response], version: int) -> Steps[Response]:
+    # In a flexible version, the body starts with the empty tagged fields of the header.
+    decoding = read_message_in_steps(cls, version, response.body, int(version in cls.flexible), steps.WORK_PER_STEP)
+    while (decoded := next(decoding)) is None:
+        yield
+    return decoded[0]
 
 
 def _apply_change(result: Any, change: Callable[[Any], None], request: Request[Any], version: int) -> Any:

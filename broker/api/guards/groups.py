@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from broker.api.guards.access import AccessControl
-from broker.api.guards.common import map_response, require_on_each, top_level_error
+from broker.api.guards.common import map_response, map_response_in_steps, require_on_each, top_level_error
 from broker.api.operations import GROUP_OPERATIONS
 from broker.requests.registry import Handle
 from broker.requests.responses import HandlerResult, RequestContext
@@ -11,6 +11,7 @@ from broker.security.authorizer import CLUSTER, Resource
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.security.acls import AclOperation, AclResourceType
+from cluster.steps import Steps, collect
 from cluster.wire.messages.consumer_groups import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
@@ -154,13 +155,14 @@ def list_groups(
     if access.subject(context).may(AclOperation.DESCRIBE, CLUSTER):
         return result
 
-    def remove_hidden(response: ListGroupsResponse) -> None:
+    def remove_hidden(response: ListGroupsResponse) -> Steps[None]:
         may = access.subject(context).may
-        response.groups = [
-            item for item in response.groups if may(AclOperation.DESCRIBE, (AclResourceType.GROUP, item.group_id))
-        ]
+        response.groups = yield from collect(
+            item if may(AclOperation.DESCRIBE, (AclResourceType.GROUP, item.group_id)) else None
+            for item in response.groups
+        )
 
-    return map_response(result, remove_hidden, request, context.api_version)
+    return map_response_in_steps(result, remove_hidden, request, context.api_version)
 
 
 def _delete_error(name: str, code: ErrorCode) -> DeletableGroupResult:

@@ -4,7 +4,14 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from broker.api.guards.access import AccessControl
-from broker.api.guards.common import map_response, require, require_on_each, top_level_error, topic
+from broker.api.guards.common import (
+    map_response,
+    map_response_in_steps,
+    require,
+    require_on_each,
+    top_level_error,
+    topic,
+)
 from broker.requests.registry import Handle
 from broker.requests.responses import HandlerResult, RequestContext
 from broker.security.authorizer import CLUSTER, Resource
@@ -12,6 +19,7 @@ from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 from cluster.security.acls import AclOperation, AclResourceType
+from cluster.steps import Steps, collect
 from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.transactions import (
     AddPartitionsToTxnPartitionResult,
@@ -205,12 +213,11 @@ def list_transactions(
 ) -> HandlerResult[Any]:
     """Transactions that the client may not describe are left out."""
 
-    def remove_hidden(response: ListTransactionsResponse) -> None:
+    def remove_hidden(response: ListTransactionsResponse) -> Steps[None]:
         may = access.subject(context).may
-        response.transaction_states = [
-            item
+        response.transaction_states = yield from collect(
+            item if may(AclOperation.DESCRIBE, (AclResourceType.TRANSACTIONAL_ID, item.transactional_id)) else None
             for item in response.transaction_states
-            if may(AclOperation.DESCRIBE, (AclResourceType.TRANSACTIONAL_ID, item.transactional_id))
-        ]
+        )
 
-    return map_response(handle(request, context), remove_hidden, request, context.api_version)
+    return map_response_in_steps(handle(request, context), remove_hidden, request, context.api_version)

@@ -12,7 +12,7 @@ one. Transactional batches are never merged, because they may have to wait for t
 """
 
 from struct import Struct
-from typing import Final
+from typing import Any, Final
 
 from broker.requests.responses import BurstBatches
 from cluster.records.batch import COMPRESSION_MASK, HEADER_SIZE, LOG_OVERHEAD
@@ -21,6 +21,7 @@ from cluster.wire.frames import SIZE_SIZE
 from cluster.wire.headers import encode_response
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 from cluster.wire.primitives import encode_uvarint
+from cluster.wire.schema import Request
 
 #: Merging fewer requests is no faster than serving them one by one.
 REQUESTS_MIN: Final = 3
@@ -40,15 +41,16 @@ _OFFSET_SIZE: Final = 8
 
 
 class Burst:
-    """The data needed to respond to each request of a burst."""
+    """The merged request, and the data needed to respond to each request of a burst. It is a `MergedRequest`."""
 
-    __slots__ = ("correlation_ids", "record_counts", "size")
+    __slots__ = ("_correlation_ids", "_record_counts", "count", "request", "size")
 
-    def __init__(self) -> None:
-        self.correlation_ids: list[int] = []
-        self.record_counts: list[int] = []
-        #: The total size of the requests as received, in bytes.
-        self.size = 0
+    def __init__(self, request: ProduceRequest, size: int, correlation_ids: list[int], record_counts: list[int]):
+        self.request: Request[Any] = request
+        self.size = size
+        self.count = len(correlation_ids)
+        self._correlation_ids = correlation_ids
+        self._record_counts = record_counts
 
     def responses(self, response: ProduceResponse, version: int) -> bytes:
         """Return the encoded responses to all requests, given the `response` to the merged request."""
@@ -63,7 +65,7 @@ class Burst:
         size, before, after = len(first) - SIZE_SIZE, first[_RESPONSE_HEAD_SIZE:at], first[at + _OFFSET_SIZE :]
         pack = Struct(f">ii{len(before)}sq{len(after)}s").pack
         encoded = []
-        for correlation_id, count in zip(self.correlation_ids, self.record_counts, strict=True):
+        for correlation_id, count in zip(self._correlation_ids, self._record_counts, strict=True):
             encoded.append(pack(size, correlation_id, before, offset, after))
             if offset >= 0:
                 offset += count
@@ -72,8 +74,8 @@ class Burst:
 
 def find_burst(
     received: memoryview, first: ProduceRequest, version: int, body_offset: int, size_max: int, requests_max: int
-) -> tuple[Burst, ProduceRequest] | None:
-    """Return the burst at the start of `received` and the merged request, or None if there is no burst.
+) -> Burst | None:
+    """Return the burst at the start of `received`, or None if there is none.
 
     `first` is the first request in `received`; its body starts at `body_offset`. `size_max` limits each request's size.
     """
@@ -98,7 +100,8 @@ def find_burst(
         # The request has unknown tagged fields or trailing bytes, so its batch is not at the expected position.
         return None
     data = bytes(received)
-    burst = Burst()
+    correlation_ids: list[int] = []
+    record_counts: list[int] = []
     batches: list[bytes] = []
     position = 0
     while len(batches) < requests_max and data.startswith(shared, position + _HEAD_SIZE):
@@ -114,17 +117,17 @@ def find_burst(
         if not count or data[length_at:batch_at] != _length_field(len(batch), flexible) or data[batch_end:end] != tail:
             break
         batches.append(batch)
-        burst.correlation_ids.append(correlation_id)
-        burst.record_counts.append(count)
+        correlation_ids.append(correlation_id)
+        record_counts.append(count)
         position = end
     if len(batches) < REQUESTS_MIN:
         return None
-    burst.size = position
     merged = BurstBatches(b"".join(batches))
     merged.request_count = len(batches)
     partition = PartitionProduceData(index=topic.partition_data[0].index, records=merged)
     topics = [TopicProduceData(name=topic.name, topic_id=topic.topic_id, partition_data=[partition])]
-    return burst, ProduceRequest(acks=first.acks, timeout_ms=first.timeout_ms, topic_data=topics)
+    request = ProduceRequest(acks=first.acks, timeout_ms=first.timeout_ms, topic_data=topics)
+    return Burst(request, position, correlation_ids, record_counts)
 
 
 def _enough_requests_share(received: memoryview, shared: bytes) -> bool:

@@ -10,7 +10,8 @@ from typing import Final
 
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
+from broker.requests.turns import in_turns
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import CreateAcls, DeleteAcls
 from cluster.metadata.results import CommandFailed, Outcome
@@ -24,6 +25,7 @@ from cluster.security.acls import (
     pattern_of,
 )
 from cluster.security.hosts import range_error
+from cluster.steps import Budget, Steps, collect, sort
 from cluster.wire.messages.acls import (
     CREATE_ACLS,
     DELETE_ACLS,
@@ -56,32 +58,15 @@ class AclsApi:
         self._enabled = enabled
 
     @serves(DESCRIBE_ACLS, "1-3")
-    def describe_acls(self, request: DescribeAclsRequest, context: RequestContext) -> DescribeAclsResponse:
+    def describe_acls(
+        self, request: DescribeAclsRequest, context: RequestContext
+    ) -> HandlerResult[DescribeAclsResponse]:
         if not self._enabled:
             return DescribeAclsResponse(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED)
         requested = _filter(request)
         if isinstance(requested, str):
             return DescribeAclsResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=requested)
-        found = sorted(acl for acl in self._controller.image.acls if requested.matches(acl))
-        return DescribeAclsResponse(
-            resources=[
-                DescribeAclsResource(
-                    resource_type=resource_type,
-                    resource_name=name,
-                    pattern_type=pattern_type,
-                    acls=[
-                        AclDescription(
-                            principal=acl.principal,
-                            host=acl.host,
-                            operation=acl.operation,
-                            permission_type=acl.permission,
-                        )
-                        for acl in acls
-                    ],
-                )
-                for (resource_type, name, pattern_type), acls in groupby(found, key=pattern_of)
-            ]
-        )
+        return in_turns(_describe(self._controller.image.acls, requested))
 
     @serves(CREATE_ACLS, "1-3")
     async def create_acls(self, request: CreateAclsRequest, context: RequestContext) -> CreateAclsResponse:
@@ -149,6 +134,26 @@ def _acl(creation: AclCreation) -> Acl | str:
         )
     except ValueError as error:
         return f"unknown value: {error}"
+
+
+def _describe(acls: Iterable[Acl], requested: AclFilter) -> Steps[DescribeAclsResponse]:
+    found = yield from collect(acl if requested.matches(acl) else None for acl in acls)
+    resources, budget = [], Budget()
+    for (resource_type, name, pattern_type), same in groupby((yield from sort(found)), key=pattern_of):
+        descriptions = yield from collect(
+            AclDescription(
+                principal=acl.principal, host=acl.host, operation=acl.operation, permission_type=acl.permission
+            )
+            for acl in same
+        )
+        resources.append(
+            DescribeAclsResource(
+                resource_type=resource_type, resource_name=name, pattern_type=pattern_type, acls=descriptions
+            )
+        )
+        if budget.spend(len(descriptions)):
+            yield
+    return DescribeAclsResponse(resources=resources)
 
 
 def _filter(request: DescribeAclsRequest | DeleteAclsFilter) -> AclFilter | str:

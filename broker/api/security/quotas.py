@@ -4,11 +4,13 @@ from typing import Final
 
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
+from broker.requests.turns import in_turns
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import AlterClientQuotas, QuotaChange, QuotaChanges
 from cluster.metadata.results import CommandFailed, Outcome
 from cluster.security import quotas
+from cluster.steps import Steps, collect, sort
 from cluster.wire.messages.quotas import (
     ALTER_CLIENT_QUOTAS,
     DESCRIBE_CLIENT_QUOTAS,
@@ -36,21 +38,32 @@ class QuotasApi:
     @serves(DESCRIBE_CLIENT_QUOTAS, "0-1")
     def describe_client_quotas(
         self, request: DescribeClientQuotasRequest, context: RequestContext
-    ) -> DescribeClientQuotasResponse:
+    ) -> HandlerResult[DescribeClientQuotasResponse]:
         """With `strict`, match only entities that have no components besides those in the filter."""
         try:
             requested = _parse_filter(request)
         except KafkaError as error:
             return DescribeClientQuotasResponse(error_code=error.code, error_message=error.message, entries=None)
-        found = [
-            QuotaEntry(
-                entity=_entity_to_wire(entity),
-                values=[QuotaValue(key=key, value=limits[key]) for key in sorted(limits)],
+        quotas = self._controller.image.client_quotas
+
+        def describe() -> Steps[DescribeClientQuotasResponse]:
+            found = yield from collect(
+                entity
+                if _matches(requested, entity) and (not request.strict or len(entity.parts) == len(requested))
+                else None
+                for entity in quotas
             )
-            for entity, limits in sorted(self._controller.image.client_quotas.items(), key=lambda item: item[0].parts)
-            if _matches(requested, entity) and (not request.strict or len(entity.parts) == len(requested))
-        ]
-        return DescribeClientQuotasResponse(entries=found)
+            found = yield from sort(found, key=lambda entity: entity.parts)
+            entries = yield from collect(
+                QuotaEntry(
+                    entity=_entity_to_wire(entity),
+                    values=[QuotaValue(key=key, value=value) for key, value in sorted(quotas[entity].items())],
+                )
+                for entity in found
+            )
+            return DescribeClientQuotasResponse(entries=entries)
+
+        return in_turns(describe())
 
     @serves(ALTER_CLIENT_QUOTAS, "0-1")
     async def alter_client_quotas(

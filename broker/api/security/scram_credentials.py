@@ -5,15 +5,18 @@ enough to log in.
 """
 
 from collections import Counter
+from operator import itemgetter
 from typing import Final
 
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
+from broker.requests.turns import in_turns
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import AlterScramCredentials, UserCredential
 from cluster.metadata.results import CommandFailed, Outcome
 from cluster.security.scram import ScramMechanism, credential
+from cluster.steps import Steps, collect
 from cluster.wire.messages.scram import (
     ALTER_USER_SCRAM_CREDENTIALS,
     DESCRIBE_USER_SCRAM_CREDENTIALS,
@@ -39,16 +42,23 @@ class ScramCredentialsApi:
     @serves(DESCRIBE_USER_SCRAM_CREDENTIALS, "0")
     def describe_credentials(
         self, request: DescribeUserScramCredentialsRequest, context: RequestContext
-    ) -> DescribeUserScramCredentialsResponse:
+    ) -> HandlerResult[DescribeUserScramCredentialsResponse]:
         """An empty list of names means all users."""
-        infos: dict[str, list[CredentialInfo]] = {}
         credentials = self._controller.image.scram_credentials
-        for user, mechanism in sorted(credentials):
-            info = CredentialInfo(mechanism=mechanism, iterations=credentials[user, mechanism].iterations)
-            infos.setdefault(user, []).append(info)
-        requested_counts = Counter(user.name for user in request.users or ())
-        results = [_describe_user(name, infos.get(name), requested_counts[name]) for name in requested_counts or infos]
-        return DescribeUserScramCredentialsResponse(results=results)
+
+        def infos(user: str) -> list[CredentialInfo]:
+            found = ((mechanism, credentials.get((user, mechanism))) for mechanism in sorted(ScramMechanism))
+            return [
+                CredentialInfo(mechanism=mechanism, iterations=each.iterations) for mechanism, each in found if each
+            ]
+
+        def describe() -> Steps[DescribeUserScramCredentialsResponse]:
+            counts = Counter(user.name for user in request.users or ())
+            names = counts or sorted(set(map(itemgetter(0), credentials)))
+            results = yield from collect(_describe_user(name, infos(name) or None, counts[name]) for name in names)
+            return DescribeUserScramCredentialsResponse(results=results)
+
+        return in_turns(describe())
 
     @serves(ALTER_USER_SCRAM_CREDENTIALS, "0")
     async def alter_credentials(

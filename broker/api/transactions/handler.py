@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol
 
-from broker.api.pending_response import PartCollector, PendingResponse
+from broker.api.pending_response import PartCollector, PendingResponse, list_shards
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.consumer.subscriptions import compile_pattern
 from broker.coordinator.open_transactions import Producer
@@ -210,18 +210,12 @@ class TransactionsApi:
             list_filter = _Filter(request, self._clock.wall_ms())
         except KafkaError as error:
             return ListTransactionsResponse(error_code=error.code)
-        partitions = self._transactions.partitions
-        pending = PendingResponse[ListTransactionsResponse]()
-        collector = PartCollector[_ListedPart, ListTransactionsResponse](
-            len(partitions), pending, partial(_merge_listings, list_filter.unknown_states)
-        )
-        for index, partition in enumerate(partitions):
-            self._list(partition, list_filter, collector.part(index, lambda code: code))
-        return pending.result
-
-    def _list(self, partition: int, list_filter: "_Filter", waiter: Waiter) -> None:
-        self._transactions.query_partition(
-            partition, lambda shard: shard.list_transactions(list_filter, waiter), waiter
+        return list_shards(
+            self._transactions.query_partition,
+            self._transactions.partitions,
+            lambda shard, waiter: shard.list_transactions(list_filter, waiter),
+            lambda shard: shard.transaction_count,
+            partial(_merge_listings, list_filter.unknown_states),
         )
 
 

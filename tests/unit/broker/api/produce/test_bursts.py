@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from broker.api.produce.bursts import find_burst
 from broker.log.config import CleanupPolicy, LogConfig
 from cluster.errors import ErrorCode
 from cluster.records.batch import TimestampType, iterate_batches
@@ -17,6 +18,7 @@ from cluster.records.compression import CompressionType
 from cluster.records.record import NewRecord, build_batch
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.security.quotas import QuotaEntity, QuotaPart
+from cluster.wire.codec import decode_message
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.produce import (
     PRODUCE,
@@ -25,6 +27,7 @@ from cluster.wire.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
+from cluster.wire.requests import decode_request_header
 from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
 from tests.unit.broker.api.rig import WALL_MS, Broker, batch, cluster_image, commit, partition_image, topic_id, turn
 from tests.unit.broker.network.wire_rig import LIMITS, Client, frames, on_loop, sent
@@ -63,6 +66,7 @@ class Leader:
         )
         self.partitions = [broker.replicas.add("t", number, config) for number in (0, 1)]
         self.client = Client(limits, table=broker.table)
+        self.clock = broker.clock
         self.appends = 0
         self.partitions[0].watchers[self] = None
 
@@ -321,6 +325,45 @@ async def test_bursts_are_equivalent_for_every_pair_of_log_configs():
         for values in product(LOG_SETTINGS[one][1:], LOG_SETTINGS[other][1:]):
             config = LogConfig(**dict(zip((one, other), values, strict=True)))
             assert await outcome((requests[0], b"".join(requests[1:])), config) == await outcome(requests, config)
+
+
+@pytest.mark.parametrize("acks", [-1, 1])
+@pytest.mark.parametrize("is_synced", [False, True])
+@pytest.mark.parametrize("delay_ms", [0, 1, 999, 1000, 5000])
+@on_loop
+async def test_a_burst_waits_for_followers_and_the_disk_exactly_as_long_as_its_requests(
+    tmp_path, acks, is_synced, delay_ms
+):
+    async def responses_over_time(name, pieces):
+        leader = Leader(tmp_path / name, LogConfig(flush_messages=1) if is_synced else None)
+        partition, clock = leader.partitions[0], leader.clock
+        partition.on_config(replace(partition.config, group_commit=is_synced, replica_lag_time_max_ms=60_000))
+        for piece in pieces:
+            leader.client.send(piece)
+        clock.advance(delay_ms)
+        partition.on_tick(clock.now_ms())
+        await turn()
+        early = results(leader.client)
+        partition.log.mark_flushed(partition.log.flush_plan())
+        partition.on_durable()
+        await leader.commit()
+        return leader.appends, early, results(leader.client)
+
+    appends, early, late = await responses_over_time("together", [b"".join(five(acks=acks))])
+    assert (appends, (5, early, late)) == (1, await responses_over_time("alone", five(acks=acks)))
+    has_timed_out = delay_ms >= 1000 and (acks == -1 or is_synced)
+    assert {code for code, _ in late} == {ErrorCode.REQUEST_TIMED_OUT if has_timed_out else ErrorCode.NONE}
+
+
+@pytest.mark.parametrize("version", PRODUCE.versions)
+def test_the_merged_request_differs_from_the_first_only_in_its_records(version):
+    received = memoryview(b"".join(five(version=version)))
+    frame = received[4 : len(five(version=version)[0])]
+    body_offset = decode_request_header(frame)[-1]
+    first = decode_message(ProduceRequest, version, frame, body_offset)
+    merged = find_burst(received, first, version, body_offset, 1 << 20, 100).request
+    merged.topic_data[0].partition_data[0].records = first.topic_data[0].partition_data[0].records
+    assert merged == first
 
 
 @on_loop
