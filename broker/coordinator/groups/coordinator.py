@@ -31,4 +31,5 @@ def group_coordinator(
         context=context,
         make_shard=lambda: GroupShard(context),
         commit_timeout_ms=commit_timeout_ms,
+        shard_size=lambda shard: shard.group_count + shard.offset_count,
     )

@@ -26,5 +26,6 @@ def transaction_coordinator(
         spawner=spawner,
         context=context,
         make_shard=lambda: TransactionShard(context),
+        shard_size=lambda shard: shard.transaction_count,
         commit_timeout_ms=_COMMIT_TIMEOUT_MS,
     )

@@ -6,8 +6,10 @@ changed. Source: KIP-848 (server-side assignors).
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cache
 from heapq import heapify, heappop, heappush, heapreplace
+from itertools import chain, groupby
 from typing import Final, NamedTuple
 
 from broker.coordinator.groups.consumer.assignments import Assignment
@@ -55,24 +57,19 @@ def assign_range(
     Topics with the same subscribers are split in the same member order, so topics with equal partition counts are
     co-partitioned. Members with an assignment keep their order, and new members come last.
     """
-    subscribers: dict[Uuid, list[str]] = {}
-    for member_id in sorted(members_by_id):
-        for topic_id in members_by_id[member_id].topics:
-            if topic_id in partition_counts:
-                subscribers.setdefault(topic_id, []).append(member_id)
+    subscribers = _subscribers(members_by_id, partition_counts)
     topics_by_subscribers: dict[tuple[str, ...], list[Uuid]] = {}
     for topic_id in sorted(subscribers):
-        topics_by_subscribers.setdefault(tuple(subscribers[topic_id]), []).append(topic_id)
+        topics_by_subscribers.setdefault(subscribers[topic_id], []).append(topic_id)
     result: dict[str, dict[Uuid, tuple[int, ...]]] = {member_id: {} for member_id in members_by_id}
     for members, topic_ids in topics_by_subscribers.items():
-        order = _range_order(members, topic_ids, members_by_id, partition_counts)
+        order = _range_order(members, frozenset(topic_ids), members_by_id, partition_counts)
         for topic_id in topic_ids:
             base_count, extra = divmod(partition_counts[topic_id], len(order))
             start = 0
-            for rank, member_id in enumerate(order):
+            for rank, member_id in enumerate(order[: partition_counts[topic_id]]):
                 end = start + base_count + (rank < extra)
-                if end > start:
-                    result[member_id][topic_id] = tuple(range(start, end))
+                result[member_id][topic_id] = tuple(range(start, end))
                 start = end
     return {member_id: result[member_id] for member_id in members_by_id}
 
@@ -81,9 +78,28 @@ def assign_range(
 ASSIGNORS: Final[Mapping[str, Assignor]] = {"uniform": assign_uniform, "range": assign_range}
 
 
+def _subscribers(
+    members_by_id: Mapping[str, MemberSpec], partition_counts: Mapping[Uuid, int]
+) -> dict[Uuid, tuple[str, ...]]:
+    """Return the sorted subscribers of each existing topic. The work grows with the subscriptions, not the members."""
+    members: dict[frozenset[Uuid], list[str]] = {}
+    for member_id, spec in members_by_id.items():
+        members.setdefault(spec.topics, []).append(member_id)
+    subscriptions: dict[Uuid, list[frozenset[Uuid]]] = {}
+    for topics in members:
+        for topic_id in topics & partition_counts.keys():
+            subscriptions.setdefault(topic_id, []).append(topics)
+
+    @cache
+    def members_of(*some: frozenset[Uuid]) -> tuple[str, ...]:
+        return tuple(sorted(chain.from_iterable(members[topics] for topics in some)))
+
+    return {topic_id: members_of(*some) for topic_id, some in subscriptions.items()}
+
+
 def _range_order(
     members: Iterable[str],
-    topic_ids: list[Uuid],
+    topic_ids: frozenset[Uuid],
     members_by_id: Mapping[str, MemberSpec],
     partition_counts: Mapping[Uuid, int],
 ) -> list[str]:
@@ -94,8 +110,8 @@ def _range_order(
         spec = members_by_id[member_id]
         starts = [
             spec.current[topic_id][0] * scale // partition_counts[topic_id]
-            for topic_id in topic_ids
-            if topic_id in spec.current and partition_counts[topic_id]
+            for topic_id in spec.current
+            if topic_id in topic_ids and partition_counts[topic_id]
         ]
         return min(starts, default=scale << 32), spec.instance_id or member_id, member_id
 
@@ -131,11 +147,7 @@ def _assign_homogeneous(
 
 def _balance(members_by_id: Mapping[str, MemberSpec], partition_counts: Mapping[Uuid, int]) -> dict[str, Assignment]:
     """Assign for mixed subscriptions: keep current partitions, give the rest to the least loaded, then even out."""
-    subscribers: dict[Uuid, list[str]] = {}
-    for member_id in sorted(members_by_id):
-        for topic_id in members_by_id[member_id].topics:
-            if topic_id in partition_counts:
-                subscribers.setdefault(topic_id, []).append(member_id)
+    subscribers = _subscribers(members_by_id, partition_counts)
     holdings: dict[str, dict[Uuid, list[int]]] = {member_id: {} for member_id in members_by_id}
     loads = dict.fromkeys(members_by_id, 0)
     held: set[Partition] = set()
@@ -146,18 +158,20 @@ def _balance(members_by_id: Mapping[str, MemberSpec], partition_counts: Mapping[
             loads[member_id] += 1
     # Assign topics with few subscribers first. Topics with many can then fill the gaps.
     topics = sorted(subscribers, key=lambda topic_id: (len(subscribers[topic_id]), topic_id))
-    for topic_id in topics:
-        lightest = [(loads[member_id], member_id) for member_id in subscribers[topic_id]]
+    runs = [(members, list(run)) for members, run in groupby(topics, key=subscribers.__getitem__)]
+    for members, run in runs:
+        lightest = [(loads[member_id], member_id) for member_id in members]
         heapify(lightest)
-        for partition in range(partition_counts[topic_id]):
-            if (topic_id, partition) not in held:
-                load, member_id = lightest[0]
-                holdings[member_id].setdefault(topic_id, []).append(partition)
-                loads[member_id] = load + 1
-                heapreplace(lightest, (load + 1, member_id))
+        for topic_id in run:
+            for partition in range(partition_counts[topic_id]):
+                if (topic_id, partition) not in held:
+                    load, member_id = lightest[0]
+                    holdings[member_id].setdefault(topic_id, []).append(partition)
+                    loads[member_id] = load + 1
+                    heapreplace(lightest, (load + 1, member_id))
     # Every move lowers the sum of the squared loads, so this terminates before the bound.
     for _ in range(sum(partition_counts.values()) + 1):
-        moves = [_balance_topic(topic_id, subscribers[topic_id], holdings, loads) for topic_id in topics]
+        moves = [_balance_topics(run, members, holdings, loads) for members, run in runs]
         if not any(moves):
             break
     return {
@@ -166,8 +180,21 @@ def _balance(members_by_id: Mapping[str, MemberSpec], partition_counts: Mapping[
     }
 
 
+def _balance_topics(
+    topics: list[Uuid], subscribers: Sequence[str], holdings: dict[str, dict[Uuid, list[int]]], loads: dict[str, int]
+) -> bool:
+    """Balance topics with the same subscribers until their loads are even. Return whether any partition moved."""
+    moved, has_changed = False, True
+    for topic_id in topics:
+        if has_changed and max(map(loads.__getitem__, subscribers)) - min(map(loads.__getitem__, subscribers)) < 2:
+            break
+        has_changed = _balance_topic(topic_id, subscribers, holdings, loads)
+        moved |= has_changed
+    return moved
+
+
 def _balance_topic(
-    topic_id: Uuid, subscribers: list[str], holdings: dict[str, dict[Uuid, list[int]]], loads: dict[str, int]
+    topic_id: Uuid, subscribers: Sequence[str], holdings: dict[str, dict[Uuid, list[int]]], loads: dict[str, int]
 ) -> bool:
     """Move partitions of one topic from more to less loaded subscribers while that helps. Return whether any moved."""
     lightest = [(loads[member_id], member_id) for member_id in subscribers]

@@ -89,6 +89,7 @@ class StreamsGroup:
         self._cached_layout: _CachedLayout | None = None
         #: The endpoints, with the state's version and the metadata hash that they were computed for.
         self._cached_endpoints: tuple[tuple[int, int], views.Endpoints] | None = None
+        self._endpoint_cache = views.EndpointCache()
 
     # State.
 
@@ -437,7 +438,7 @@ class StreamsGroup:
         cached = self._layout()
         version = (self.stored.version, cached.metadata_hash)
         if self._cached_endpoints is None or self._cached_endpoints[0] != version:
-            self._cached_endpoints = (version, views.endpoints_of(self.stored, cached.layout))
+            self._cached_endpoints = (version, self._endpoint_cache.endpoints(self.stored, cached.layout))
         return self._cached_endpoints[1]
 
     def _statuses(self, member_id: str, delay: str | None) -> list[Status]:

@@ -2,7 +2,7 @@
 
 import zlib
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from broker.coordinator.groups.streams.state import StreamsGroupState
@@ -28,10 +28,40 @@ class Endpoints(NamedTuple):
     entries: list[EndpointToPartitions]
 
 
-def endpoints_of(state: StreamsGroupState, layout: Layout) -> Endpoints:
-    subtopologies = state.topology.subtopologies if state.topology else ()
-    inputs = {each.subtopology_id: inputs_of(each) for each in subtopologies}
+class EndpointCache:
+    """Computes the endpoints of one group. Most changes concern one member, so the other endpoints are reused."""
 
+    def __init__(self) -> None:
+        self._layout: Layout | None = None
+        #: For each endpoint: the tasks of its members, its entry, and that entry as text.
+        self._entries: dict[tuple[str, int], tuple[list[Tasks], EndpointToPartitions, str]] = {}
+
+    def endpoints(self, state: StreamsGroupState, layout: Layout) -> Endpoints:
+        known = self._entries if layout is self._layout else {}
+        self._layout, self._entries = layout, {}
+        # Differs from Kafka, which sends an entry for each member: Kafka Streams keeps only the last entry of an
+        # endpoint, and would not find the partitions of the other threads of that instance.
+        assigned: dict[tuple[str, int], list[Tasks]] = defaultdict(list)
+        for member_id, member in state.members.items():
+            if (endpoint := member.user_endpoint) is not None:
+                assigned[endpoint.host, endpoint.port].append(state.assignment_of(member_id).assigned)
+        subtopologies = state.topology.subtopologies if state.topology else ()
+        inputs = {each.subtopology_id: inputs_of(each) for each in subtopologies}
+        for address, tasks in sorted(assigned.items()):
+            cached = known.get(address)
+            if cached is None or cached[0] != tasks:
+                entry = _endpoint_entry(address, tasks, inputs, layout)
+                cached = tasks, entry, repr(entry)
+            self._entries[address] = cached
+        entries = [entry for _, entry, _ in self._entries.values()]
+        text = f"[{', '.join(text for _, _, text in self._entries.values())}]"
+        # Members start with epoch 0, which stands for no endpoints.
+        return Endpoints(zlib.crc32(text.encode()) % (2**31 - 1) + 1 if entries else 0, entries)
+
+
+def _endpoint_entry(
+    address: tuple[str, int], of_members: list[Tasks], inputs: Mapping[str, Iterable[str]], layout: Layout
+) -> EndpointToPartitions:
     def partitions(tasks: Iterable[Task]) -> list[EndpointTopic]:
         by_topic: dict[str, list[int]] = defaultdict(list)
         for task in sorted(tasks):
@@ -40,22 +70,11 @@ def endpoints_of(state: StreamsGroupState, layout: Layout) -> Endpoints:
                     by_topic[topic].append(task.partition)
         return [EndpointTopic(topic=topic, partitions=numbers) for topic, numbers in by_topic.items()]
 
-    # Differs from Kafka, which sends an entry for each member: Kafka Streams keeps only the last entry of an endpoint,
-    # and would not find the partitions of the other threads of that instance.
-    assigned: dict[tuple[str, int], list[Tasks]] = defaultdict(list)
-    for member_id, member in state.members.items():
-        if (endpoint := member.user_endpoint) is not None:
-            assigned[endpoint.host, endpoint.port].append(state.assignment_of(member_id).assigned)
-    entries = [
-        EndpointToPartitions(
-            user_endpoint=UserEndpoint(host=host, port=port),
-            active_partitions=partitions({task for tasks in of_members for task in tasks.active}),
-            standby_partitions=partitions({task for tasks in of_members for task in tasks.standby}),
-        )
-        for (host, port), of_members in sorted(assigned.items())
-    ]
-    # Members start with epoch 0, which stands for no endpoints.
-    return Endpoints(zlib.crc32(repr(entries).encode()) % (2**31 - 1) + 1 if entries else 0, entries)
+    return EndpointToPartitions(
+        user_endpoint=UserEndpoint(host=address[0], port=address[1]),
+        active_partitions=partitions({task for tasks in of_members for task in tasks.active}),
+        standby_partitions=partitions({task for tasks in of_members for task in tasks.standby}),
+    )
 
 
 def describe(state: StreamsGroupState, layout: Layout, group_state: str) -> DescribedStreamsGroup:
