@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from cluster.metrics import Metric
 from cluster.seams import Spawner
+from cluster.steps import Budget
 
 log = logging.getLogger(__name__)
 
@@ -102,13 +103,23 @@ async def _respond(connection: socket.socket, reporter: Reporter, request: Reque
         if not _send_receipt(connection):
             return
         try:
-            response = json.dumps(await reporter(request)).encode()
+            response = await _encode(await reporter(request))
         except Exception:
             # Reporting changes no state, so its failure is no reason to stop the role.
             log.exception("the monitor's request for %s failed", request)
             return
         with suppress(OSError):
             await asyncio.get_running_loop().sock_sendall(connection, response)
+
+
+async def _encode(report: Report) -> bytes:
+    """Return the report as JSON. The role serves its clients between large metrics."""
+    metrics, budget = [], Budget()
+    for metric in report.metrics:
+        metrics.append(json.dumps(metric))
+        if budget.spend(len(metric.series)):
+            await asyncio.sleep(0)
+    return f"[{report.pid}, {json.dumps(report.why_not_ready)}, [{', '.join(metrics)}]]".encode()
 
 
 def _send_receipt(connection: socket.socket) -> bool:

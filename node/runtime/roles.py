@@ -13,6 +13,7 @@ import signal
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
+from itertools import chain
 from typing import Any, Protocol
 
 import uvloop
@@ -36,6 +37,7 @@ from cluster.net.grpc_net import GrpcNet
 from cluster.net.loop_net import LoopNet
 from cluster.net.port import Port
 from cluster.seams import Net
+from cluster.steps import Budget
 from cluster.storage import FULL
 from controller.kafka_clients import KafkaClientRefusal
 from controller.raft import transport
@@ -46,6 +48,7 @@ from node.runtime.logs import set_up_logging
 from node.runtime.node_auth import NodeAuth
 from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, EXIT_RESTART
 from node.runtime.readiness_file import report_readiness
+from node.runtime.stall_watch import StallWatch
 
 log = logging.getLogger(__name__)
 
@@ -86,7 +89,7 @@ class Server(Protocol):
 def run_controller(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: Channel | None = None) -> int:
     """Run this node's controller until SIGTERM and return the exit code."""
 
-    def build() -> Server:
+    def build(stalls: StallWatch) -> Server:
         # The broker writes its cluster id to the directory only after the cluster has been bootstrapped.
         data_owner = check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
         spawner = TaskSpawner(_fail_stop)
@@ -104,7 +107,7 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None = None, chann
         if data_owner is None and not config.is_broker:
             spawner.spawn(_claim_directory(config, server), "meta-properties")
         if channel is not None:
-            channel.serve(partial(_report, config, server), spawner)
+            channel.serve(partial(_report, config, server, stalls), spawner)
         return server
 
     return _run("controller", config, build)
@@ -120,7 +123,7 @@ async def _claim_directory(config: NodeConfig, server: ControllerServer) -> None
 def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: Channel | None = None) -> int:
     """Run this node's broker until SIGTERM and return the exit code."""
 
-    def build() -> Server:
+    def build(stalls: StallWatch) -> Server:
         spawner = TaskSpawner(_fail_stop)
         net, auth = _build_net("broker", config, spawner)
         server = BrokerServer(
@@ -143,7 +146,7 @@ def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: 
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
             spawner.spawn(report_readiness(readiness_file, server.why_not_ready), "readiness")
         if channel is not None:
-            channel.serve(partial(_report, config, server), spawner)
+            channel.serve(partial(_report, config, server, stalls), spawner)
         return server
 
     return _run("broker", config, build)
@@ -162,13 +165,20 @@ def run_monitor(config: NodeConfig, channels: Mapping[str, Channel]) -> int:
     return EXIT_REFUSED
 
 
-async def _report(config: NodeConfig, server: BrokerServer | ControllerServer, request: Request) -> Report:
+async def _report(
+    config: NodeConfig, server: BrokerServer | ControllerServer, stalls: StallWatch, request: Request
+) -> Report:
     """Respond to a request of the monitor."""
-    metrics: Iterable[Metric] = ()
+    lazy: Iterable[Metric] = ()
     if request is Request.METRICS:
-        metrics = server.metrics()
+        lazy = chain(server.metrics(), stalls.metrics())
     elif request is Request.CLUSTER_METRICS and isinstance(server, BrokerServer):
-        metrics = await server.cluster_metrics()
+        lazy = await server.cluster_metrics()
+    metrics, budget = [], Budget()
+    for metric in lazy:
+        metrics.append(metric)
+        if budget.spend(len(metric.series)):
+            await asyncio.sleep(0)
     series_max = config.properties.integer("blumfeld.metrics.series.max")
     return Report(os.getpid(), server.why_not_ready(), limit_series(metrics, series_max))
 
@@ -207,13 +217,14 @@ def _build_net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[Loo
     return LoopNet(name, _STREAMS, GrpcNet(name), auth), auth
 
 
-def _run(role: str, config: NodeConfig, build: Callable[[], Server]) -> int:
+def _run(role: str, config: NodeConfig, build: Callable[[StallWatch], Server]) -> int:
     name = f"{role}-{config.node_id}"
     set_up_logging(name, config)
     _set_up_memory()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         runner.get_loop().set_exception_handler(_on_loop_exception)
-        return runner.run(_serve(name, build))
+        stalls = StallWatch(role)
+        return runner.run(_serve(name, partial(build, stalls), stalls.start))
 
 
 def _set_up_memory() -> None:
@@ -225,7 +236,7 @@ def _set_up_memory() -> None:
         mallopt(_M_MMAP_THRESHOLD, MALLOC_RETAINED_BYTES_MAX // 2)
 
 
-async def _serve(name: str, build: Callable[[], Server]) -> int:
+async def _serve(name: str, build: Callable[[], Server], on_up: Callable[[], None] = lambda: None) -> int:
     stop = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
     # Ctrl-C and hangups reach the whole process group. Ignore them, as the supervisor stops the roles in order.
@@ -239,6 +250,7 @@ async def _serve(name: str, build: Callable[[], Server]) -> int:
         return EXIT_DISK_FULL if _is_full_disk(error) else EXIT_REFUSED
     if started:
         log.info("%s is up", name)
+        on_up()
         await stop.wait()
     try:
         await server.stop()

@@ -108,7 +108,7 @@ class Role:
     async def stop(self):
         pass
 
-sys.exit(roles._run("broker", node_config(BrokerProperties.of({})), Role))
+sys.exit(roles._run("broker", node_config(BrokerProperties.of({})), lambda _: Role()))
 """
 
 
