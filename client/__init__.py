@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from client.errors import ClientError as ClientError
     from client.errors import FatalError as FatalError
     from client.offsets import OffsetAndMetadata as OffsetAndMetadata
-    from client.producer.producer import Delivery as Delivery
+    from client.producer.delivery import Delivery as Delivery
+    from client.producer.delivery import RecordMetadata as RecordMetadata
     from client.producer.producer import Producer as Producer
-    from client.producer.producer import RecordMetadata as RecordMetadata
     from client.share.consumer import ShareConsumer as ShareConsumer
     from client.share.record import ShareRecord as ShareRecord
     from cluster.config.values import ConfigError as ConfigError
@@ -57,7 +57,7 @@ _EXPORTS = {
     "ConfigError": "config",
     "Consumer": "consumer.consumer",
     "ConsumerRecord": "consumer.record_reader",
-    "Delivery": "producer.producer",
+    "Delivery": "producer.delivery",
     "ErrorCode": "errors",
     "FatalError": "errors",
     "KafkaError": "errors",
@@ -68,7 +68,7 @@ _EXPORTS = {
     "Permission": "admin.acls",
     "Producer": "producer.producer",
     "RebalanceListener": "consumer.subscription",
-    "RecordMetadata": "producer.producer",
+    "RecordMetadata": "producer.delivery",
     "ScramMechanism": "admin.users",
     "ShareConsumer": "share.consumer",
     "ShareRecord": "share.record",

@@ -1,0 +1,92 @@
+"""The outcome of sending records: of one record, and in total."""
+
+import asyncio
+from collections.abc import Callable, Generator
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from cluster.await_shared import await_shared
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+
+NO_OFFSET: Final = -1
+
+
+class RecordMetadata(NamedTuple):
+    """The location of a written record. `offset` is -1 with acks=0, or if the broker reported a retry as a
+    duplicate.
+    """
+
+    topic: str
+    partition: int
+    offset: int
+    #: Milliseconds since the Unix epoch. Set by the broker if the topic uses LogAppendTime.
+    timestamp: int
+
+
+@dataclass(slots=True)
+class Counters:
+    """Record counts since the producer was created. A record is pending until it is acknowledged or fails."""
+
+    pending: int = 0
+    acknowledged: int = 0
+    failed: int = 0
+    #: The error of the first failed record.
+    first_error: KafkaError | None = None
+
+
+#: A delivery callback. It receives either the record's metadata or its error.
+OnDelivery = Callable[[RecordMetadata | None, KafkaError | None], None]
+
+
+class BatchAck(NamedTuple):
+    """The leader's acknowledgement of a batch."""
+
+    base_offset: int
+    log_append_time: int
+
+
+class Delivery:
+    """The pending result of sending one record. Await it to get the RecordMetadata.
+
+    Awaiting raises the record's error. If the delivery is never awaited, a failure only shows in `Producer.counters`.
+    """
+
+    __slots__ = ("_outcome", "_partition", "_record_index", "_timestamp")
+
+    def __init__(
+        self, outcome: "asyncio.Future[BatchAck]", partition: TopicPartition, place: int, timestamp: int
+    ) -> None:
+        self._outcome = outcome
+        self._partition = partition
+        self._record_index = place
+        self._timestamp = timestamp
+
+    def done(self) -> bool:
+        return self._outcome.done()
+
+    def add_done_callback(self, callback: OnDelivery) -> None:
+        """Call `callback` when the record is acknowledged or fails. If it already has, the call is scheduled now."""
+        self._outcome.add_done_callback(partial(self._run_callback, callback))
+
+    def __await__(self) -> Generator[Any, None, RecordMetadata]:
+        # The records of a batch share one future. Cancelling one waiter must not cancel it for the others.
+        return self._metadata((yield from await_shared(self._outcome).__await__()))
+
+    def _run_callback(self, callback: OnDelivery, outcome: "asyncio.Future[BatchAck]") -> None:
+        error = outcome.exception()
+        if error is None:
+            callback(self._metadata(outcome.result()), None)
+        else:
+            assert isinstance(error, KafkaError), error
+            callback(None, error)
+
+    def _metadata(self, ack: BatchAck) -> RecordMetadata:
+        offset = ack.base_offset
+        return RecordMetadata(
+            self._partition.topic,
+            self._partition.partition,
+            offset if offset == NO_OFFSET else offset + self._record_index,
+            self._timestamp if ack.log_append_time < 0 else ack.log_append_time,
+        )

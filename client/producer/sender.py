@@ -1,0 +1,487 @@
+"""The producer's sender task: sends ready batches to the partition leaders and completes their deliveries.
+
+`Accumulator` decides when each batch is sent and with which sequence number.
+
+Source: KIP-98 (idempotence), KIP-91 (delivery timeout), KIP-951 (leader hints).
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Final
+
+from client.config import ProducerConfig
+from client.errors import AuthenticationError, ClientError, failure, timed_out
+from client.network.client import Cluster
+from client.network.retry import STALE_METADATA, TRANSIENT, backoff_ms
+from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, ProducerId
+from client.producer.delivery import NO_OFFSET, BatchAck, Counters, Delivery
+from client.producer.transaction_session import TransactionSession
+from client.producer.transactions import (
+    CONCURRENT_TXN_BACKOFF_MS,
+    IMPLICIT_ADD_VERSION,
+    Phase,
+    Transactions,
+)
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import ZERO_UUID, TopicPartition
+from cluster.records.compression import CompressionType
+from cluster.records.record import NewRecord
+from cluster.wire.messages.produce import (
+    PartitionProduceData,
+    PartitionProduceResponse,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceData,
+)
+from cluster.wire.messages.transactions import InitProducerIdRequest
+
+#: The last Produce version that identifies topics by name.
+_VERSION_WITH_NAMES: Final = 12
+#: The last version of Produce that does not add partitions to transactions (KIP-890).
+_VERSION_WITHOUT_IMPLICIT_ADD: Final = 11
+
+
+class Sender:
+    """Buffers the records of one producer until they are acknowledged or fail. Its task starts with the first one."""
+
+    def __init__(self, cluster: Cluster, config: ProducerConfig, transactions: Transactions | None) -> None:
+        self._cluster = cluster
+        self._config = config
+        self._clock = cluster.clock
+        self._accumulator = Accumulator(_accumulator_settings(config))
+        #: Both are None without transactional.id.
+        self._transactions = transactions
+        self.session: TransactionSession | None = None
+        if transactions is not None:
+            self.session = TransactionSession(
+                cluster, transactions, config.transactional_id, lambda: self._accumulator.is_empty, self.wake
+            )
+        self._outcomes: dict[int, asyncio.Future[BatchAck]] = {}
+        self._buffer_waiters: deque[asyncio.Future[None]] = deque()
+        self._in_flight: dict[int, int] = {}
+        self._connecting: dict[int, asyncio.Task[None]] = {}
+        self._not_before_ms: dict[int, int] = {}
+        self._producer_id_task: asyncio.Task[None] | None = None
+        self._wake = asyncio.Event()
+        self._task: asyncio.Task[None] | None = None
+        self._last_error: KafkaError | None = None
+        self.counters = Counters()
+        cluster.subscribe(self.wake)
+
+    @property
+    def trouble(self) -> KafkaError | None:
+        """The latest error that is delaying pending records, or None if there is none."""
+        return None if self._accumulator.is_empty else self._last_error
+
+    def append(self, partition: TopicPartition, record: NewRecord, size_bytes: int) -> tuple[Delivery, bool]:
+        """Queue a record for which there is room. Also return whether it has started or filled a batch."""
+        batch, record_index, is_new, is_full = self._accumulator.append(
+            partition, record, self._clock.now_ms(), size_bytes
+        )
+        self.counters.pending += 1
+        if is_new:
+            self._outcomes[batch.number] = asyncio.get_running_loop().create_future()
+        if is_new or is_full:
+            self._start()
+            self._wake.set()
+        return Delivery(self._outcomes[batch.number], partition, record_index, record.timestamp), is_new or is_full
+
+    def begin_transaction(self, producer: ProducerId) -> None:
+        self._accumulator.begin(producer)
+
+    async def flush(self, timeout_ms: int | None) -> None:
+        """Wait until the records queued so far are acknowledged or have failed. Raises REQUEST_TIMED_OUT."""
+        outcomes = list(self._outcomes.values())
+        if not outcomes:
+            return
+        with self.without_linger():
+            timeout_s = None if timeout_ms is None else timeout_ms / 1000
+            _, pending = await asyncio.wait(outcomes, timeout=timeout_s)
+        if pending:
+            raise timed_out(
+                "flush",
+                f"{self.counters.pending} records are not acknowledged after {timeout_ms} ms",
+                "allow more time",
+            )
+
+    @contextmanager
+    def without_linger(self) -> Iterator[None]:
+        """Send batches without waiting for linger.ms, for the duration of a block."""
+        self._accumulator.flushes += 1
+        self._wake.set()
+        try:
+            yield
+        finally:
+            self._accumulator.flushes -= 1
+
+    async def stop(self) -> None:
+        """End all tasks, and fail the remaining records."""
+        tasks = [task for task in (*self._connecting.values(), self._task, self._producer_id_task) if task is not None]
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+        if self.session is not None:
+            await self.session.stop()
+        self._fail_all(timed_out("producer", "the producer was closed before the broker acknowledged the record"))
+
+    # Buffer space.
+
+    def has_room(self, size_bytes: int) -> bool:
+        """Return whether a record may be appended without `wait_for_room`."""
+        return not self._buffer_waiters and self._accumulator.has_capacity(size_bytes)
+
+    async def wait_for_room(self, size_bytes: int) -> None:
+        """Wait for buffer space. Waiters are served in arrival order."""
+        deadline = self._cluster.deadline(self._config.max_block_ms)
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._buffer_waiters.append(waiter)
+        self._accumulator.has_buffer_waiters = True
+        self._wake.set()
+        try:
+            while self._buffer_waiters[0] is not waiter or not self._accumulator.has_capacity(size_bytes):
+                async with asyncio.timeout(deadline.remaining_ms() / 1000):
+                    await waiter
+                index = self._buffer_waiters.index(waiter)
+                waiter = asyncio.get_running_loop().create_future()
+                self._buffer_waiters[index] = waiter
+        except TimeoutError:
+            raise timed_out(
+                "buffer.memory",
+                f"no buffer space for a record of {size_bytes} bytes within {self._config.max_block_ms} ms",
+                "send more slowly, raise buffer.memory, or check why the brokers do not keep up",
+            ) from None
+        finally:
+            self._buffer_waiters.remove(waiter)
+            self._accumulator.has_buffer_waiters = bool(self._buffer_waiters)
+            self._wake_next_waiter()
+
+    def _wake_next_waiter(self) -> None:
+        if self._buffer_waiters and not self._buffer_waiters[0].done():
+            self._buffer_waiters[0].set_result(None)
+
+    # Sending batches.
+
+    def _start(self) -> None:
+        if self._task is None:
+            self._cluster.start_refresher()
+            self._task = asyncio.get_running_loop().create_task(self._run(), name="producer sender")
+            self._task.add_done_callback(self._on_done)
+
+    def _on_done(self, sender: "asyncio.Task[None]") -> None:
+        if not sender.cancelled() and sender.exception() is not None:
+            self._fail_all(
+                failure(ErrorCode.UNKNOWN_SERVER_ERROR, "producer", f"the sender task failed: {sender.exception()!r}")
+            )
+
+    async def _run(self) -> None:
+        while True:
+            self._wake.clear()
+            now_ms = self._clock.now_ms()
+            for batch in self._accumulator.expire(now_ms):
+                self._fail_and_report(batch, self._expiry_error(batch))
+            if self._transactions is not None:
+                self._fail_uncommittable(self._transactions)
+            self._send_ready(now_ms)
+            event_ms = self._accumulator.next_event_ms(now_ms)
+            try:
+                async with asyncio.timeout(None if event_ms is None else max(0, event_ms - now_ms) / 1000):
+                    await self._wake.wait()
+            except TimeoutError:
+                pass
+
+    def wake(self) -> None:
+        self._wake.set()
+
+    def _send_ready(self, now_ms: int) -> None:
+        if self._accumulator.needs_producer_id:
+            self._request_producer_id()
+            return
+        by_leader: dict[int, list[TopicPartition]] = {}
+        for partition in self._accumulator.ready(now_ms):
+            if self._transactions is not None and not self._transactions.may_send(partition):
+                continue
+            leader = self._cluster.metadata.leader(partition)
+            if leader is None:
+                self._last_error = self._no_leader_error(partition)
+                self._cluster.request_refresh()
+            else:
+                by_leader.setdefault(leader.node_id, []).append(partition)
+        for node_id, partitions in by_leader.items():
+            self._send_to(node_id, partitions, now_ms)
+
+    def _send_to(self, node_id: int, partitions: list[TopicPartition], now_ms: int) -> None:
+        """Send ready batches to one broker, up to the limit of requests in flight."""
+        while self._in_flight.get(node_id, 0) < self._config.max_in_flight_requests_per_connection:
+            connection = self._cluster.ready_connection(node_id)
+            if connection is None or not connection.is_writable:
+                self._start_connecting(node_id, now_ms)
+                return
+            batches = self._accumulator.drain(partitions, self._config.max_request_size, now_ms)
+            if not batches:
+                return
+            timeout_ms = min(
+                self._config.request_timeout_ms,
+                *(self._accumulator.remaining_ms(batch, now_ms) for batch in batches),
+            )
+            request = self._request(batches, timeout_ms)
+            has_ids = all(data.topic_id != ZERO_UUID for data in request.topic_data)
+            version_max = None if has_ids else _VERSION_WITH_NAMES
+            if self._transactions is not None and self._transactions.version < IMPLICIT_ADD_VERSION:
+                version_max = _VERSION_WITHOUT_IMPLICIT_ADD
+            try:
+                if self._config.acks == 0:
+                    connection.send_without_response(request, version_max=version_max)
+                    for batch in batches:
+                        self._acknowledge(batch, BatchAck(NO_OFFSET, -1))
+                    continue
+                future = connection.start(request, timeout_ms=timeout_ms, version_max=version_max)
+            except KafkaError as error:
+                self._on_request_failed(batches, error)
+                return
+            if self._transactions is not None:
+                self._transactions.on_records_sent()
+            self._in_flight[node_id] = self._in_flight.get(node_id, 0) + 1
+            future.add_done_callback(partial(self._on_response, node_id, batches))
+
+    def _request(self, batches: list[Batch], timeout_ms: int) -> ProduceRequest:
+        topics: dict[str, list[PartitionProduceData]] = {}
+        for batch in batches:
+            data = PartitionProduceData(index=batch.partition.partition, records=batch.encoded)
+            topics.setdefault(batch.partition.topic, []).append(data)
+        known = self._cluster.metadata.topics
+        return ProduceRequest(
+            transactional_id=self._config.transactional_id or None,
+            acks=self._config.acks,
+            timeout_ms=timeout_ms,
+            topic_data=[
+                TopicProduceData(name=name, topic_id=known[name].topic_id, partition_data=data)
+                for name, data in topics.items()
+            ],
+        )
+
+    def _start_connecting(self, node_id: int, now_ms: int) -> None:
+        """Start a task that opens the broker's connection or waits for it to become writable, unless in backoff."""
+        if node_id in self._connecting:
+            return
+        not_before_ms = self._not_before_ms.get(node_id, 0)
+        if now_ms < not_before_ms:
+            return
+        task = asyncio.get_running_loop().create_task(self._connect(node_id), name=f"producer to broker {node_id}")
+        self._connecting[node_id] = task
+
+    async def _connect(self, node_id: int) -> None:
+        try:
+            connection = await self._cluster.connection(node_id)
+            await connection.drained()
+        except AuthenticationError as error:
+            self._on_auth_failed(node_id, error)
+            self._back_off(node_id)
+        except KafkaError:
+            # The broker is unreachable, so the leader may have moved. The delivery timeout limits the retries.
+            self._cluster.request_refresh()
+            self._back_off(node_id)
+        finally:
+            self._connecting.pop(node_id, None)
+            self._wake.set()
+
+    def _back_off(self, node_id: int) -> None:
+        """Delay the next connection attempt to a broker."""
+        delay_ms = self._cluster.backoff().next_ms()
+        self._not_before_ms[node_id] = self._clock.now_ms() + round(delay_ms)
+        self._clock.call_later_ms(delay_ms + 1, self.wake)
+
+    def _on_auth_failed(self, node_id: int, error: AuthenticationError) -> None:
+        """Fail the waiting batches for a leader with which authentication failed, as retries would not help."""
+        metadata = self._cluster.metadata
+        affected = [
+            partition
+            for partition in self._accumulator.partitions
+            if (leader := metadata.leader(partition)) is not None and leader.node_id == node_id
+        ]
+        for batch in self._accumulator.drop_waiting(affected):
+            self._fail_and_report(batch, error)
+
+    def _request_producer_id(self) -> None:
+        if self._producer_id_task is None and not self._accumulator.is_empty:
+            self._producer_id_task = asyncio.get_running_loop().create_task(
+                self._obtain_producer_id(), name="producer id"
+            )
+
+    async def _obtain_producer_id(self) -> None:
+        async def attempt() -> ProducerId:
+            connection = await self._cluster.any_connection()
+            request = InitProducerIdRequest(
+                transactional_id=None, transaction_timeout_ms=self._config.transaction_timeout_ms
+            )
+            response = await connection.call(request)
+            if response.error_code != ErrorCode.NONE:
+                raise failure(response.error_code, "producer id")
+            return ProducerId(response.producer_id, response.producer_epoch)
+
+        deadline = self._cluster.deadline(self._config.delivery_timeout_ms)
+        try:
+            self._accumulator.set_producer_id(
+                await self._cluster.retrying(attempt, deadline, TRANSIENT | {ErrorCode.REQUEST_TIMED_OUT})
+            )
+        except KafkaError as error:
+            self._fail_all(error)
+        finally:
+            self._producer_id_task = None
+            self._wake.set()
+
+    # Handling responses.
+
+    def _on_response(self, node_id: int, batches: list[Batch], future: "asyncio.Future[ProduceResponse]") -> None:
+        self._in_flight[node_id] -= 1
+        self._wake.set()
+        if future.cancelled():
+            return
+        error = future.exception()
+        if error is not None:
+            assert isinstance(error, KafkaError), error
+            self._on_request_failed(batches, error)
+            return
+        response = future.result()
+        results = {}
+        for topic in response.responses:
+            name = topic.name or self._cluster.metadata.topic_name(topic.topic_id)
+            for entry in topic.partition_responses:
+                results[name, entry.index] = entry
+        for batch in batches:
+            # If the topic was recreated meanwhile, its old id no longer maps to a name. The batch is then retried.
+            result = results.get((batch.partition.topic, batch.partition.partition))
+            if result is None:
+                self._on_batch_failed(
+                    batch, failure(ErrorCode.UNKNOWN_TOPIC_ID, _subject(batch)), has_leader_hint=False
+                )
+            elif result.error_code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
+                self._acknowledge(batch, BatchAck(result.base_offset, result.log_append_time_ms))
+            else:
+                has_leader_hint = self._cluster.metadata.apply_hint(
+                    batch.partition, result.current_leader, response.node_endpoints
+                )
+                self._on_batch_failed(batch, _batch_error(batch, result), has_leader_hint=has_leader_hint)
+
+    def _on_request_failed(self, batches: list[Batch], error: KafkaError) -> None:
+        """Handle a request that got no response. Its batches may or may not have been written."""
+        for batch in batches:
+            self._on_batch_failed(batch, error, has_leader_hint=False)
+
+    def _on_batch_failed(self, batch: Batch, error: KafkaError, *, has_leader_hint: bool) -> None:
+        now_ms = self._clock.now_ms()
+        if error.code in STALE_METADATA and not has_leader_hint:
+            self._cluster.request_refresh()
+        is_interrupted = (
+            error.code is ErrorCode.REQUEST_TIMED_OUT and self._accumulator.remaining_ms(batch, now_ms) <= 1
+        )
+        if is_interrupted and batch.last_error is not None:
+            # The delivery timeout ended this attempt, so the previous error is the cause.
+            error = self._expiry_error(batch)
+        else:
+            batch.last_error = self._last_error = error
+        delay_ms = 0.0
+        if not has_leader_hint:
+            config, jitter = self._config, self._cluster.rng.random()
+            delay_ms = backoff_ms(max(1, batch.attempts), config.retry_backoff_ms, config.retry_backoff_max_ms, jitter)
+        if error.code is ErrorCode.CONCURRENT_TRANSACTIONS:
+            delay_ms = min(delay_ms, CONCURRENT_TXN_BACKOFF_MS)
+        if not self._accumulator.on_failed(batch, error.code, now_ms, now_ms + round(delay_ms)):
+            self._fail_and_report(batch, error)
+        self._wake.set()
+
+    def _acknowledge(self, batch: Batch, ack: BatchAck) -> None:
+        self._accumulator.on_acknowledged(batch)
+        self._last_error = None
+        outcome = self._outcomes.pop(batch.number, None)
+        if outcome is not None and not outcome.done():
+            outcome.set_result(ack)
+            self.counters.pending -= batch.record_count
+            self.counters.acknowledged += batch.record_count
+        self._wake_next_waiter()
+        self._wake_session_if_drained()
+
+    def _wake_session_if_drained(self) -> None:
+        """Wake the transaction session once no records are pending, as a commit or abort waits for that."""
+        if self.session is not None and self._accumulator.is_empty:
+            self.session.wake()
+
+    def _fail_uncommittable(self, transactions: Transactions) -> None:
+        """Fail the unsent batches of a transaction that cannot commit. After a fatal error, fail all batches."""
+        if transactions.fatal_error is not None:
+            self._fail_all(transactions.fatal_error)
+        elif transactions.abortable_error is not None or transactions.phase is Phase.ABORTING:
+            error = transactions.abortable_error or ClientError(
+                ErrorCode.TRANSACTION_ABORTABLE,
+                "the transaction was aborted before the record was sent",
+                subject=self._config.transactional_id,
+            )
+            for batch in self._accumulator.drop_unsent():
+                self._fail(batch, error)
+
+    def _fail_and_report(self, batch: Batch, error: KafkaError) -> None:
+        """Fail a batch and report the failure to the open transaction, if any."""
+        if self._transactions is not None and self.session is not None:
+            self._transactions.on_records_failed(error, were_sent=batch.attempts > 0)
+            self.session.wake()
+        self._fail(batch, error)
+
+    def _fail(self, batch: Batch, error: KafkaError) -> None:
+        outcome = self._outcomes.pop(batch.number, None)
+        if outcome is not None and not outcome.done():
+            outcome.set_exception(error)
+            # Mark the exception as retrieved, because awaiting a delivery is optional.
+            outcome.exception()
+            self.counters.pending -= batch.record_count
+            self.counters.failed += batch.record_count
+            self.counters.first_error = self.counters.first_error or error
+        self._wake_next_waiter()
+        self._wake_session_if_drained()
+
+    def _fail_all(self, error: KafkaError) -> None:
+        for batch in self._accumulator.drop_all():
+            self._fail(batch, error)
+
+    def _expiry_error(self, batch: Batch) -> ClientError:
+        attempts_text = f"after {batch.attempts} attempts" if batch.attempts else "without an attempt"
+        message = f"not acknowledged within delivery.timeout.ms={self._config.delivery_timeout_ms}, {attempts_text}"
+        cause = batch.last_error
+        if self._cluster.metadata.leader(batch.partition) is None:
+            cause = self._no_leader_error(batch.partition)
+        if not isinstance(cause, ClientError):
+            return timed_out(_subject(batch), message, "check the health of the partition's leader")
+        error = timed_out(_subject(batch), f"{message}: {cause.code.name}, {cause.message}", cause.advice)
+        error.__cause__ = cause
+        return error
+
+    def _no_leader_error(self, partition: TopicPartition) -> ClientError:
+        """Return the error that explains why a partition has no known leader."""
+        code = self._cluster.metadata.errors.get(partition.topic, ErrorCode.LEADER_NOT_AVAILABLE)
+        return failure(code, f"{partition.topic}/{partition.partition}")
+
+
+def _subject(batch: Batch) -> str:
+    return f"{batch.partition.topic}/{batch.partition.partition}"
+
+
+def _batch_error(batch: Batch, result: PartitionProduceResponse) -> ClientError:
+    """Return the error for a rejected batch, with the message for the batch or its first invalid record (KIP-467)."""
+    details = [result.error_message, *(record.batch_index_error_message for record in result.record_errors)]
+    detail = next((detail for detail in details if detail), None)
+    return failure(result.error_code, _subject(batch), detail)
+
+
+def _accumulator_settings(config: ProducerConfig) -> AccumulatorSettings:
+    return AccumulatorSettings(
+        batch_size=config.batch_size,
+        linger_ms=config.linger_ms,
+        buffer_memory=config.buffer_memory,
+        delivery_timeout_ms=config.delivery_timeout_ms,
+        retries=config.retries,
+        max_in_flight=config.max_in_flight_requests_per_connection,
+        compression=CompressionType[config.compression_type.upper()],
+        idempotent=config.enable_idempotence,
+        transactional=bool(config.transactional_id),
+    )
