@@ -24,10 +24,12 @@ from cluster.metadata.records import ResourceType
 #: - 4: the features `share.version` and `streams.version`, the keys of their groups, of monitoring, repair and
 #:   balancing.
 #: - 5: the feature `kraft.version`.
-RULES: Final = 5
+#: - 6: the retry delay of share groups.
+RULES: Final = 6
 SECURITY_RULES: Final = 3
 RESTORE_RULES: Final = 4
 _SHARE_RULES: Final = 4
+_RETRY_DELAY_RULES: Final = 6
 #: Broker keys that were not dynamic under rules version 0.
 _STATIC_UNDER_RULES_0: Final = frozenset(
     (
@@ -110,6 +112,8 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     key = table.get(name)
     if key is not None and rules < _SHARE_RULES:
         key = _key_before_rules_4(key)
+    if key is not None and rules < _RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every broker is newer than 0.3.0")
     if rules == 0 and resource_type is ResourceType.BROKER and (key is None or name in _STATIC_UNDER_RULES_0):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name[:200]} is not a dynamic config")
     if key is None:

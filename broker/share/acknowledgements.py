@@ -5,7 +5,7 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from cluster.errors import ErrorCode, KafkaError
-from cluster.wire.messages.share_fetch import AcknowledgementBatch, AcknowledgeType
+from cluster.wire.messages.share_fetch import REASON_CHARS_MAX, AcknowledgementBatch, AcknowledgeType
 
 #: The most records that a share partition has in flight, even if one record batch holds more.
 OFFSETS_IN_FLIGHT_MAX: Final = 20_000
@@ -17,6 +17,7 @@ class Acknowledgement(NamedTuple):
     first_offset: int
     last_offset: int
     type: AcknowledgeType
+    reason: str = ""
 
 
 def parse_acknowledgements(batches: Iterable[AcknowledgementBatch], *, allows_renewal: bool) -> list[Acknowledgement]:
@@ -36,7 +37,9 @@ def parse_acknowledgements(batches: Iterable[AcknowledgementBatch], *, allows_re
         if min(types) < 0 or max(types) > highest_type:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"An acknowledge type is not between 0 and {highest_type:d}.")
         if len(types) == 1:
-            acknowledgements.append(Acknowledgement(first, last, AcknowledgeType(types[0])))
+            acknowledgements.append(
+                Acknowledgement(first, last, AcknowledgeType(types[0]), batch.reason[:REASON_CHARS_MAX])
+            )
         else:
             for number, run in groupby(types):
                 count = len(list(run))

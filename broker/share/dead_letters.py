@@ -31,6 +31,7 @@ log = logging.getLogger(__name__)
 _OPT_IN: Final = "errors.deadletterqueue.group.enable"
 _PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
 _AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
+_HEADER_PREFIX: Final = "__dlq.errors."
 #: The causes, in Kafka's words.
 _REJECTED: Final = "Offset rejected by client."
 _AT_LIMIT: Final = "Offset delivery count exceeded the threshold."
@@ -113,7 +114,7 @@ class DeadLetterWriter:
         letters = []
         size = 0
         originals: Mapping[int, Record] = {}
-        for offset, delivery_count, is_rejected in pending:
+        for offset, delivery_count, is_rejected, reason in pending:
             if settings.copies_dead_letters and offset not in originals:
                 originals = self._read_batch(source, offset)
             original = originals.get(offset)
@@ -126,9 +127,16 @@ class DeadLetterWriter:
                 "delivery.count": delivery_count,
                 "message": _REJECTED if is_rejected else _AT_LIMIT,
             }
-            headers = tuple((f"__dlq.errors.{name}", str(text).encode()) for name, text in origin.items())
+            # Differs from Kafka: the member's reason is added, and a copy includes the record's own headers.
+            if reason:
+                origin["exception"] = reason
+            own = () if original is None else original.headers
+            headers = (
+                *((f"{_HEADER_PREFIX}{name}", str(text).encode()) for name, text in origin.items()),
+                *(header for header in own if not header[0].startswith(_HEADER_PREFIX)),
+            )
             letters.append(_DeadLetter(offset, NewRecord(key, value, self._clock.wall_ms(), headers)))
-            size += len(key or b"") + len(value or b"") + len(group_id)
+            size += len(key or b"") + len(value or b"") + sum(len(name) + len(data or b"") for name, data in headers)
             if size >= _BYTES_MAX:
                 break
         return letters
@@ -152,9 +160,8 @@ class DeadLetterWriter:
                 raise KafkaError(code)
             if len(letters) > 1:
                 letters = letters[: len(letters) // 2]
-            elif first.record.key is not None or first.record.value is not None:
-                # The headers still say where the record is.
-                letters = [first._replace(record=first.record._replace(key=None, value=None))]
+            elif (bare := _without_copy(first.record)) != first.record:
+                letters = [first._replace(record=bare)]
             else:
                 raise KafkaError(code)
 
@@ -168,3 +175,9 @@ class DeadLetterWriter:
         except Unavailable:
             return ErrorCode.LEADER_NOT_AVAILABLE
         return ErrorCode(response.responses[0].partition_responses[0].error_code)
+
+
+def _without_copy(letter: NewRecord) -> NewRecord:
+    """Return the dead letter with only the headers that say where the record is, and why it was given up."""
+    headers = tuple(header for header in letter.headers if header[0].startswith(_HEADER_PREFIX))
+    return NewRecord(None, None, letter.timestamp, headers)

@@ -121,8 +121,8 @@ class SharePartition:
         #: The callbacks that wait for a version to be stored, in order.
         self._store_waiters: deque[tuple[int, Callable[[ErrorCode], None]]] = deque()
         self._is_storing = self._is_dead_lettering = self._is_waking = self._is_verifying = False
-        self._lock_timer: Timer | None = None
-        self._lock_timer_ms = 0
+        self._timer: Timer | None = None
+        self._timer_ms = 0
         #: The average bytes per offset in the last read, used to estimate the size of the next read.
         self._bytes_per_offset = 0.0
         partition.watchers[self] = None
@@ -157,7 +157,15 @@ class SharePartition:
         self._state_epoch, self._create_timestamp = stored.state_epoch, stored.create_timestamp
         settings = self._services.defaults.for_group(self._services.images.image, self.group_id)
         if stored.start_offset > NO_START_OFFSET:
-            return DeliveryWindow(settings, stored.start_offset, stored.state_batches, stored.given_up_count)
+            clock = self._services.clock
+            return DeliveryWindow(
+                settings,
+                stored.start_offset,
+                stored.state_batches,
+                stored.given_up_count,
+                now_ms=clock.now_ms(),
+                wall_ms=clock.wall_ms(),
+            )
         # Differs from Kafka, which stores the first start offset with the first acknowledgement. After a failover
         # before that, `latest` would skip records.
         code = await self._write(DeliveryWindow(settings, self._reset_offset(settings)))
@@ -210,8 +218,8 @@ class SharePartition:
             return
         self.error, self.window = code, None
         self.partition.watchers.pop(self, None)
-        if self._lock_timer is not None:
-            self._lock_timer.cancel()
+        if self._timer is not None:
+            self._timer.cancel()
         self._on_closed(self)
         self._complete_store_waiters(code)
         self.wake()
@@ -347,14 +355,14 @@ class SharePartition:
     def release_member(self, member_id: str) -> None:
         window = self._current_window()
         if window is not None:
-            window.release_member(member_id)
+            window.release_member(member_id, self._services.clock.now_ms())
             self._after_change()
 
-    def _expire_locks(self) -> None:
-        self._lock_timer = None
+    def _on_timer(self) -> None:
+        self._timer = None
         window = self._current_window()
         if window is not None:
-            window.expire_locks(self._services.clock.now_ms())
+            window.on_time(self._services.clock.now_ms())
             self._after_change()
 
     def _after_change(self) -> None:
@@ -364,18 +372,18 @@ class SharePartition:
             self.close_if_unused()
 
     def _store_and_schedule(self, window: DeliveryWindow) -> None:
-        """Start a write if there are changes, and make sure that the timer fires before the next lock expires."""
+        """Start a write if there are changes, and make sure that the timer fires by the window's next deadline."""
         if self.error:
             return
         if window.version > window.stored_version and not self._is_storing:
             self._is_storing = True
             self._services.spawner.spawn(self._store(window), f"storing of {self}")
         deadline_ms, clock = window.next_deadline_ms, self._services.clock
-        if deadline_ms is not None and (self._lock_timer is None or deadline_ms < self._lock_timer_ms):
-            if self._lock_timer is not None:
-                self._lock_timer.cancel()
-            self._lock_timer_ms = deadline_ms
-            self._lock_timer = clock.call_later_ms(max(deadline_ms - clock.now_ms(), 1), self._expire_locks)
+        if deadline_ms is not None and (self._timer is None or deadline_ms < self._timer_ms):
+            if self._timer is not None:
+                self._timer.cancel()
+            self._timer_ms = deadline_ms
+            self._timer = clock.call_later_ms(max(deadline_ms - clock.now_ms(), 1), self._on_timer)
 
     # Storing.
 
@@ -412,7 +420,7 @@ class SharePartition:
             leader_epoch=self.leader_epoch,
             start_offset=window.start_offset,
             delivery_complete_count=min(window.complete_count, _INT32_MAX),
-            state_batches=window.unstored_batches(),
+            state_batches=window.unstored_batches(self._services.clock.wall_ms() - self._services.clock.now_ms()),
             given_up_count=window.given_up_count,
             create_timestamp=self._create_timestamp,
         )

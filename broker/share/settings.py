@@ -1,11 +1,13 @@
 """The settings that govern the delivery of records to a share group. No I/O."""
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from broker.coordinator.groups.settings import bounded_setting, group_override
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import GROUP_KEYS
 from cluster.metadata.image import MetadataImage
+
+_DOUBLINGS_MAX: Final = 31
 
 
 class DeliverySettings(NamedTuple):
@@ -21,6 +23,14 @@ class DeliverySettings(NamedTuple):
     #: Empty if the group has no dead-letter topic.
     dead_letter_topic: str = ""
     copies_dead_letters: bool = False
+    #: The delay after a record's first delivery has failed, or 0 for none. It doubles up to the maximum.
+    retry_delay_ms: int = 0
+    retry_delay_ms_max: int = 60_000
+
+    def delay_after_ms(self, delivery_count: int) -> int:
+        """Return how long a record waits after that delivery has failed."""
+        doubled_ms = self.retry_delay_ms << min(max(delivery_count - 1, 0), _DOUBLINGS_MAX)
+        return min(doubled_ms, max(self.retry_delay_ms_max, self.retry_delay_ms))
 
 
 class DeliveryDefaults:
@@ -30,6 +40,10 @@ class DeliveryDefaults:
         self.lock_duration_ms = bounded_setting(properties, "share.record.lock.duration.ms")
         self._delivery_count_limit = bounded_setting(properties, "share.delivery.count.limit")
         self._record_locks_max = bounded_setting(properties, "share.partition.max.record.locks")
+
+    def at_risk_count(self, image: MetadataImage, group_id: str) -> int:
+        """Return the delivery count of a record's last attempt but one. A first delivery is never at risk."""
+        return max(self._delivery_count_limit.of(image, group_id) - 1, 2)
 
     def for_group(self, image: MetadataImage, group_id: str) -> DeliverySettings:
         def value(name: str) -> object:
@@ -45,4 +59,6 @@ class DeliveryDefaults:
             offset_reset=str(value("share.auto.offset.reset")),
             dead_letter_topic=str(value("errors.deadletterqueue.topic.name")),
             copies_dead_letters=bool(value("errors.deadletterqueue.copy.record.enable")),
+            retry_delay_ms=int(str(value("blumfeld.share.retry.delay.ms"))),
+            retry_delay_ms_max=int(str(value("blumfeld.share.retry.delay.max.ms"))),
         )

@@ -9,6 +9,8 @@ them consists of ranges whose offsets have the same state:
 
 Every change except acquiring and renewing must be stored by the share coordinator, and increments `version`. A released
 record is not delivered again before its delivery count is stored, so a failover cannot lower that count.
+
+Differs from Kafka: with a retry delay, a released record is AVAILABLE, but is not delivered until the delay ends.
 Source: KIP-932, KIP-1191, KIP-1222.
 """
 
@@ -36,6 +38,8 @@ class GivenUp(NamedTuple):
     delivery_count: int
     #: False if the record reached the delivery limit.
     is_rejected: bool
+    #: What a member last gave as the reason for a release or rejection. Empty if none did.
+    reason: str = ""
 
 
 class Holder(NamedTuple):
@@ -59,27 +63,41 @@ class _Range:
     version: int = 0
     #: How many offsets were delivered together with these the first time.
     first_delivery_size: int = 0
-    #: Why the records were given up. It is not stored.
+    #: The monotonic time at which the retry delay ends, or None if the records have none or it has ended.
+    retry_at_ms: int | None = None
+    #: Why the records were given up. Neither is stored.
     is_rejected: bool = False
+    reason: str = ""
 
     @property
     def size(self) -> int:
         return self.last - self.first + 1
 
-    def to_batch(self) -> StateBatch:
+    def to_batch(self, wall_offset_ms: int) -> StateBatch:
         return StateBatch(
             first_offset=self.first,
             last_offset=self.last,
             delivery_state=self.state,
             delivery_count=self.delivery_count,
+            retry_timestamp=0 if self.retry_at_ms is None else self.retry_at_ms + wall_offset_ms,
         )
 
 
 class DeliveryWindow:
-    """`batches` and `given_up_count` are the stored state. The owner keeps `settings` up to date."""
+    """The records of one share partition that are in flight. The owner keeps `settings` up to date.
+
+    `batches` and `given_up_count` are the stored state. `now_ms` and `wall_ms` convert its wall times.
+    """
 
     def __init__(
-        self, settings: DeliverySettings, start_offset: int, batches: Iterable[StateBatch] = (), given_up_count: int = 0
+        self,
+        settings: DeliverySettings,
+        start_offset: int,
+        batches: Iterable[StateBatch] = (),
+        given_up_count: int = 0,
+        *,
+        now_ms: int = 0,
+        wall_ms: int = 0,
     ) -> None:
         self.settings = settings
         self.start_offset = self.end_offset = start_offset
@@ -87,7 +105,7 @@ class DeliveryWindow:
         self.given_up_count = given_up_count
         #: The number of changes, and how many of them the share coordinator has.
         self.version = self.stored_version = 0
-        #: No lock expires before this monotonic time. None if no record is acquired.
+        #: No lock expires and no retry delay ends before this monotonic time. None if there is neither.
         self.next_deadline_ms: int | None = None
         #: Sorted, and without gaps from the start offset to the end offset.
         self._ranges: list[_Range] = []
@@ -96,7 +114,12 @@ class DeliveryWindow:
             state = (
                 DeliveryState(batch.delivery_state) if batch.delivery_state in (*_COMPLETE, _ARCHIVING) else _AVAILABLE
             )
-            self._ranges.append(_Range(batch.first_offset, batch.last_offset, state, batch.delivery_count))
+            offsets = _Range(batch.first_offset, batch.last_offset, state, batch.delivery_count)
+            self._ranges.append(offsets)
+            if state is _AVAILABLE and batch.retry_timestamp:
+                # The clock of the former leader may be far ahead.
+                delay_ms = min(batch.retry_timestamp - wall_ms, settings.delay_after_ms(batch.delivery_count))
+                self._delay(offsets, now_ms, delay_ms)
             self.end_offset = batch.last_offset + 1
         self._advance_start()
 
@@ -109,7 +132,7 @@ class DeliveryWindow:
         return range(offset, min(offset + records_max, limit))
 
     def _is_acquirable(self, offsets: _Range) -> bool:
-        return offsets.state is _AVAILABLE and offsets.version <= self.stored_version
+        return offsets.state is _AVAILABLE and offsets.version <= self.stored_version and offsets.retry_at_ms is None
 
     def acquire(
         self, member_id: str, first: int, last: int, now_ms: int, *, has_records: bool = False
@@ -169,8 +192,16 @@ class DeliveryWindow:
 
     def _restart_lock(self, offsets: _Range, now_ms: int) -> None:
         offsets.lock_deadline_ms = now_ms + self.settings.lock_duration_ms
-        if self.next_deadline_ms is None or offsets.lock_deadline_ms < self.next_deadline_ms:
-            self.next_deadline_ms = offsets.lock_deadline_ms
+        self._wake_by(offsets.lock_deadline_ms)
+
+    def _delay(self, offsets: _Range, now_ms: int, delay_ms: int) -> None:
+        if delay_ms > 0:
+            offsets.retry_at_ms = now_ms + delay_ms
+            self._wake_by(offsets.retry_at_ms)
+
+    def _wake_by(self, deadline_ms: int) -> None:
+        if self.next_deadline_ms is None or deadline_ms < self.next_deadline_ms:
+            self.next_deadline_ms = deadline_ms
 
     def skip(self, first: int, last: int) -> None:
         """Archive the available offsets from `first` to `last`, because they have no record that may be delivered."""
@@ -186,12 +217,14 @@ class DeliveryWindow:
     ) -> None:
         """Apply all acknowledgements, or raise KafkaError and apply none. Offsets that are done are ignored.
 
-        With `is_unseen`, a release undoes the acquisition. That leaves the stored state as it is.
+        `is_unseen` says that the member's application never received the records. A release then undoes the
+        acquisition, which leaves the stored state as it is.
         """
         for acknowledgement in acknowledgements:
             self._check_held(member_id, acknowledgement)
-        for first, last, kind in acknowledgements:
+        for first, last, kind, reason in acknowledgements:
             for offsets in self._cover(first, last):
+                offsets.reason = reason or offsets.reason
                 match kind:
                     case AcknowledgeType.ACCEPT:
                         self._set_state(offsets, DeliveryState.ACKNOWLEDGED)
@@ -199,7 +232,7 @@ class DeliveryWindow:
                         offsets.state = _AVAILABLE
                         offsets.delivery_count -= 1
                     case AcknowledgeType.RELEASE:
-                        self._release(offsets)
+                        self._release(offsets, now_ms)
                     case AcknowledgeType.REJECT:
                         offsets.is_rejected = True
                         self._give_up(offsets)
@@ -210,7 +243,7 @@ class DeliveryWindow:
         self._advance_start()
 
     def _check_held(self, member_id: str, acknowledgement: Acknowledgement) -> None:
-        first, last, kind = acknowledgement
+        first, last, kind, _ = acknowledgement
         if kind is AcknowledgeType.RENEW and not self.settings.may_renew:
             raise KafkaError(ErrorCode.INVALID_RECORD_STATE, "The group has share.renew.acknowledge.enable=false.")
         if last >= self.end_offset:
@@ -226,24 +259,33 @@ class DeliveryWindow:
                     f"This member does not hold offset {max(first, offsets.first)}. Its lock may have expired.",
                 )
 
-    def release_member(self, member_id: str) -> None:
+    def release_member(self, member_id: str, now_ms: int) -> None:
         """Release all records that a member holds."""
-        self._release_all([each for each in self._held() if each.member_id == member_id])
-
-    def expire_locks(self, now_ms: int) -> None:
-        self._release_all([each for each in self._held() if each.lock_deadline_ms <= now_ms])
-
-    def _release_all(self, ranges: Iterable[_Range]) -> None:
-        for offsets in ranges:
-            self._release(offsets)
-        self.next_deadline_ms = min((each.lock_deadline_ms for each in self._held()), default=None)
+        for offsets in self._held():
+            if offsets.member_id == member_id:
+                self._release(offsets, now_ms)
         self._advance_start()
 
-    def _release(self, offsets: _Range) -> None:
+    def on_time(self, now_ms: int) -> None:
+        """Expire the locks and end the retry delays that are due."""
+        self.next_deadline_ms = None
+        for offsets in self._ranges:
+            if offsets.state is _ACQUIRED and offsets.lock_deadline_ms <= now_ms:
+                self._release(offsets, now_ms)
+            elif offsets.state is _ACQUIRED:
+                self._wake_by(offsets.lock_deadline_ms)
+            elif offsets.retry_at_ms is not None and offsets.retry_at_ms <= now_ms:
+                offsets.retry_at_ms = None
+            elif offsets.retry_at_ms is not None:
+                self._wake_by(offsets.retry_at_ms)
+        self._advance_start()
+
+    def _release(self, offsets: _Range, now_ms: int) -> None:
         if offsets.delivery_count >= self.settings.delivery_count_limit:
             self._give_up(offsets)
         else:
             self._set_state(offsets, _AVAILABLE)
+            self._delay(offsets, now_ms, self.settings.delay_after_ms(offsets.delivery_count))
 
     def _give_up(self, offsets: _Range) -> None:
         self.given_up_count += offsets.size
@@ -272,7 +314,7 @@ class DeliveryWindow:
                 # After a failover, only the delivery count tells the cause.
                 is_rejected = each.is_rejected or each.delivery_count < self.settings.delivery_count_limit
                 for offset in range(each.first, each.last + 1):
-                    yield GivenUp(offset, each.delivery_count, is_rejected)
+                    yield GivenUp(offset, each.delivery_count, is_rejected, each.reason)
 
     def on_dead_lettered(self, offset: int) -> None:
         for offsets in self._cover(offset, offset):
@@ -281,9 +323,12 @@ class DeliveryWindow:
 
     # Storing.
 
-    def unstored_batches(self) -> list[StateBatch]:
-        """Return the changes since `stored_version`. Those below the start offset are implied by it."""
-        return [each.to_batch() for each in self._ranges if each.version > self.stored_version]
+    def unstored_batches(self, wall_offset_ms: int = 0) -> list[StateBatch]:
+        """Return the changes since `stored_version`. Those below the start offset are implied by it.
+
+        `wall_offset_ms` is the wall time minus the monotonic time.
+        """
+        return [each.to_batch(wall_offset_ms) for each in self._ranges if each.version > self.stored_version]
 
     @property
     def complete_count(self) -> int:
@@ -301,7 +346,7 @@ class DeliveryWindow:
 
     def _set_state(self, offsets: _Range, state: DeliveryState) -> None:
         self.version += 1
-        offsets.state, offsets.version = state, self.version
+        offsets.state, offsets.version, offsets.retry_at_ms = state, self.version, None
 
     def _advance_start(self) -> None:
         done = 0

@@ -25,7 +25,7 @@ from cluster.wire.messages.share_groups import (
 class ShareProgress:
     """A share group's progress in one partition. A number is None if it is unknown.
 
-    All are unknown before the first fetch. Apache Kafka reports neither `held` nor `given_up`.
+    All are unknown before the first fetch. Apache Kafka does not report `held`, `given_up` and `delayed`.
     """
 
     partition: TopicPartition
@@ -37,6 +37,8 @@ class ShareProgress:
     held: int | None
     #: The records that were rejected or reached the delivery limit, since the start offset was last set.
     given_up: int | None
+    #: The part of `waiting` whose retry delay has not ended.
+    delayed: int | None = None
 
     @property
     def waiting(self) -> int | None:
@@ -125,4 +127,5 @@ def _progress(topic: str, part: ShareOffsetsPartition) -> ShareProgress:
         lag=part.lag if part.lag >= 0 else None,
         held=None if part.counts is None else part.counts.held,
         given_up=None if part.counts is None else part.counts.given_up,
+        delayed=None if part.counts is None else part.counts.delayed,
     )

@@ -12,7 +12,7 @@ from cluster.ids import TopicPartition
 from cluster.printable import one_line
 
 #: The numbers that are reported for each partition of a share group.
-SHARE_COUNTS: Final = ("lag", "waiting", "held", "given_up")
+SHARE_COUNTS: Final = ("lag", "waiting", "held", "given_up", "delayed")
 #: An explanation of each group state.
 _STATES: Final = {
     "Stable": "every member has its partitions",

@@ -21,6 +21,8 @@ LOG_REPORTS_MIN_LEVEL: Final = 7
 BALANCING_MIN_LEVEL: Final = 7
 #: The lowest `feature_level_max` of a broker that finds controllers which its configuration does not name.
 VOTER_CHANGES_MIN_LEVEL: Final = 7
+#: The lowest `feature_level_max` of a broker that applies the retry delay of share groups.
+RETRY_DELAY_MIN_LEVEL: Final = 8
 
 #: Level 1 enables changes of the voters (KIP-853).
 KRAFT_VERSION: Final = "kraft.version"

@@ -155,9 +155,9 @@ def test_a_share_group_shows_its_waiting_held_and_given_up_records(lab, page):
         page.goto(f"{console.url}#/groups")
         expect(page.get_by_role("row", name="workers Stable share jobs 5")).to_be_visible()
         page.get_by_role("link", name="workers").click()
-        for label, count in {"Waiting": "4", "Held": "1", "Given up": "2", "Members": "1"}.items():
+        for label, count in {"Waiting": "4", "Delayed": "0", "Held": "1", "Given up": "2", "Members": "1"}.items():
             expect(stat(page, label)).to_have_text(count)
-        expect(page.get_by_role("row", name="jobs/0 2 5 4 1 2")).to_be_visible()
+        expect(page.get_by_role("row", name="jobs/0 2 5 4 0 1 2")).to_be_visible()
     expect(stat(page, "Waiting")).to_have_text("5")
     expect(stat(page, "Held")).to_have_text("0")
     wait_for(lambda: (console.get("overview")["points"][-1]["group_lag"] or 0) >= 5 or None, "its lag in the chart")

@@ -36,6 +36,8 @@ _CLUSTER_SPECIFIC = frozenset(
         "acknowledge_error_message",
         "counts",
         "given_up_count",
+        "delayed_count",
+        "at_risk_count",
     )
 )
 #: Fields with random values. Only their presence is compared.

@@ -1,4 +1,4 @@
-"""The invariants of share groups (Q1 to Q4), checked against the requests and responses of the workers.
+"""The invariants of share groups (Q1 to Q4, Q6), checked against the requests and responses of the workers.
 
 A deposed leader that has not heard of its successor may still deliver records, as in Kafka. So a delivery is checked
 only if its broker was the true leader, in one epoch, from the request to the response.
@@ -38,7 +38,8 @@ class Hold:
 class ShareLedger:
     """The methods raise Violation. A record is a pair of partition and offset."""
 
-    def __init__(self, lock_s: float, delivery_limit: int) -> None:
+    def __init__(self, lock_s: float, delivery_limit: int, retry_delay_s: float) -> None:
+        self._retry_delay_s = retry_delay_s
         self._lock_s = lock_s
         self._delivery_limit = delivery_limit
         self._holds = defaultdict(list)
@@ -46,6 +47,8 @@ class ShareLedger:
         self._done_s = {}
         #: Record -> when a release was confirmed, and the delivery count that was released.
         self._released = {}
+        #: Record -> the earliest end of the retry delay of a confirmed release.
+        self._retry_at_s = {}
         #: The records that a worker has tried to accept, whatever the outcome.
         self._maybe_accepted = set()
         #: Record -> the workers that have tried to reject it, whatever the outcome.
@@ -67,6 +70,8 @@ class ShareLedger:
             released_s, released_count = self._released.get(record, (now_s, 0))
             if released_s < sent_s and count <= released_count:
                 raise Violation(f"Q3: {text}, after the release of delivery {released_count} was confirmed")
+            if released_s < sent_s and now_s < self._retry_at_s[record]:
+                raise Violation(f"Q6: {text}, {self._retry_at_s[record] - now_s:.3f} s before its retry delay ended")
             for other in self._holds[record]:
                 if other.leadership == leadership and other.delivery_count == count:
                     raise Violation(f"Q1: {text}, and by the same leader to {other.session.worker}")
@@ -99,6 +104,7 @@ class ShareLedger:
                 hold.until_s = sent_s + self._lock_s - _CLOCK_MARGIN_S
         elif kind is AcknowledgeType.RELEASE:
             self._released[record] = (now_s, hold.delivery_count)
+            self._retry_at_s[record] = sent_s + self._retry_delay_s * 2 ** (hold.delivery_count - 1) - _CLOCK_MARGIN_S
         else:
             self._done_s.setdefault(record, now_s)
 

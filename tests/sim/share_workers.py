@@ -17,13 +17,15 @@ from tests.sim.clients import creatable
 from tests.sim.fates import MemberFates
 from tests.sim.host import SimClock, SimRng
 from tests.sim.loop import Violation
-from tests.sim.scenario import SHARE_DELIVERY_LIMIT, SHARE_LOCK_MS
+from tests.sim.scenario import SHARE_DELIVERY_LIMIT, SHARE_LOCK_MS, FaultKind
 from tests.sim.share_dead_letters import DEAD_LETTER_TOPIC, DeadLetters
 from tests.sim.share_ledger import Session, ShareLedger
 from tests.sim.strikes import Strikes
 from tests.sim.world import bootstrap
 
 _LOCK_S = SHARE_LOCK_MS / 1000
+#: The longest outlasts a failover.
+_RETRY_DELAYS_MS = (0, 100, 1500)
 
 
 def _settings(name):
@@ -160,18 +162,28 @@ class ShareGroupLife(MemberFates):
         super().__init__(world, world.scenario.sharing, seed, watch)
         self._strike = strike
         self._new_process = new_process
-        self._ledger = ShareLedger(_LOCK_S, SHARE_DELIVERY_LIMIT)
+        self._retry_delay_ms = _RETRY_DELAYS_MS[world.scenario.seed % len(_RETRY_DELAYS_MS)]
+        # The stored end of a delay is a wall time, so a jump of a clock may shorten the delay.
+        has_jumps = any(fault.kind is FaultKind.CLOCK_JUMP for fault in world.scenario.faults)
+        self._ledger = ShareLedger(_LOCK_S, SHARE_DELIVERY_LIMIT, 0 if has_jumps else self._retry_delay_ms / 1000)
         (topic,) = (each for each in world.scenario.topics if each.name == self.plan.topic)
         self._partitions = [TopicPartition(topic.name, number) for number in range(topic.partitions)]
         self._is_finishing = False
 
     async def prepare(self, timeout_s):
-        """Make the group start at the beginning of its topic, and give it a dead-letter topic if the plan has one."""
+        """Make the group start at the beginning of its topic, and set its retry delay and dead-letter topic."""
 
         async def seek(admin):
             results = await admin.alter_share_group_offsets(self.plan.group_id, dict.fromkeys(self._partitions, 0))
             return not any(results.values())
 
+        async def set_delay(admin):
+            change = ConfigChange("blumfeld.share.retry.delay.ms", str(self._retry_delay_ms))
+            await admin.alter_configs(ConfigResource(ResourceType.GROUP, self.plan.group_id), [change])
+            return True
+
+        if self._retry_delay_ms and not await self._until(set_delay, timeout_s):
+            raise Violation(f"L0: the retry delay cannot be set within {timeout_s} s")
         if self.plan.has_dead_letters and not await self._until(self._set_up_dead_letters, timeout_s):
             raise Violation(f"L0: the dead-letter topic cannot be set up within {timeout_s} s")
         if not await self._until(seek, timeout_s):

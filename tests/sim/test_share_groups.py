@@ -1,4 +1,4 @@
-"""Share groups under the faults of a few seeds (Q1 to Q5)."""
+"""Share groups under the faults of a few seeds (Q1 to Q6)."""
 
 import pytest
 
@@ -14,4 +14,6 @@ def test_every_record_is_accepted_or_given_up_whatever_happens(seed):
     result = run(scenario)
     assert result.violation is None
     assert result.coverage["share accept"]
-    assert ("share dead letters" in result.coverage) == scenario.sharing.has_dead_letters
+    # With a long retry delay, a short run may give up no record.
+    if "share reject" in result.coverage:
+        assert ("share dead letters" in result.coverage) == scenario.sharing.has_dead_letters

@@ -178,6 +178,7 @@ class ShareFetchApi:
 
     def _fetch_response(self, session: ShareSession, results: Results, context: RequestContext) -> ShareFetchResponse:
         return ShareFetchResponse(
+            at_risk_count=self.services.defaults.at_risk_count(self.services.images.image, session.group_id),
             acquisition_lock_timeout_ms=self._lock_duration_ms(session),
             node_endpoints=self._add_leader_hints(results, context),
             responses=[

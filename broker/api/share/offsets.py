@@ -1,8 +1,8 @@
 """DescribeShareGroupOffsets (90), AlterShareGroupOffsets (91), DeleteShareGroupOffsets (92): a group's start offsets.
 
 Version 1 of the description adds the lag: the offsets from the start offset to the high watermark that are neither
-acknowledged nor archived (KIP-1226). A Blumfeld-specific tagged field requests the numbers of held and given-up
-records. Offsets can be altered and deleted only while the group has no members.
+acknowledged nor archived (KIP-1226). A Blumfeld-specific tagged field requests the numbers of held, delayed and
+given-up records. Offsets can be altered and deleted only while the group has no members.
 """
 
 from collections.abc import Sequence
@@ -186,5 +186,7 @@ def _described_partition(
         incomplete = leader.high_watermark - summary.start_offset - max(summary.delivery_complete_count, 0)
         described.lag = max(min(incomplete, leader.high_watermark - leader.log_start_offset), 0)
         if include_counts:
-            described.counts = ShareCounts(held=leader.held_count, given_up=summary.given_up_count)
+            described.counts = ShareCounts(
+                held=leader.held_count, given_up=summary.given_up_count, delayed=summary.delayed_count
+            )
     return described

@@ -33,7 +33,7 @@ class Replicas(runtime.Replicas, sessions.Replicas, StorageErrors, Protocol):
 
 
 class ShareGroups:
-    """`create_topic` creates `__share_group_state`."""
+    """The parts of a broker that serve share groups. `create_topic` creates `__share_group_state`."""
 
     def __init__(
         self,
@@ -80,7 +80,7 @@ class ShareGroups:
             SharePartitionsApi(sessions=share_sessions),
             groups_api,
             ShareOffsetsApi(sync=sync, state=state, images=controller),
-            ShareStateApi(coordinator=self.coordinator),
+            ShareStateApi(coordinator=self.coordinator, clock=clock),
             ShareFetchApi(
                 broker_id=broker_id,
                 sessions=share_sessions,

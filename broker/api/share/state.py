@@ -19,13 +19,15 @@ from broker.requests.responses import HandlerResult, RequestContext
 from broker.share.sessions import ShareSessions
 from cluster.errors import KafkaError
 from cluster.ids import TopicIdPartition
+from cluster.seams import Clock
 from cluster.wire.messages import share_state as messages
 from cluster.wire.schema import Response, Struct
 
 
 class ShareStateApi:
-    def __init__(self, *, coordinator: Coordinator[ShareStateShard]) -> None:
+    def __init__(self, *, coordinator: Coordinator[ShareStateShard], clock: Clock) -> None:
         self._coordinator = coordinator
+        self._clock = clock
 
     @serves(messages.INITIALIZE_SHARE_GROUP_STATE, "0")
     def initialize(
@@ -64,7 +66,7 @@ class ShareStateApi:
         self, request: messages.ReadShareGroupStateSummaryRequest, context: RequestContext
     ) -> HandlerResult[Response]:
         def query(key: SharePartitionKey, _part: Struct, waiter: Waiter) -> None:
-            self._coordinator.query(str(key), lambda shard: shard.summarize(key, waiter), waiter)
+            self._coordinator.query(str(key), lambda shard: shard.summarize(self._clock.wall_ms(), key, waiter), waiter)
 
         return _for_each_partition(request, query)
 

@@ -14,7 +14,7 @@ def merge_batches(batches: Iterable[StateBatch], start_offset: int) -> list[Stat
     """
     unseen = sorted(batches, key=lambda batch: batch.first_offset, reverse=True)
     #: The batches that start at or before `offset`, as a heap with the winner first.
-    started: list[tuple[tuple[int, int, int], int, StateBatch]] = []
+    started: list[tuple[tuple[int, ...], int, StateBatch]] = []
     merged: list[StateBatch] = []
     offset = start_offset
     while unseen or started:
@@ -33,9 +33,10 @@ def merge_batches(batches: Iterable[StateBatch], start_offset: int) -> list[Stat
     return merged
 
 
-def _rank(batch: StateBatch) -> tuple[int, int, int]:
+def _rank(batch: StateBatch) -> tuple[int, ...]:
     """Return a key that is lower for a batch that is further along."""
-    return batch.delivery_state == DeliveryState.AVAILABLE, -batch.delivery_count, -batch.delivery_state
+    is_available = batch.delivery_state == DeliveryState.AVAILABLE
+    return is_available, -batch.delivery_count, -batch.delivery_state, -batch.retry_timestamp
 
 
 def _append(merged: list[StateBatch], first_offset: int, last_offset: int, source: StateBatch) -> None:
@@ -48,5 +49,6 @@ def _append(merged: list[StateBatch], first_offset: int, last_offset: int, sourc
                 last_offset=last_offset,
                 delivery_state=source.delivery_state,
                 delivery_count=source.delivery_count,
+                retry_timestamp=source.retry_timestamp,
             )
         )

@@ -34,7 +34,7 @@ from cluster.wire.messages.share_state import (
 )
 
 #: The most state batches of one share partition. Its snapshot then still fits in a record batch of 1 MB.
-BATCHES_MAX: Final = 40_000
+BATCHES_MAX: Final = 30_000
 #: An epoch that a request does not want checked.
 _NO_EPOCH: Final = -1
 _GROUP_ID_BYTES_MAX: Final = 2**15 - 1
@@ -163,7 +163,7 @@ class ShareStateShard:
         records = [] if self._find(key) is None else [self._store(key, None)]
         return Effects(records=records, replies=[Reply(waiter, StateResult(partition=key.partition))])
 
-    def summarize(self, key: SharePartitionKey, waiter: Waiter) -> Effects:
+    def summarize(self, wall_ms: int, key: SharePartitionKey, waiter: Waiter) -> Effects:
         snapshot = self._find(key) or ShareSnapshotValue(start_offset=NO_START_OFFSET)
         # A record whose dead letter is not written yet is still part of the lag.
         archiving_count = sum(
@@ -178,6 +178,11 @@ class ShareStateShard:
             start_offset=snapshot.start_offset,
             delivery_complete_count=snapshot.delivery_complete_count,
             given_up_count=max(snapshot.given_up_count - archiving_count, 0),
+            delayed_count=sum(
+                batch.last_offset - batch.first_offset + 1
+                for batch in snapshot.state_batches
+                if batch.retry_timestamp > wall_ms
+            ),
         )
         return Effects(replies=[Reply(waiter, result)])
 

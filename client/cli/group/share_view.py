@@ -28,7 +28,7 @@ def format_share_group(group: GroupDescription, progress: Sequence[ShareProgress
             )
             for each in progress
         ]
-        parts.append(table(("TOPIC", "P", "START", "LAG", "WAITING", "HELD", "GIVEN UP"), rows))
+        parts.append(table(("TOPIC", "P", "START", "LAG", "WAITING", "HELD", "GIVEN UP", "DELAYED"), rows))
     if with_members and group.members:
         parts.append(format_members(group))
     return "\n".join(parts)

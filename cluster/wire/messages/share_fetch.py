@@ -15,6 +15,8 @@ from cluster.wire.schema import Api, Array, Records, Request, Response, Struct, 
 #: The session epochs that open and close a share session.
 OPEN_EPOCH: Final = 0
 CLOSE_EPOCH: Final = -1
+#: The most characters of `AcknowledgementBatch.reason` that are kept.
+REASON_CHARS_MAX: Final = 500
 
 
 class AcknowledgeType(IntEnum):
@@ -71,6 +73,8 @@ class AcknowledgementBatch(Struct):
     last_offset: int64 = field("0+")
     #: One type for all offsets, or one for each offset.
     acknowledge_types: Array[int8] = field("0+")
+    #: Blumfeld-specific: why the records are released or rejected, for their dead letters.
+    reason: str = field("0+", tag=PRIVATE_TAG)
 
 
 class ForgottenShareTopic(Struct):
@@ -85,6 +89,9 @@ class ShareFetchResponse(Response, api=SHARE_FETCH):
     acquisition_lock_timeout_ms: int32 = field("1+")
     responses: Array[FetchedShareTopic] = field("0+")
     node_endpoints: Array[ShareNodeEndpoint] = field("0+")
+    #: Blumfeld-specific: a record with this delivery count or more should be the only one that its member holds. Any
+    #: value but 0 also says that the broker honours `ShareAcknowledgeRequest.is_unseen`.
+    at_risk_count: int16 = field("0+", tag=PRIVATE_TAG)
 
 
 class FetchedShareTopic(Struct):

@@ -116,6 +116,8 @@ class ShareCounts(Struct):
     held: int64 = field("0+")
     #: The records that were rejected or reached the delivery limit, since the start offset was last set.
     given_up: int64 = field("0+")
+    #: The records whose retry delay has not ended. It is tagged, because release 0.3.0 does not know it.
+    delayed: int64 = field("0+", tag=0)
 
 
 ALTER_SHARE_GROUP_OFFSETS = Api(91, "AlterShareGroupOffsets", versions="0", flexible="0+")

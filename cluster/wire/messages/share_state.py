@@ -31,6 +31,9 @@ class StateBatch(Struct):
     last_offset: int64 = field("0+")
     delivery_state: int8 = field("0+")
     delivery_count: int16 = field("0+")
+    #: Blumfeld-specific: the wall time before which available records are not delivered, or 0. Release 0.3.0
+    #: skips it, and delivers the records at once.
+    retry_timestamp: int64 = field("0+", tag=PRIVATE_TAG)
 
 
 INITIALIZE_SHARE_GROUP_STATE = Api(83, "InitializeShareGroupState", versions="0", flexible="0+")
@@ -187,6 +190,8 @@ class SummaryResult(Struct):
     start_offset: int64 = field("0+")
     delivery_complete_count: int32 = field("1+", default=-1)
     given_up_count: int64 = field("0+", tag=PRIVATE_TAG)
+    #: Blumfeld-specific: the records whose retry delay has not ended.
+    delayed_count: int64 = field("0+", tag=PRIVATE_TAG + 1)
 
 
 #: Blumfeld-specific, and served only between brokers: what the leaders know about a group's partitions.

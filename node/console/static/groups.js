@@ -27,6 +27,7 @@ const SHARE_COLUMNS = {
   "#Start": "start_offset",
   "#Lag": "lag",
   "#Waiting": "waiting",
+  "#Delayed": "delayed",
   "#Held": "held",
   "#Given up": "given_up",
 };
@@ -141,6 +142,7 @@ export function groupPage({ show, guard, signal }, name) {
               group.total_waiting == null
                 ? stat("Lag", format.number(group.total_lag))
                 : stat("Waiting", format.number(group.total_waiting)),
+              isShare && stat("Delayed", format.number(group.total_delayed)),
               isShare && stat("Held", format.number(group.total_held)),
               isShare && stat("Given up", format.number(group.total_given_up)),
               stat("Members", group.members.length),

@@ -1,7 +1,11 @@
 """Assigns partitions to the members of a share group. No I/O.
 
-Each topic is assigned separately. If it has more partitions than subscribers, every partition gets one member.
-Otherwise every member gets one partition, and several members share it. Members keep what they had if balance allows.
+Differs from Kafka: every member gets every partition of its topics, so that no job waits while a worker is idle, and
+none waits for a dead worker's session to expire.
+
+That would cost too much in a group with more than `PAIRS_MAX` pairs of member and partition. There, as in Kafka, each
+topic is divided: if it has more partitions than subscribers, every partition gets one member, and otherwise every
+member gets one partition. Members keep what they had if balance allows.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -12,6 +16,8 @@ from cluster.ids import Uuid
 
 #: The name that Kafka reports for its assignor.
 ASSIGNOR_NAME: Final = "simple"
+
+PAIRS_MAX: Final = 20_000
 
 #: The sorted partitions of each topic.
 ShareAssignment = dict[Uuid, list[int]]
@@ -27,7 +33,13 @@ def assign(
 ) -> dict[str, ShareAssignment]:
     """Return the assignment of each member that gets any of `partitions`."""
     assignments: dict[str, ShareAssignment] = {}
-    for topic_id in sorted(subscribers.keys() & partitions.keys()):
+    topic_ids = sorted(subscribers.keys() & partitions.keys())
+    if sum(len(subscribers[each]) * len(partitions[each]) for each in topic_ids) <= PAIRS_MAX:
+        for topic_id in topic_ids:
+            for member in subscribers[topic_id]:
+                assignments.setdefault(member, {})[topic_id] = sorted(partitions[topic_id])
+        return assignments
+    for topic_id in topic_ids:
         members, numbers = subscribers[topic_id], sorted(partitions[topic_id])
         before = [(member, number) for member in members for number in previous.get(member, {}).get(topic_id, ())]
         if len(members) >= len(numbers):

@@ -37,8 +37,19 @@ def test_a_record_counts_as_given_up_only_once_it_has_left_the_lag():
             state_epoch=1, delivery_complete_count=complete, state_batches=batches, given_up_count=2
         )
         shard.write(NOW, KEY, write, None)
-        summary = response(shard.summarize(KEY, None))
+        summary = response(shard.summarize(0, KEY, None))
         assert (summary.delivery_complete_count, summary.given_up_count) == (complete, complete)
+
+
+def test_records_count_as_delayed_until_their_time_or_a_later_state():
+    shard = initialized()
+    for batch in (
+        StateBatch(first_offset=0, last_offset=2, delivery_count=1, retry_timestamp=500),
+        StateBatch(first_offset=3, last_offset=3, delivery_count=1, retry_timestamp=900),
+        StateBatch(first_offset=1, last_offset=1, delivery_count=2, delivery_state=DeliveryState.ACKNOWLEDGED),
+    ):
+        shard.write(NOW, KEY, WriteStatePartition(state_epoch=1, state_batches=[batch]), None)
+    assert [response(shard.summarize(wall_ms, KEY, None)).delayed_count for wall_ms in (499, 500, 900)] == [3, 1, 0]
 
 
 def test_a_leader_of_a_deleted_group_cannot_write_to_its_successor_with_the_same_epoch():

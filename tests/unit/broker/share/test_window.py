@@ -66,7 +66,7 @@ def test_a_renewed_lock_outlasts_the_others():
     window = window_of(lock_duration_ms=1000)
     acquire(window, "a", 2)
     acknowledge(window, "a", (1, 1, RENEW), now_ms=600)
-    window.expire_locks(1000)
+    window.on_time(1000)
     assert (window.held_count, window.next_deadline_ms) == (1, 1600)
 
 
@@ -85,7 +85,7 @@ def test_a_given_up_record_holds_the_start_offset_until_its_dead_letter_is_writt
     acknowledge(window, "a", (0, 0, REJECT), stored=False)
     assert list(window.dead_letters()) == []
     loaded = DeliveryWindow(window.settings, window.start_offset, window.unstored_batches())
-    assert (loaded.start_offset, list(loaded.dead_letters())) == (0, [(0, 1, True)])
+    assert (loaded.start_offset, list(loaded.dead_letters())) == (0, [(0, 1, True, "")])
     loaded.on_dead_lettered(0)
     assert loaded.start_offset == 1
 
@@ -96,7 +96,55 @@ def test_a_dead_letter_distinguishes_a_rejection_on_the_last_attempt_from_the_de
     for each in (RELEASE, kind):
         acquire(window, "a", 1)
         acknowledge(window, "a", (0, 0, each))
-    assert list(window.dead_letters()) == [(0, 2, kind is REJECT)]
+    assert list(window.dead_letters()) == [(0, 2, kind is REJECT, "")]
+
+
+def test_a_dead_letter_has_the_last_reason_though_the_last_attempt_gave_none():
+    window = window_of(dead_letter_topic="dlq.jobs", delivery_count_limit=2)
+    acquire(window, "a", 1)
+    acknowledge(window, "a", (0, 0, RELEASE, "KeyError: 'id'"))
+    acquire(window, "a", 1)
+    window.release_member("a", 0)
+    window.stored_version = window.version
+    assert [each.reason for each in window.dead_letters()] == ["KeyError: 'id'"]
+
+
+def test_the_retry_delay_doubles_up_to_its_maximum_and_lets_other_records_pass():
+    window, now_ms, delays = window_of(retry_delay_ms=100, retry_delay_ms_max=500, lock_duration_ms=10**6), 0, []
+    for count in range(1, 5):
+        assert acquire(window, "a", 1, now_ms) == [(0, 0, count)]
+        acknowledge(window, "a", (0, 0, RELEASE), now_ms=now_ms)
+        due_ms = window.next_deadline_ms
+        window.on_time(due_ms - 1)
+        assert acquire(window, "b", 1, now_ms) == [(count, count, 1)]
+        window.on_time(due_ms)
+        delays.append(due_ms - now_ms)
+        now_ms = due_ms
+    assert delays == [100, 200, 400, 500]
+
+
+def test_an_expired_lock_and_a_lost_member_delay_a_record_but_an_unseen_release_does_not():
+    window = window_of(retry_delay_ms=100, lock_duration_ms=1000)
+    for member, now_ms in (("expires", 0), ("lost", 500), ("unseen", 500)):
+        acquire(window, member, 1, now_ms)
+    window.on_time(1000)
+    window.release_member("lost", 1000)
+    window.acknowledge("unseen", [Acknowledgement(2, 2, RELEASE)], 1000, is_unseen=True)
+    window.stored_version = window.version
+    assert acquire(window, "a", 1, 1000) == [(2, 2, 1)]
+    window.on_time(1100)
+    assert acquire(window, "a", 2, 1100) == [(0, 1, 2)]
+
+
+@pytest.mark.parametrize(("wall_ms", "left_ms"), [(5030, 70), (5100, None), (0, 100)])
+def test_a_new_leader_waits_for_the_rest_of_the_retry_delay_and_never_longer_than_all_of_it(wall_ms, left_ms):
+    window = window_of(retry_delay_ms=100)
+    acquire(window, "a", 1)
+    acknowledge(window, "a", (0, 0, RELEASE), stored=False)
+    stored = merge_batches(window.unstored_batches(wall_offset_ms=5000), 0)
+    loaded = DeliveryWindow(window.settings, 0, stored, now_ms=7000, wall_ms=wall_ms)
+    assert loaded.next_deadline_ms == (left_ms and 7000 + left_ms)
+    assert loaded.next_fetch(1).start == (1 if left_ms else 0)
 
 
 def test_skipping_deleted_records_leaves_held_ones_with_their_member():
@@ -116,10 +164,10 @@ def test_stored_writes_restore_the_window_in_any_order(seed):
                 if rng.random() < 0.95:
                     acknowledge(window, "a", (offset, offset, rng.choice((ACCEPT, RELEASE, REJECT))), stored=False)
         if rng.random() < 0.1:
-            window.release_member("a")
+            window.release_member("a", 0)
         writes.append(window.unstored_batches())
         window.stored_version = window.version
-    window.release_member("a")
+    window.release_member("a", 0)
     writes.append(window.unstored_batches())
     rng.shuffle(writes)
     stored = []

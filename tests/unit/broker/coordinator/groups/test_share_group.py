@@ -84,7 +84,7 @@ def test_a_member_that_missed_a_response_gets_its_assignment_again():
     epoch = rig.share_join("m1").member_epoch
     rig.share_join("m2")
     missed = rig.share_beat("m1", epoch)
-    assert len(partitions(missed)) == 1
+    assert missed.member_epoch > epoch
     assert rig.share_beat("m1", epoch) == missed
     assert rig.share_beat("m1", missed.member_epoch).assignment is None
     assert rig.share_beat("m1", missed.member_epoch + 1).error_code == ErrorCode.FENCED_MEMBER_EPOCH
@@ -99,7 +99,7 @@ def test_a_new_coordinator_keeps_assignments_and_expires_silent_members():
     after = rig.share_beat("m2", before.member_epoch)
     assert partitions(after) == partitions(before)
     rig.pass_ms(20_000)
-    assert partitions(rig.share_beat("m2", after.member_epoch)) == [0, 1, 2, 3]
+    assert [member.member_id for member in rig.group().describe_share_group().members] == ["m2"]
 
 
 def test_an_empty_share_group_never_expires_and_forgets_deleted_topics():
@@ -118,12 +118,17 @@ def test_a_full_group_rejects_new_members():
     assert rig.share_beat("m2", 0, ["a"]).error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
 
 
+def test_every_member_gets_every_partition_of_its_own_topics():
+    assignments = assign({b"s": ["a", "b"], b"t": ["b"]}, {b"s": [0, 1, 2], b"t": [0]}, {})
+    assert assignments == {"a": {b"s": [0, 1, 2]}, "b": {b"s": [0, 1, 2], b"t": [0]}}
+
+
 @pytest.mark.parametrize("seed", range(5))
-def test_assignments_are_complete_balanced_and_stable(seed):
+def test_the_assignments_of_a_large_group_are_complete_balanced_and_stable(seed):
     rng, previous = random.Random(seed), {}
-    for _ in range(50):
-        members = sorted(rng.sample("abcdefghijkl", rng.randint(1, 12)))
-        numbers = list(range(rng.randint(1, 12)))
+    for _ in range(10):
+        members = sorted(map(str, rng.sample(range(200), rng.randint(145, 200))))
+        numbers = list(range(rng.randint(145, 400)))
         previous = assign({b"t": members}, {b"t": numbers}, previous)
         by_partition = Counter(number for each in previous.values() for number in each[b"t"])
         assert (sorted(previous), sorted(by_partition)) == (members, numbers)
