@@ -1,4 +1,4 @@
-"""The pytest fixtures `blumfeld_cluster`, `blumfeld_topic` and `blumfeld_chaos`, which run real nodes.
+"""The pytest fixtures `blumfeld_cluster`, `blumfeld_topic`, `blumfeld_queue` and `blumfeld_chaos`: real nodes.
 
 pytest loads this plugin wherever Blumfeld is installed, so the rest of Blumfeld is imported only when a test uses a
 fixture. See docs/testing.md.
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _NODES = 3
 _MARKER = """\
 blumfeld(nodes=3, settings={}, partitions=1): the node count and server.properties settings of blumfeld_cluster, and \
-the partition count of blumfeld_topic"""
+the partition count of blumfeld_topic and blumfeld_queue"""
 #: Kafka's maximum topic name length, minus the random suffix that makes the name unique.
 _NAME_LENGTH_MAX = 249 - 9
 #: Maximum number of controller decisions shown in a test's failure report.
@@ -113,9 +113,19 @@ def blumfeld_cluster(request: pytest.FixtureRequest) -> Iterator["Cluster"]:
 @pytest.fixture
 def blumfeld_topic(blumfeld_cluster: "Cluster", request: pytest.FixtureRequest) -> Iterator[str]:
     """The name of a new topic, derived from the test's name. The topic is deleted after the test."""
-    name = f"{topic_name(request.node.name)}-{os.urandom(4).hex()}"
-    with blumfeld_cluster.topic(name, _marker_options(request.node).get("partitions", 1)):
+    with blumfeld_cluster.topic(*_name_and_partitions(request.node)) as name:
         yield name
+
+
+@pytest.fixture
+def blumfeld_queue(blumfeld_cluster: "Cluster", request: pytest.FixtureRequest) -> Iterator[str]:
+    """The name of a new topic, and of a share group that delivers from its first record. Both are deleted later."""
+    with blumfeld_cluster.queue(*_name_and_partitions(request.node)) as name:
+        yield name
+
+
+def _name_and_partitions(test: pytest.Item) -> tuple[str, int]:
+    return f"{topic_name(test.name)}-{os.urandom(4).hex()}", _marker_options(test).get("partitions", 1)
 
 
 @pytest.fixture

@@ -11,10 +11,40 @@ from cluster import moved_modules
 
 if TYPE_CHECKING:
     from client.admin.admin import Admin as Admin
+    from client.admin.admin import AlterOperation as AlterOperation
+    from client.admin.admin import ConfigChange as ConfigChange
+    from client.admin.admin import ConfigEntry as ConfigEntry
+    from client.admin.admin import ConfigResource as ConfigResource
+    from client.admin.admin import ConfigSource as ConfigSource
+    from client.admin.admin import CreatedTopic as CreatedTopic
     from client.admin.admin import NewTopic as NewTopic
+    from client.admin.admin import ResourceType as ResourceType
+    from client.admin.cluster import DamagedOffsets as DamagedOffsets
+    from client.admin.cluster import ElectionType as ElectionType
+    from client.admin.cluster import LogDir as LogDir
+    from client.admin.cluster import Reassignment as Reassignment
+    from client.admin.cluster import ReplicaSize as ReplicaSize
+    from client.admin.features import FeatureDescription as FeatureDescription
+    from client.admin.groups import GroupDescription as GroupDescription
+    from client.admin.groups import GroupListing as GroupListing
+    from client.admin.groups import GroupMember as GroupMember
+    from client.admin.groups import PartitionLag as PartitionLag
+    from client.admin.groups import RebalanceEvent as RebalanceEvent
+    from client.admin.history import Decision as Decision
+    from client.admin.quorum import QuorumDescription as QuorumDescription
+    from client.admin.quorum import Voter as Voter
     from client.admin.quotas import ClientQuota as ClientQuota
+    from client.admin.share_groups import ShareProgress as ShareProgress
+    from client.admin.transactions import ActiveProducer as ActiveProducer
+    from client.admin.transactions import HangingTransaction as HangingTransaction
+    from client.admin.transactions import TransactionDescription as TransactionDescription
+    from client.admin.transactions import TransactionListing as TransactionListing
     from client.admin.users import NewScramCredential as NewScramCredential
+    from client.admin.users import ScramCredentialInfo as ScramCredentialInfo
+    from client.config import Setting as Setting
+    from client.consumer.consumer import CommitCallback as CommitCallback
     from client.consumer.consumer import Consumer as Consumer
+    from client.consumer.decoder import DeserializationError as DeserializationError
     from client.consumer.record_reader import ConsumerRecord as ConsumerRecord
     from client.consumer.subscription import RebalanceListener as RebalanceListener
     from client.consumer.subscription import SubscriptionPattern as SubscriptionPattern
@@ -22,16 +52,35 @@ if TYPE_CHECKING:
     from client.errors import AuthenticationError as AuthenticationError
     from client.errors import ClientError as ClientError
     from client.errors import FatalError as FatalError
+    from client.group.membership import Identity as Identity
+    from client.network.metadata import Broker as Broker
+    from client.network.metadata import ClusterDescription as ClusterDescription
+    from client.network.metadata import PartitionMetadata as PartitionMetadata
+    from client.network.metadata import TopicMetadata as TopicMetadata
     from client.offsets import OffsetAndMetadata as OffsetAndMetadata
+    from client.offsets import OffsetAndTimestamp as OffsetAndTimestamp
+    from client.producer.accumulator import ProducerId as ProducerId
+    from client.producer.delivery import Counters as Counters
     from client.producer.delivery import Delivery as Delivery
+    from client.producer.delivery import OnDelivery as OnDelivery
     from client.producer.delivery import RecordMetadata as RecordMetadata
+    from client.producer.encoder import HeaderPairs as HeaderPairs
+    from client.producer.intake import Partitioner as Partitioner
     from client.producer.producer import Producer as Producer
+    from client.serializers import Deserializer as Deserializer
+    from client.serializers import Json as Json
+    from client.serializers import SerializationContext as SerializationContext
+    from client.serializers import Serializer as Serializer
     from client.share.consumer import ShareConsumer as ShareConsumer
     from client.share.record import ShareRecord as ShareRecord
     from cluster.config.values import ConfigError as ConfigError
     from cluster.errors import ErrorCode as ErrorCode
     from cluster.errors import KafkaError as KafkaError
+    from cluster.ids import Endpoint as Endpoint
     from cluster.ids import TopicPartition as TopicPartition
+    from cluster.metadata.log_ends import LogEnd as LogEnd
+    from cluster.records.batch import TimestampType as TimestampType
+    from cluster.records.record import Headers as Headers
     from cluster.security.acls import Acl as Acl
     from cluster.security.acls import AclFilter as AclFilter
     from cluster.security.acls import AclOperation as AclOperation
@@ -43,38 +92,60 @@ if TYPE_CHECKING:
 #: The version of the distribution. The client also reports it to brokers (KIP-511).
 VERSION = "0.3.0"
 
-#: Exported name -> the module of this package that defines it.
-_EXPORTS = {
-    "AbortableError": "errors",
-    "Acl": "admin.acls",
-    "AclFilter": "admin.acls",
-    "AclOperation": "admin.acls",
-    "AclResourceType": "admin.acls",
-    "Admin": "admin.admin",
-    "AuthenticationError": "errors",
-    "ClientError": "errors",
-    "ClientQuota": "admin.quotas",
-    "ConfigError": "config",
-    "Consumer": "consumer.consumer",
-    "ConsumerRecord": "consumer.record_reader",
-    "Delivery": "producer.delivery",
-    "ErrorCode": "errors",
-    "FatalError": "errors",
-    "KafkaError": "errors",
-    "NewScramCredential": "admin.users",
-    "NewTopic": "admin.admin",
-    "OffsetAndMetadata": "offsets",
-    "PatternType": "admin.acls",
-    "Permission": "admin.acls",
-    "Producer": "producer.producer",
-    "RebalanceListener": "consumer.subscription",
-    "RecordMetadata": "producer.delivery",
-    "ScramMechanism": "admin.users",
-    "ShareConsumer": "share.consumer",
-    "ShareRecord": "share.record",
-    "SubscriptionPattern": "consumer.subscription",
-    "TopicPartition": "offsets",
+#: Module -> the names that are exported from it.
+_MODULES = {
+    "client.admin.admin": (
+        "Admin",
+        "AlterOperation",
+        "ConfigChange",
+        "ConfigEntry",
+        "ConfigResource",
+        "ConfigSource",
+        "CreatedTopic",
+        "NewTopic",
+        "ResourceType",
+    ),
+    "client.admin.cluster": ("DamagedOffsets", "ElectionType", "LogDir", "Reassignment", "ReplicaSize"),
+    "client.admin.features": ("FeatureDescription",),
+    "client.admin.groups": ("GroupDescription", "GroupListing", "GroupMember", "PartitionLag", "RebalanceEvent"),
+    "client.admin.history": ("Decision",),
+    "client.admin.quorum": ("QuorumDescription", "Voter"),
+    "client.admin.quotas": ("ClientQuota",),
+    "client.admin.share_groups": ("ShareProgress",),
+    "client.admin.transactions": (
+        "ActiveProducer",
+        "HangingTransaction",
+        "TransactionDescription",
+        "TransactionListing",
+    ),
+    "client.admin.users": ("NewScramCredential", "ScramCredentialInfo"),
+    "client.config": ("Setting",),
+    "client.consumer.consumer": ("CommitCallback", "Consumer"),
+    "client.consumer.decoder": ("DeserializationError",),
+    "client.consumer.record_reader": ("ConsumerRecord",),
+    "client.consumer.subscription": ("RebalanceListener", "SubscriptionPattern"),
+    "client.errors": ("AbortableError", "AuthenticationError", "ClientError", "FatalError"),
+    "client.group.membership": ("Identity",),
+    "client.network.metadata": ("Broker", "ClusterDescription", "PartitionMetadata", "TopicMetadata"),
+    "client.offsets": ("OffsetAndMetadata", "OffsetAndTimestamp"),
+    "client.producer.accumulator": ("ProducerId",),
+    "client.producer.delivery": ("Counters", "Delivery", "OnDelivery", "RecordMetadata"),
+    "client.producer.encoder": ("HeaderPairs",),
+    "client.producer.intake": ("Partitioner",),
+    "client.producer.producer": ("Producer",),
+    "client.serializers": ("Deserializer", "Json", "SerializationContext", "Serializer"),
+    "client.share.consumer": ("ShareConsumer",),
+    "client.share.record": ("ShareRecord",),
+    "cluster.config.values": ("ConfigError",),
+    "cluster.errors": ("ErrorCode", "KafkaError"),
+    "cluster.ids": ("Endpoint", "TopicPartition"),
+    "cluster.metadata.log_ends": ("LogEnd",),
+    "cluster.records.batch": ("TimestampType",),
+    "cluster.records.record": ("Headers",),
+    "cluster.security.acls": ("Acl", "AclFilter", "AclOperation", "AclResourceType", "PatternType", "Permission"),
+    "cluster.security.scram": ("ScramMechanism",),
 }
+_EXPORTS = {name: module for module, names in _MODULES.items() for name in names}
 __all__ = sorted(_EXPORTS)
 
 moved_modules.install()
@@ -84,4 +155,4 @@ if not TYPE_CHECKING:  # otherwise a type checker would accept any attribute nam
     def __getattr__(name):
         if name not in _EXPORTS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(import_module(f"{__name__}.{_EXPORTS[name]}"), name)
+        return getattr(import_module(moved_modules.PACKAGE_PREFIX + _EXPORTS[name]), name)

@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from client.arguments import check_by_partition, check_integer
 from client.errors import failure
 from client.network.client import Cluster
 from client.network.connection import Connection
@@ -57,6 +58,18 @@ class OffsetAndMetadata(NamedTuple):
     metadata: str = ""
     #: Leader epoch of the record before `offset`, or -1 if unknown.
     leader_epoch: int = -1
+
+
+def check_offsets(
+    argument: str, offsets: Mapping[TopicPartition, int | OffsetAndMetadata]
+) -> dict[TopicPartition, OffsetAndMetadata]:
+    """Return the offsets that a program wants to commit. Raises TypeError or ValueError."""
+    checked = {}
+    for partition, given in check_by_partition(argument, offsets).items():
+        offset = given if isinstance(given, OffsetAndMetadata) else OffsetAndMetadata(given)
+        # Kafka's clients commit -1 for "no offset".
+        checked[partition] = offset._replace(offset=check_integer(f"each offset in {argument}", offset.offset, -1))
+    return checked
 
 
 async def list_offsets(

@@ -1,10 +1,12 @@
-"""Submits coroutines to an event loop that runs in another thread."""
+"""Passes coroutines and items to an event loop that runs in another thread."""
 
 import asyncio
-from collections.abc import Coroutine
+from collections import deque
+from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any, Generic, TypeVar
 
+ItemT = TypeVar("ItemT")
 ResultT = TypeVar("ResultT")
 
 
@@ -18,3 +20,38 @@ def start_on(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, ResultT]
     except RuntimeError:
         work.close()
         raise
+
+
+class Handoff(Generic[ItemT]):
+    """Passes items from any thread to `receive`, which runs on `loop`. Items that come together wake the loop once.
+
+    It needs no lock, so a signal handler or a KeyboardInterrupt cannot leave it blocked.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, receive: Callable[[ItemT], None]) -> None:
+        self._loop = loop
+        self._receive = receive
+        self._items: deque[ItemT] = deque()
+        self._is_scheduled = False
+
+    def put(self, item: ItemT) -> None:
+        """If the loop is closed, the item stays until the next `drain`."""
+        self._items.append(item)
+        if not self._is_scheduled:
+            try:
+                self._is_scheduled = True
+                self._loop.call_soon_threadsafe(self.drain)
+            except BaseException:
+                self._is_scheduled = False
+                if not self._loop.is_closed():
+                    raise
+
+    def drain(self) -> None:
+        """Pass on the items that are waiting now."""
+        self._is_scheduled = False
+        for _ in range(len(self._items)):
+            try:
+                item = self._items.popleft()
+            except IndexError:
+                return
+            self._receive(item)

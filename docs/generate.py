@@ -51,7 +51,9 @@ def _client_reference() -> Iterator[str]:
     )
     first = ("Producer", "Consumer", "ShareConsumer", "Admin")
     for name in (*first, *sorted(set(blumfeld.__all__) - set(first))):
-        yield from _class_section(getattr(blumfeld, name))
+        # The other names are type aliases.
+        if inspect.isclass(exported := getattr(blumfeld, name)) and exported.__name__ == name:
+            yield from _class_section(exported)
 
 
 def _class_section(cls: type) -> Iterator[str]:
@@ -81,7 +83,7 @@ def _definition(cls: type) -> ast.ClassDef:
 
 def _signature(node: ast.FunctionDef | ast.AsyncFunctionDef, owner: str) -> str:
     returns = ast.unparse(node.returns).strip("'")
-    if "property" in map(ast.unparse, node.decorator_list):
+    if {"property", "cached_property"} & set(map(ast.unparse, node.decorator_list)):
         return f"{node.name}: {returns}"
     arguments = re.sub(r"^(self|cls)(, )?", "", ast.unparse(node.args))
     if node.name == "__init__":

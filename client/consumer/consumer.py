@@ -9,17 +9,37 @@ Source: KIP-41 (max.poll.records), KIP-62 (max.poll.interval.ms), KIP-79 (offset
 
 import asyncio
 import re
-from collections import deque
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping
 from types import TracebackType
-from typing import Any, Self, assert_never
+from typing import Any, Generic, Self, assert_never
 
+from client.arguments import (
+    INT64_MAX,
+    check_by_partition,
+    check_callback,
+    check_integer,
+    check_name,
+    check_partition,
+    check_partitions,
+    check_topics,
+    wrong_type,
+)
 from client.config import ConsumerConfig, Setting, consumer_config
+from client.consumer.decoder import RecordDecoder
 from client.consumer.fetch_loop import FetchLoop
 from client.consumer.fetcher import RESET_TARGETS, Fetcher, FetcherSettings
+from client.consumer.ready_records import ReadyRecords
 from client.consumer.record_reader import ConsumerRecord
-from client.consumer.subscription import RebalanceListener, SubscriptionPattern, Topics, maybe_await
-from client.errors import failure, timed_out
+from client.consumer.subscription import (
+    ListenerMethod,
+    RebalanceListener,
+    SubscriptionPattern,
+    Topics,
+    check_listener,
+    listener_error,
+    maybe_await,
+)
+from client.errors import closed_error, failure, timed_out
 from client.group.classic import ClassicMembership
 from client.group.coordinator import Coordinator
 from client.group.membership import Assigned, Callback, Identity, Lost, Membership, MembershipSettings, Revoked
@@ -27,6 +47,7 @@ from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
+from client.network.missing_topics import MissingTopics
 from client.network.retry import Deadline
 from client.offsets import (
     EARLIEST,
@@ -35,8 +56,10 @@ from client.offsets import (
     READ_UNCOMMITTED,
     OffsetAndMetadata,
     OffsetAndTimestamp,
+    check_offsets,
     list_offsets,
 )
+from client.serializers import AnyDeserializer, KeyT, ValueT
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
@@ -46,18 +69,26 @@ Offsets = Mapping[TopicPartition, int | OffsetAndMetadata]
 CommitCallback = Callable[[Mapping[TopicPartition, OffsetAndMetadata], KafkaError | None], None]
 
 
-class Consumer:
+class Consumer(Generic[KeyT, ValueT]):
     """`Consumer({"bootstrap.servers": "host:9092", "group.id": "billing"})` or `Consumer(bootstrap_servers=...)`.
 
     Use it from one event loop, with `async with`. Call `subscribe` to share topics with the other group members, or
     `assign` to choose partitions. Then call `poll`, or iterate with `async for record in consumer`. With
     enable.auto.commit, a record's offset is committed only after the application has received it and asked for more.
-    The constructor raises ConfigError.
+    Keys and values are bytes, unless a deserializer converts them. The constructor raises ConfigError.
     """
 
     def __init__(
-        self, config: Mapping[str, Setting] | None = None, /, *, cluster: Cluster | None = None, **settings: Setting
+        self,
+        config: Mapping[str, Setting] | None = None,
+        /,
+        *,
+        key_deserializer: AnyDeserializer[KeyT] | None = None,
+        value_deserializer: AnyDeserializer[ValueT] | None = None,
+        cluster: Cluster | None = None,
+        **settings: Setting,
     ) -> None:
+        decoder = RecordDecoder(key_deserializer, value_deserializer, "to go on, call consumer.skip(error.record)")
         self._config = consumer_config({**(config or {}), **settings})
         self._cluster = cluster or Cluster(self._config, auto_create=self._config.allow_auto_create_topics)
         self._clock = self._cluster.clock
@@ -75,10 +106,12 @@ class Consumer:
         self._listener = RebalanceListener()
         #: Serializes the application's callbacks, even if several tasks poll.
         self._callback_lock = asyncio.Lock()
+        self._listening_task: asyncio.Task[Any] | None = None
         self._commit_tasks: set[asyncio.Task[None]] = set()
         self._auto_commit_task: asyncio.Task[None] | None = None
         self._next_auto_commit_ms = 0
-        self._iterator_buffer: deque[ConsumerRecord] = deque()
+        self._ready = ReadyRecords(decoder)
+        self._missing_topics = MissingTopics(self._cluster)
         self._wakeup_requested = False
         self._closed = False
 
@@ -93,12 +126,15 @@ class Consumer:
     async def close(self, *, timeout_ms: int = 30_000) -> None:
         """Commit (with enable.auto.commit), call the listener and leave the group, all within `timeout_ms`.
 
-        A failed commit is not raised, because the caller can no longer retry it. Idempotent.
+        A failed commit is logged but not raised, because the caller can no longer retry it. Idempotent.
         """
         if self._closed:
             return
-        self._closed = True
+        self._check_not_in_listener("close")
         deadline = self._cluster.deadline(timeout_ms)
+        self._closed = True
+        self._poll_wakeup.set()
+        self._missing_topics.watch(())
         try:
             if self._session is not None:
                 await self._leave_group(self._session, deadline)
@@ -136,27 +172,31 @@ class Consumer:
 
         Unless `seek` is called, reading starts at the offset committed for group.id, or else at auto.offset.reset.
         """
-        assert not self._closed, "the consumer is closed"
-        assert self._session is None, "this consumer has a subscription: unsubscribe first"
-        self._fetcher.assign(partitions, from_committed=self._coordinator is not None)
-        self._iterator_buffer.clear()
-        self._cluster.track({partition.topic for partition in self._fetcher.assignment})
+        self._check_open()
+        if self._session is not None:
+            raise ValueError("assign cannot be used while the consumer has a subscription: call unsubscribe first")
+        self._fetcher.assign(check_partitions("partitions", partitions), from_committed=self._coordinator is not None)
+        self._ready.discard(lambda partition: partition not in self._fetcher.assignment)
+        topics = {partition.topic for partition in self._fetcher.assignment}
+        self._cluster.track(topics)
+        self._missing_topics.watch(topics)
         self._fetch_loop.start()
         self._on_positions_changed()
 
     def subscribe(self, topics: Topics, listener: RebalanceListener | None = None) -> None:
         """Share these topics with the other members of group.id. Replaces any earlier subscription.
 
-        `topics` is a list of names, a compiled pattern that must match whole names, or a `SubscriptionPattern`. The
-        listener is called inside `poll`. Raises ConfigError if group.id is not set.
+        `topics` is a name, a list of names, a compiled pattern that must match whole names, or a `SubscriptionPattern`.
+        The listener is called inside `poll`. Raises ConfigError if group.id is not set.
         """
-        assert not self._closed, "the consumer is closed"
+        self._check_open()
         if self._coordinator is None:
             raise ConfigError("subscribe() needs group.id")
-        assert not isinstance(topics, str), "topics must be a list of names or a pattern, not a string"
-        assert self._session is not None or not self._fetcher.assignment, (
-            "this consumer has a manual assignment: unassign first"
-        )
+        if self._session is None and self._fetcher.assignment:
+            raise ValueError("subscribe cannot be used while the consumer has a manual assignment: call unsubscribe")
+        if not isinstance(topics, SubscriptionPattern | re.Pattern):
+            topics = check_topics("topics", topics)
+        check_listener(listener)
         if isinstance(topics, SubscriptionPattern) and self._config.group_protocol != "consumer":
             raise ConfigError("a SubscriptionPattern needs group.protocol=consumer; a compiled pattern works with both")
         self._listener = listener or RebalanceListener()
@@ -168,6 +208,7 @@ class Consumer:
                 rebalance_timeout_ms=self._config.max_poll_interval_ms,
                 exclude_internal=self._config.exclude_internal_topics,
                 notify=self._poll_wakeup.set,
+                missing_topics=self._missing_topics,
             )
             self._next_auto_commit_ms = self._clock.now_ms() + self._config.auto_commit_interval_ms
         self._fetch_loop.start()
@@ -180,17 +221,29 @@ class Consumer:
 
     async def unsubscribe(self, *, timeout_ms: int | None = None) -> None:
         """Leave the group and clear the assignment, including a manual one."""
-        session, self._session = self._session, None
-        if session is not None:
-            await self._leave_group(session, self._cluster.deadline(timeout_ms))
-        self._fetcher.assign(())
-        self._iterator_buffer.clear()
-        self._on_positions_changed()
+        self._check_not_in_listener("unsubscribe")
+        deadline = self._cluster.deadline(timeout_ms)
+        try:
+            if self._session is not None:
+                # The session stays until then, because the last commits need the member's identity.
+                await self._leave_group(self._session, deadline)
+        finally:
+            self._session = None
+            self._missing_topics.watch(())
+            self._set_assignment(())
+            self._on_positions_changed()
 
     def seek(self, partition: TopicPartition, offset: int) -> None:
         """Set the position of an assigned partition to `offset`, which must be at least 0."""
-        self._fetcher.seek(partition, offset)
+        partition = self._check_assigned(partition)
+        self._fetcher.seek(partition, check_integer("offset", offset, 0))
         self._on_positions_changed(partition)
+
+    def skip(self, record: ConsumerRecord) -> None:
+        """Go past the record of a DeserializationError, which then counts as consumed."""
+        if not isinstance(record, ConsumerRecord):
+            raise wrong_type("record", "the record of a DeserializationError", record)
+        self._ready.skip(record)
 
     def seek_to_beginning(self, *partitions: TopicPartition) -> None:
         """Seek to the first record of the given partitions (default: all assigned)."""
@@ -206,22 +259,22 @@ class Consumer:
         Use this after an aborted transaction to read its input again.
         """
         self._require_coordinator()
-        moved = partitions or self._fetcher.assignment
+        moved = self._check_all_assigned(partitions) or self._fetcher.assignment
         for partition in moved:
             self._fetcher.seek_to_committed(partition)
         self._on_positions_changed(*moved)
 
     def pause(self, *partitions: TopicPartition) -> None:
         """Stop returning records from these partitions until `resume`. They stay assigned."""
-        for partition in partitions:
+        next_offsets = self._ready.next_offsets()
+        for partition in self._check_all_assigned(partitions):
             self._fetcher.pause(partition)
-            buffered = self._next_buffered(partition)
-            if buffered is not None:
-                # Give the iterator's buffered records back, so that they are fetched again after `resume`.
-                self.seek(partition, buffered.offset)
+            if partition in next_offsets:
+                # Give the ready records back, so that they are fetched again after `resume`.
+                self.seek(partition, next_offsets[partition])
 
     def resume(self, *partitions: TopicPartition) -> None:
-        for partition in partitions:
+        for partition in self._check_all_assigned(partitions):
             self._fetcher.resume(partition)
         self._on_positions_changed()
 
@@ -232,10 +285,7 @@ class Consumer:
     async def position(self, partition: TopicPartition, *, timeout_ms: int | None = None) -> int:
         """Return the offset of the next record to be returned, looking it up if necessary. Raises KafkaError."""
         deadline = self._cluster.deadline(timeout_ms)
-        buffered = self._next_buffered(partition)
-        if buffered is not None:
-            return buffered.offset
-        while (offset := self._fetcher.position(partition)) is None:
+        while (offset := self._position(partition)) is None:
             self._poll_wakeup.clear()
             if not await self._wait(deadline):
                 subject = f"{partition.topic}/{partition.partition}"
@@ -244,60 +294,66 @@ class Consumer:
 
     def high_watermark(self, partition: TopicPartition) -> int | None:
         """Return the end of the readable log as of the last fetch, or None before the first fetch."""
-        return self._fetcher.high_watermark(partition)
+        return self._fetcher.high_watermark(self._check_assigned(partition))
 
     def lag(self, partition: TopicPartition) -> int | None:
         """Return the number of unread offsets in an assigned partition, or None before the first fetch."""
-        end, position = self._fetcher.high_watermark(partition), self._fetcher.position(partition)
+        end, position = self.high_watermark(partition), self._position(partition)
         return None if end is None or position is None else max(0, end - position)
 
     # Records.
 
-    async def poll(self, timeout_ms: int = 0, *, max_records: int | None = None) -> list[ConsumerRecord]:
+    async def poll(self, timeout_ms: int = 0, *, max_records: int | None = None) -> list[ConsumerRecord[KeyT, ValueT]]:
         """Return up to max.poll.records records, ordered per partition, or none if `timeout_ms` expires.
 
         Also runs rebalance callbacks. Call it at least every max.poll.interval.ms to stay in the group. Raises
         KafkaError if the group rejects this member, or if a partition has failed; a partition's error is raised until
-        the application seeks or unassigns it. Raises AuthenticationError for each failed authentication.
+        the application seeks or unassigns it. Raises AuthenticationError for each failed authentication, and
+        DeserializationError until the application calls `skip` or seeks.
         """
-        assert not self._closed, "the consumer is closed"
+        return self._ready.take(await self._fill(timeout_ms, max_records))
+
+    async def _fill(self, timeout_ms: int | None, max_records: int | None) -> int:
+        """Do all that `poll` does, but leave the records in `_ready`. Return how many of them may be taken."""
+        self._check_open()
+        self._check_not_in_listener("poll")
+        records_max = check_integer("max_records", max_records or self._config.max_poll_records, 1)
         deadline = self._cluster.deadline(timeout_ms)
         if self._session is not None:
             self._session.begin_poll()
         try:
-            while True:
+            while not self._closed:
                 self._poll_wakeup.clear()
                 await self._run_pending_work()
-                records = self._fetcher.take(max_records or self._config.max_poll_records)
-                # Taking records may have freed buffer space for prefetching.
-                self._fetch_loop.wake()
-                if records or deadline.remaining_ms() == 0 or self._wakeup_requested:
+                if not self._ready.records:
+                    self._ready.records.extend(self._fetcher.take(records_max))
+                    # Taking records may have freed buffer space for prefetching.
+                    self._fetch_loop.wake()
+                if self._ready.records or deadline.remaining_ms() == 0 or self._wakeup_requested:
                     self._wakeup_requested = False
-                    return records
+                    return records_max
                 await self._wait(deadline)
+            return 0
         finally:
             if self._session is not None:
                 self._session.end_poll()
 
     async def getmany(
         self, timeout_ms: int = 0, *, max_records: int | None = None
-    ) -> dict[TopicPartition, list[ConsumerRecord]]:
+    ) -> dict[TopicPartition, list[ConsumerRecord[KeyT, ValueT]]]:
         """Like `poll`, but return the records grouped by partition."""
-        by_partition: dict[TopicPartition, list[ConsumerRecord]] = {}
-        for record in await self.poll(timeout_ms, max_records=max_records):
-            by_partition.setdefault(TopicPartition(record.topic, record.partition), []).append(record)
-        return by_partition
+        return group_by_partition(await self.poll(timeout_ms, max_records=max_records))
 
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> ConsumerRecord:
-        """Return the next record, waiting indefinitely."""
-        while not self._iterator_buffer:
-            # Two statements, because `poll` may replace `self._iterator_buffer`.
-            records = await self.poll(self._config.default_api_timeout_ms)
-            self._iterator_buffer.extend(records)
-        return self._iterator_buffer.popleft()
+    async def __anext__(self) -> ConsumerRecord[KeyT, ValueT]:
+        """Return the next record, waiting until there is one or the consumer is closed."""
+        while not self._closed:
+            if (record := self._ready.take_one()) is not None:
+                return record
+            await self._fill(None, None)
+        raise StopAsyncIteration
 
     # Committed offsets.
 
@@ -316,7 +372,8 @@ class Consumer:
         return self._consumed()
 
     def commit_async(self, offsets: Offsets | None = None, callback: CommitCallback | None = None) -> None:
-        """Run `commit` in the background. The outcome is reported only to `callback`."""
+        """Run `commit` in the background. The outcome is reported to `callback`. Without one, a failure is logged."""
+        check_callback("callback", callback)
         requested = self._to_commit(offsets)
 
         async def commit() -> None:
@@ -327,6 +384,8 @@ class Consumer:
                 error = commit_error
             if callback is not None:
                 callback(requested, error)
+            elif error is not None:
+                self._log_failed_commit(error)
 
         self._spawn(commit())
 
@@ -334,7 +393,7 @@ class Consumer:
         self, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, OffsetAndMetadata | None]:
         """Return each partition's committed offset for group.id, or None if it has none. Raises KafkaError."""
-        coordinator = self._require_coordinator()
+        coordinator, partitions = self._require_coordinator(), check_partitions("partitions", partitions)
         offsets = await coordinator.committed(
             partitions,
             self._cluster.deadline(timeout_ms),
@@ -346,6 +405,7 @@ class Consumer:
 
     async def partitions_for(self, topic: str, *, timeout_ms: int | None = None) -> TopicMetadata:
         """Return a topic's metadata. Raises KafkaError."""
+        check_name("topic", topic)
         deadline = self._cluster.deadline(timeout_ms)
         return await self._cluster.retrying(lambda: self._cluster.topic(topic, deadline), deadline)
 
@@ -353,14 +413,18 @@ class Consumer:
         self, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, int]:
         """Return the first offset of each partition. Raises KafkaError if any partition fails."""
-        offsets = await self._list_offsets(dict.fromkeys(partitions, EARLIEST), timeout_ms)
+        offsets = await self._list_offsets(
+            dict.fromkeys(check_partitions("partitions", partitions), EARLIEST), timeout_ms
+        )
         return {partition: offset.offset for partition, offset in offsets.items()}
 
     async def end_offsets(
         self, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, int]:
         """Return the offset after each partition's last readable record. Raises KafkaError if any partition fails."""
-        offsets = await self._list_offsets(dict.fromkeys(partitions, LATEST), timeout_ms)
+        offsets = await self._list_offsets(
+            dict.fromkeys(check_partitions("partitions", partitions), LATEST), timeout_ms
+        )
         return {partition: offset.offset for partition, offset in offsets.items()}
 
     async def offsets_for_times(
@@ -370,7 +434,11 @@ class Consumer:
 
         The result is None if there is no such record. Raises KafkaError if any partition fails.
         """
-        offsets = await self._list_offsets(times, timeout_ms)
+        checked = {
+            partition: check_integer("each value of times", time, -INT64_MAX)
+            for partition, time in check_by_partition("times", times).items()
+        }
+        offsets = await self._list_offsets(checked, timeout_ms)
         return {partition: offset if offset.offset >= 0 else None for partition, offset in offsets.items()}
 
     async def _list_offsets(
@@ -435,14 +503,20 @@ class Consumer:
             match callback:
                 case Assigned():
                     self._set_assignment({*self._fetcher.assignment, *partitions})
-                    await maybe_await(self._listener.on_partitions_assigned(partitions))
+                    await self._call_listener(self._listener.on_partitions_assigned, partitions)
                 case Revoked():
                     if self._is_auto_commit_enabled:
                         deadline = self._cluster.deadline(self._config.request_timeout_ms)
                         await self._commit_ignoring_errors(self._consumed(), deadline)
-                    await maybe_await(self._listener.on_partitions_revoked(partitions))
+                    await self._call_listener(self._listener.on_partitions_revoked, partitions)
                 case Lost():
-                    await maybe_await(self._listener.on_partitions_lost(partitions))
+                    self._cluster.problems.warn(
+                        "partitions lost",
+                        f"the consumer has lost its membership of group {self._config.group_id}, and other members "
+                        "may read its uncommitted records again -> poll more often than max.poll.interval.ms, and "
+                        "check the connection to the coordinator",
+                    )
+                    await self._call_listener(self._listener.on_partitions_lost, partitions)
                 case _:
                     assert_never(callback)
         finally:
@@ -450,11 +524,16 @@ class Consumer:
                 self._set_assignment(self._fetcher.assignment - callback.partitions)
             session.on_callback_done(callback)
 
+    async def _call_listener(self, method: ListenerMethod, partitions: list[TopicPartition]) -> None:
+        self._listening_task = asyncio.current_task()
+        try:
+            await maybe_await(method(partitions))
+        finally:
+            self._listening_task = None
+
     def _set_assignment(self, partitions: Collection[TopicPartition]) -> None:
         self._fetcher.assign(partitions, from_committed=True)
-        self._iterator_buffer = deque(
-            record for record in self._iterator_buffer if TopicPartition(record.topic, record.partition) in partitions
-        )
+        self._ready.discard(lambda partition: partition not in partitions)
         self._fetch_loop.wake()
 
     async def _leave_group(self, session: GroupSession, deadline: Deadline) -> None:
@@ -468,7 +547,7 @@ class Consumer:
                 if owned:
                     is_lost = isinstance(session.membership.next_callback(), Lost)
                     callback = self._listener.on_partitions_lost if is_lost else self._listener.on_partitions_revoked
-                    await maybe_await(callback(sorted(owned)))
+                    await self._call_listener(callback, sorted(owned))
         finally:
             await session.leave(deadline)
 
@@ -491,18 +570,12 @@ class Consumer:
                 continue
             if position is not None:
                 consumed[partition] = OffsetAndMetadata(position, "", self._fetcher.last_epoch(partition))
-        for record in reversed(self._iterator_buffer):
-            partition = TopicPartition(record.topic, record.partition)
-            consumed[partition] = OffsetAndMetadata(record.offset, "", -1)
-        return consumed
+        return consumed | {
+            partition: OffsetAndMetadata(offset) for partition, offset in self._ready.next_offsets().items()
+        }
 
     def _to_commit(self, offsets: Offsets | None) -> dict[TopicPartition, OffsetAndMetadata]:
-        if offsets is None:
-            return self._consumed()
-        return {
-            partition: OffsetAndMetadata(offset) if isinstance(offset, int) else offset
-            for partition, offset in offsets.items()
-        }
+        return self._consumed() if offsets is None else check_offsets("offsets", offsets)
 
     async def _commit(self, offsets: Mapping[TopicPartition, OffsetAndMetadata], deadline: Deadline) -> None:
         coordinator = self._require_coordinator()
@@ -515,11 +588,16 @@ class Consumer:
     async def _commit_ignoring_errors(
         self, offsets: Mapping[TopicPartition, OffsetAndMetadata], deadline: Deadline
     ) -> None:
-        """Commit and ignore errors. After a failed commit, the partitions' next owner reads the records again."""
+        """Commit, and only log an error."""
         try:
             await self._commit(offsets, deadline)
-        except KafkaError:
-            pass
+        except KafkaError as error:
+            self._log_failed_commit(error)
+
+    def _log_failed_commit(self, error: KafkaError) -> None:
+        self._cluster.problems.warn(
+            ("commit", error.code), f"a commit has failed, so records may be read again: {error}"
+        )
 
     async def _lookup_committed(
         self, partitions: Collection[TopicPartition]
@@ -553,23 +631,53 @@ class Consumer:
         return True
 
     def _reset(self, partitions: Collection[TopicPartition], target: int) -> None:
-        moved = partitions or self._fetcher.assignment
+        moved = self._check_all_assigned(partitions) or self._fetcher.assignment
         for partition in moved:
             self._fetcher.reset(partition, target)
         self._on_positions_changed(*moved)
 
-    def _next_buffered(self, partition: TopicPartition) -> ConsumerRecord | None:
-        """Return the first record of `partition` that the iterator has buffered, if any."""
-        return next((record for record in self._iterator_buffer if (record.topic, record.partition) == partition), None)
+    def _position(self, partition: TopicPartition) -> int | None:
+        offset = self._ready.next_offsets().get(self._check_assigned(partition))
+        return self._fetcher.position(partition) if offset is None else offset
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise closed_error("consumer")
+
+    def _check_not_in_listener(self, method: str) -> None:
+        if self._listening_task is not None and self._listening_task is asyncio.current_task():
+            raise listener_error(method)
+
+    def _check_assigned(self, partition: TopicPartition, argument: str = "partition") -> TopicPartition:
+        return self._check_all_assigned([partition], argument)[0]
+
+    def _check_all_assigned(
+        self, partitions: Iterable[TopicPartition], argument: str = "each argument"
+    ) -> list[TopicPartition]:
+        checked, assignment = [check_partition(argument, each) for each in partitions], self._fetcher.assignment
+        for partition in checked:
+            if partition not in assignment:
+                raise ValueError(
+                    f"partition {partition.topic}/{partition.partition} is not assigned to this consumer: call assign, "
+                    "or poll until the group has assigned it"
+                )
+        return checked
 
     def _on_positions_changed(self, *partitions: TopicPartition) -> None:
-        """Wake up the fetch loop and `poll`, and discard the iterator's buffered records of `partitions`."""
+        """Wake up the fetch loop and `poll`, and discard the ready records of `partitions`."""
         if partitions:
-            self._iterator_buffer = deque(
-                record for record in self._iterator_buffer if (record.topic, record.partition) not in partitions
-            )
+            self._ready.discard(frozenset(partitions).__contains__)
         self._fetch_loop.wake()
         self._poll_wakeup.set()
+
+
+def group_by_partition(
+    records: Iterable[ConsumerRecord[KeyT, ValueT]],
+) -> dict[TopicPartition, list[ConsumerRecord[KeyT, ValueT]]]:
+    by_partition: dict[TopicPartition, list[ConsumerRecord[KeyT, ValueT]]] = {}
+    for record in records:
+        by_partition.setdefault(TopicPartition(record.topic, record.partition), []).append(record)
+    return by_partition
 
 
 def _fetcher_settings(config: ConsumerConfig, isolation_level: int) -> FetcherSettings:

@@ -3,8 +3,9 @@
 If the data looks malformed, `cluster.records` decodes it again and raises a descriptive error. No I/O.
 """
 
-from typing import Final, NamedTuple
+from typing import Final, Generic, NamedTuple
 
+from client.serializers import KeyT, ValueT
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.batch import BatchHeader, TimestampType
@@ -19,7 +20,7 @@ _NO_HEADERS: Final[Headers] = ()
 _ONE_BYTE_VARINTS: Final = tuple((byte >> 1) ^ -(byte & 1) for byte in range(0x80))
 
 
-class ConsumerRecord(NamedTuple):
+class ConsumerRecord(NamedTuple, Generic[KeyT, ValueT]):
     """A consumed record. `key` and `value` are None if the producer sent null."""
 
     topic: str
@@ -28,8 +29,8 @@ class ConsumerRecord(NamedTuple):
     #: Milliseconds since the Unix epoch, -1 for none.
     timestamp: int
     timestamp_type: TimestampType
-    key: bytes | None
-    value: bytes | None
+    key: KeyT | None
+    value: ValueT | None
     headers: Headers
     #: The epoch of the leader that appended the record, or -1 if unknown.
     leader_epoch: int

@@ -14,6 +14,7 @@ from client.group.assignors import ASSIGNORS
 from client.group.coordinator import Coordinator
 from client.group.membership import COORDINATOR_LOST, Callback, GroupRequest, LeaderTask, Membership
 from client.network.client import Channel, Cluster
+from client.network.missing_topics import MissingTopics
 from client.network.retry import Deadline
 from cluster.errors import ErrorCode, KafkaError
 from cluster.renamed import add_former_names
@@ -36,6 +37,7 @@ class GroupSession:
         rebalance_timeout_ms: int,
         exclude_internal: bool,
         notify: Callable[[], None],
+        missing_topics: MissingTopics | None = None,
     ) -> None:
         self._cluster = cluster
         self._clock = cluster.clock
@@ -44,11 +46,11 @@ class GroupSession:
         self._rebalance_timeout_ms = rebalance_timeout_ms
         self._exclude_internal = exclude_internal
         self._notify = notify
+        self._missing_topics = missing_topics or MissingTopics(cluster)
         self._topics: frozenset[str] = frozenset()
         self._pattern: re.Pattern[str] | None = None
         self._wake = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
-        self._is_recheck_scheduled = False
         self._next_name_lookup_ms = 0
         #: An unexpected exception from a background task, which `poll` raises.
         self.background_error: BaseException | None = None
@@ -74,6 +76,7 @@ class GroupSession:
         """Subscribe to the topics that match `regex`, which the coordinator evaluates."""
         self._pattern = None
         self._topics = frozenset()
+        self._missing_topics.watch(())
         self.membership.subscribe((), regex)
         self._start()
         self.wake()
@@ -103,6 +106,7 @@ class GroupSession:
     async def stop(self) -> None:
         """Stop the background tasks without notifying the coordinator. Idempotent."""
         self._closed = True
+        self._missing_topics.watch(())
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -115,9 +119,9 @@ class GroupSession:
             return
         try:
             # Use the main connection, as the group connection may still be blocked by a request.
-            connection = await self._coordinator.connection(deadline)
-            await connection.call(request, timeout_ms=deadline.cap(self._cluster.config.request_timeout_ms))
-        except KafkaError:
+            async with asyncio.timeout(deadline.cap(self._cluster.config.request_timeout_ms) / 1000):
+                await (await self._coordinator.connection(deadline)).call(request)
+        except (KafkaError, TimeoutError):
             # The coordinator removes the member when its session expires.
             pass
 
@@ -242,6 +246,7 @@ class GroupSession:
 
     def _set_topics(self, topics: frozenset[str]) -> None:
         self._topics = topics
+        self._missing_topics.watch(topics)
         self.membership.subscribe(topics)
         self._track_topics()
         if topics - self._cluster.metadata.topics.keys():
@@ -260,15 +265,6 @@ class GroupSession:
             return
         self.membership.on_metadata(self._partition_counts(), self._cluster.metadata.names, self._clock.now_ms())
         self.wake()
-        if self._topics - self._cluster.metadata.topics.keys() and not self._is_recheck_scheduled:
-            # A subscribed topic does not exist yet. Keep checking, as it may be created soon.
-            self._is_recheck_scheduled = True
-            self._clock.call_later_ms(self._cluster.config.retry_backoff_max_ms, self._recheck_topics)
-
-    def _recheck_topics(self) -> None:
-        self._is_recheck_scheduled = False
-        if not self._closed:
-            self._cluster.request_refresh()
 
     def _partition_counts(self) -> Mapping[str, int]:
         return {name: len(topic.partitions) for name, topic in self._cluster.metadata.topics.items()}

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable,
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from client.arguments import wrong_type
 from client.config import ClientConfig
 from client.errors import (
     BROKER_UNREACHABLE_ADVICE,
@@ -19,9 +20,11 @@ from client.errors import (
     ClientError,
     disconnected,
     failure,
+    timed_out,
 )
 from client.network.connection import Connection, ConnectionSettings
 from client.network.metadata import Broker, ClusterDescription, MetadataCache, TopicMetadata
+from client.network.problem_log import ProblemLog
 from client.network.retry import STALE_METADATA, TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Backoff, Deadline
 from client.network.stalls import StallWatch
 from cluster.await_shared import await_shared
@@ -41,6 +44,8 @@ T = TypeVar("T")
 
 #: Maximum wait for a connection attempt before the next address is tried in parallel.
 _CONNECT_STAGGER_MS_MAX: Final = 250
+#: An attempt is cancelled this long after its deadline. Requests end by themselves, but a connection attempt does not.
+_DEADLINE_MARGIN_MS: Final = 200
 _FIRST_VERSION_WITH_FENCED: Final = 2
 _FENCED_REASON: Final = "the broker does not respond and has been fenced"
 
@@ -77,6 +82,7 @@ class Cluster:
         self.clock: Clock = clock or SystemClock()
         self.rng: Rng = rng or _system_rng()
         self.metadata = MetadataCache()
+        self.problems = ProblemLog(self.clock)
         #: If set, this broker gets all requests that any broker could serve.
         self.preferred_broker: Endpoint | None = None
         #: Whether other brokers get these requests while `preferred_broker` cannot be connected to.
@@ -125,7 +131,9 @@ class Cluster:
     # Retries.
 
     def deadline(self, timeout_ms: int | None = None) -> Deadline:
-        """Return a deadline `timeout_ms` from now (default: default.api.timeout.ms)."""
+        """Return a deadline `timeout_ms` from now (default: default.api.timeout.ms). Raises TypeError."""
+        if timeout_ms is not None and not isinstance(timeout_ms, int | float):
+            raise wrong_type("timeout_ms", "a number of milliseconds", timeout_ms)
         return Deadline(self.clock, self.config.default_api_timeout_ms if timeout_ms is None else timeout_ms)
 
     def backoff(self) -> Backoff:
@@ -145,7 +153,7 @@ class Cluster:
         previous_error: KafkaError | None = None
         while True:
             try:
-                return await attempt()
+                return await _within(deadline, attempt)
             except KafkaError as error:
                 if error.code in STALE_METADATA:
                     self._stale = True
@@ -153,7 +161,7 @@ class Cluster:
                 is_expired = deadline.remaining_ms() <= delay_ms
                 if is_expired and previous_error is not None and error.code is ErrorCode.REQUEST_TIMED_OUT:
                     raise _deadline_error(previous_error, deadline) from error
-                if error.code not in retry_on:
+                if error.code not in retry_on or self._closed:
                     raise
                 if is_expired:
                     raise _deadline_error(error, deadline) from error
@@ -439,6 +447,9 @@ class Cluster:
             self._auth_error = error
             self._notify()
             raise
+        except ClientError as error:
+            self.problems.warn(("connection", key[0]), str(error))
+            raise
         finally:
             del self._open_timeouts[key]
         self._auth_error = None
@@ -545,6 +556,15 @@ def _load_credentials(config: ClientConfig, clock: Clock) -> "Credentials | None
     from client.security.login import credentials_of
 
     return credentials_of(config, config.socket_connection_setup_timeout_ms, clock)
+
+
+async def _within(deadline: Deadline, attempt: Callable[[], Awaitable[T]]) -> T:
+    try:
+        async with asyncio.timeout((deadline.remaining_ms() + _DEADLINE_MARGIN_MS) / 1000):
+            return await attempt()
+    except TimeoutError:
+        reason = f"no broker has responded within {deadline.timeout_ms} ms"
+        raise timed_out("", reason, "check bootstrap.servers, and that the cluster is running") from None
 
 
 def _deadline_error(error: KafkaError, deadline: Deadline) -> ClientError:

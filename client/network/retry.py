@@ -12,6 +12,8 @@ from cluster.seams import Clock, Rng
 _MULTIPLIER: Final = 2.0
 _JITTER: Final = 0.2
 _DOUBLINGS_MAX: Final = 30
+#: A longer timeout, such as infinity, is treated as this one: about 35 years.
+_TIMEOUT_MS_MAX: Final = 2**40
 
 #: Errors that mean the cached metadata is out of date.
 STALE_METADATA: Final = frozenset(
@@ -67,7 +69,7 @@ class Deadline:
     def __init__(self, clock: Clock, timeout_ms: int) -> None:
         self.timeout_ms = timeout_ms
         self._clock = clock
-        self._at_ms = clock.now_ms() + timeout_ms
+        self._at_ms = clock.now_ms() + int(min(timeout_ms, _TIMEOUT_MS_MAX))
 
     def remaining_ms(self) -> int:
         """Return the milliseconds left, or 0 after the deadline."""

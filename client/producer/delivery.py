@@ -74,13 +74,16 @@ class Delivery:
         # The records of a batch share one future. Cancelling one waiter must not cancel it for the others.
         return self._metadata((yield from await_shared(self._outcome).__await__()))
 
-    def _run_callback(self, callback: OnDelivery, outcome: "asyncio.Future[BatchAck]") -> None:
-        error = outcome.exception()
+    def _run_callback(self, callback: OnDelivery, _outcome: "asyncio.Future[BatchAck]") -> None:
+        callback(*self._result())
+
+    def _result(self) -> tuple[RecordMetadata | None, KafkaError | None]:
+        """Return the metadata or the error of a delivery that is done. Any thread may call it."""
+        error = self._outcome.exception()
         if error is None:
-            callback(self._metadata(outcome.result()), None)
-        else:
-            assert isinstance(error, KafkaError), error
-            callback(None, error)
+            return self._metadata(self._outcome.result()), None
+        assert isinstance(error, KafkaError), error
+        return None, error
 
     def _metadata(self, ack: BatchAck) -> RecordMetadata:
         offset = ack.base_offset

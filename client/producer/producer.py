@@ -1,57 +1,57 @@
-"""The producer's public API. It finds a partition for each record, and passes the record to the `Sender`.
+"""The producer's public API. A record goes through `RecordEncoder` and `Intake` to the `Sender`.
 
 With a transactional id, every record belongs to a transaction. `Transactions` decides when its records may be sent, and
 `TransactionSession` sends the requests to the coordinator.
 
-Source: KIP-98 (idempotence, transactions), KIP-480 and KIP-794 (records without a key).
+Source: KIP-98 (idempotence, transactions).
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from types import TracebackType
-from typing import Final, Self
+from typing import Final, Generic, Self
 
+from client.arguments import check_callback, wrong_type
 from client.config import Setting, producer_config
-from client.errors import AbortableError, ClientError, failure
+from client.errors import AbortableError, ClientError, closed_error
 from client.group.membership import Identity
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.network.retry import Deadline
-from client.offsets import OffsetAndMetadata
+from client.offsets import OffsetAndMetadata, check_offsets
 from client.producer.accumulator import record_size
 from client.producer.delivery import Counters as Counters
 from client.producer.delivery import Delivery as Delivery
 from client.producer.delivery import OnDelivery as OnDelivery
 from client.producer.delivery import RecordMetadata as RecordMetadata
-from client.producer.partitioner import StickyPartition, partition_for_key
-from client.producer.sender import Sender
+from client.producer.encoder import HeaderPairs as HeaderPairs
+from client.producer.encoder import RecordEncoder
+from client.producer.intake import Intake, check_still_open
+from client.producer.intake import Partitioner as Partitioner
+from client.producer.sender import EXIT_FLUSH_MS, Sender
 from client.producer.transaction_session import TransactionSession
 from client.producer.transactions import (
     Phase,
     Transactions,
     TransactionSettings,
 )
-from cluster.await_shared import await_shared
+from client.serializers import AnySerializer, SentKeyT, SentValueT
 from cluster.config.values import ConfigError
-from cluster.errors import ErrorCode, KafkaError
+from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
-from cluster.records.record import NewRecord
 
 #: Minimum time that `close` allows for aborting an open transaction, which blocks read_committed consumers.
 _CLOSE_ABORT_TIMEOUT_MS: Final = 5000
 
-HeaderPairs = Iterable[tuple[str, bytes | None]]
-#: (topic, key, all partition numbers, partition numbers that have a leader) -> the chosen partition.
-Partitioner = Callable[[str, bytes | None, Sequence[int], Sequence[int]], int]
 
-
-class Producer:
+class Producer(Generic[SentKeyT, SentValueT]):
     """The producer: `Producer({"bootstrap.servers": "host:9092"})` or `Producer(bootstrap_servers="host:9092")`.
 
-    Use it from one event loop, with `async with`. Leaving the block flushes but does not raise delivery failures: await
-    the deliveries or check `counters` afterwards. A custom `partitioner` replaces the default one for `send` calls
-    without a partition. The constructor raises ConfigError.
+    Use it from one event loop, with `async with`. Leaving the block flushes, after an exception for at most five
+    seconds. Failed records are logged but not raised: await the deliveries or check `counters` afterwards. Keys and
+    values are bytes or str, unless a serializer converts them. A custom `partitioner` replaces the default one for
+    `send` calls without a partition. The constructor raises ConfigError.
     """
 
     def __init__(
@@ -59,14 +59,16 @@ class Producer:
         config: Mapping[str, Setting] | None = None,
         /,
         *,
+        key_serializer: AnySerializer[SentKeyT] | None = None,
+        value_serializer: AnySerializer[SentValueT] | None = None,
         partitioner: Partitioner | None = None,
         cluster: Cluster | None = None,
         **settings: Setting,
     ) -> None:
-        self._partitioner = partitioner
+        check_callback("partitioner", partitioner)
         self._config = producer_config({**(config or {}), **settings})
         self._cluster = cluster or Cluster(self._config, auto_create=True)
-        self._clock = self._cluster.clock
+        self._encoder = RecordEncoder(self._cluster.clock, key_serializer, value_serializer)
         #: None without transactional.id.
         self._transactions: Transactions | None = None
         if self._config.transactional_id:
@@ -78,9 +80,7 @@ class Producer:
                 )
             )
         self._sender = Sender(self._cluster, self._config, self._transactions)
-        self._sticky: dict[str, StickyPartition] = {}
-        self._metadata_lookups: dict[str, asyncio.Task[TopicMetadata]] = {}
-        self._closed = False
+        self._intake = Intake(self._cluster, self._config, self._sender, self._transactions, partitioner)
         self.counters: Counters = self._sender.counters
 
     async def __aenter__(self) -> Self:
@@ -89,7 +89,7 @@ class Producer:
     async def __aexit__(
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        await self.close(timeout_ms=None if exc_type is None else 0)
+        await self.close(timeout_ms=None if exc_type is None else EXIT_FLUSH_MS)
 
     @property
     def trouble(self) -> KafkaError | None:
@@ -99,9 +99,9 @@ class Producer:
     async def send(
         self,
         topic: str,
-        value: bytes | None = None,
+        value: SentValueT | None = None,
         *,
-        key: bytes | None = None,
+        key: SentKeyT | None = None,
         partition: int | None = None,
         timestamp_ms: int | None = None,
         headers: HeaderPairs = (),
@@ -113,36 +113,19 @@ class Producer:
 
         Waits up to max.block.ms for metadata and for space in buffer.memory. Raises ClientError: MESSAGE_TOO_LARGE,
         REQUEST_TIMED_OUT, or a metadata error such as UNKNOWN_TOPIC_OR_PARTITION. With transactional.id, a transaction
-        must be open, and it can only be aborted after this call has raised.
+        must be open, and it can only be aborted after such an error. A wrong argument raises TypeError or ValueError,
+        and changes nothing. A call that raises has not queued its record; one that is cancelled may have.
         """
-        assert not self._closed, "the producer is closed"
-        transactions = self._transactions
-        number = 0
-        if transactions is not None:
-            transactions.check_open()
-            number = transactions.number
-        try:
-            timestamp = self._clock.wall_ms() if timestamp_ms is None else timestamp_ms
-            record = NewRecord(key, value, timestamp, tuple(headers))
-            size_bytes = record_size(record)
-            if size_bytes > self._config.max_request_size:
-                raise failure(
-                    ErrorCode.MESSAGE_TOO_LARGE,
-                    topic,
-                    f"the record takes up to {size_bytes} bytes, max.request.size is {self._config.max_request_size}",
-                )
-            metadata = self._cluster.metadata.topics.get(topic) or await self._wait_for_topic(topic)
-            target = TopicPartition(topic, self._choose_partition(metadata, key, partition, size_bytes))
-            if not self._sender.has_room(size_bytes):
-                await self._sender.wait_for_room(size_bytes)
-            if transactions is not None:
-                self._add_to_transaction(target, number)
-        except KafkaError as error:
-            if transactions is not None and transactions.number == number and transactions.phase is Phase.OPEN:
-                transactions.on_records_failed(error, were_sent=False)
-                self._require_session().wake()
-            raise
-        delivery, is_batch_boundary = self._sender.append(target, record, size_bytes)
+        intake = self._intake
+        transaction = intake.check_open()
+        if on_delivery is not None:
+            check_callback("on_delivery", on_delivery)
+        record = self._encoder.encode(topic, key, value, timestamp_ms, headers)
+        size_bytes = record_size(record)
+        target = intake.route(topic, partition, record.key, size_bytes) or await intake.wait_for_route(
+            topic, partition, record.key, size_bytes, transaction
+        )
+        delivery, is_batch_boundary = intake.append(target, record, size_bytes, transaction)
         if on_delivery is not None:
             delivery.add_done_callback(on_delivery)
         if is_batch_boundary:
@@ -153,9 +136,9 @@ class Producer:
     async def send_and_wait(
         self,
         topic: str,
-        value: bytes | None = None,
+        value: SentValueT | None = None,
         *,
-        key: bytes | None = None,
+        key: SentKeyT | None = None,
         partition: int | None = None,
         timestamp_ms: int | None = None,
         headers: HeaderPairs = (),
@@ -168,14 +151,14 @@ class Producer:
 
     async def partitions_for(self, topic: str) -> TopicMetadata:
         """Return a topic's metadata, waiting up to max.block.ms for it. Raises ClientError."""
-        return self._cluster.metadata.topics.get(topic) or await self._wait_for_topic(topic)
+        return await self._intake.topic(topic)
 
     async def flush(self, *, timeout_ms: int | None = None) -> None:
         """Wait until all records sent so far are acknowledged or have failed. Only the deliveries report failures.
 
         Raises ClientError(REQUEST_TIMED_OUT) after `timeout_ms`. Without it, delivery.timeout.ms limits the wait.
         """
-        await self._sender.flush(timeout_ms)
+        await self._sender.flush(None if timeout_ms is None else self._cluster.deadline(timeout_ms).timeout_ms)
 
     # Transactions, for producers with transactional.id.
 
@@ -232,20 +215,16 @@ class Producer:
         """
         transactions, session = self._require_transactions(), self._require_session()
         deadline = self._deadline(timeout_ms)
-        pending = transactions.send_offsets(
-            group,
-            {
-                partition: OffsetAndMetadata(offset) if isinstance(offset, int) else offset
-                for partition, offset in offsets.items()
-            },
-        )
+        if not isinstance(group, Identity):
+            raise wrong_type("group", "the group_metadata of a consumer", group)
+        pending = transactions.send_offsets(group, check_offsets("offsets", offsets))
         number = transactions.number
         while not pending.is_done:
             await session.wait_for_change(
                 deadline, "the group's coordinator does not have the offsets yet", "abort, and try again"
             )
             if not pending.is_done:
-                _check_still_open(transactions, number)
+                check_still_open(transactions, number)
 
     async def commit(self, *, timeout_ms: int | None = None) -> None:
         """Flush and commit the transaction. Waits up to `timeout_ms` (default: max.block.ms).
@@ -275,16 +254,9 @@ class Producer:
             # The next `begin` reports the problem if it persists.
             pass
 
-    def _add_to_transaction(self, partition: TopicPartition, number: int) -> None:
-        """Add a partition to transaction `number`. Raises KafkaError if that transaction has ended meanwhile."""
-        transactions = self._require_transactions()
-        _check_still_open(transactions, number)
-        if not transactions.may_send(partition):
-            transactions.add_partition(partition)
-            self._require_session().wake()
-
     def _require_transactions(self) -> Transactions:
-        assert not self._closed, "the producer is closed"
+        if self._intake.is_closed:
+            raise closed_error("producer")
         if self._transactions is None:
             raise ConfigError(
                 "transactions need transactional.id: a name for this producer that is stable across restarts"
@@ -303,7 +275,7 @@ class Producer:
         transactions = self._transactions
         if transactions is None or transactions.phase is Phase.IDLE or transactions.fatal_error is not None:
             return
-        wait_ms = max(_CLOSE_ABORT_TIMEOUT_MS, timeout_ms or 0) if timeout_ms is not None else None
+        wait_ms = max(_CLOSE_ABORT_TIMEOUT_MS, timeout_ms) if timeout_ms is not None else None
         try:
             if transactions.can_abort:
                 await self.abort(timeout_ms=wait_ms)
@@ -314,65 +286,25 @@ class Producer:
             pass
 
     async def close(self, *, timeout_ms: int | None = None) -> None:
-        """Flush for up to `timeout_ms` (default: until all deliveries finish), fail the remaining records and
-        disconnect.
+        """Flush for up to `timeout_ms` (default: delivery.timeout.ms), and disconnect. Idempotent.
 
-        An open transaction is aborted, which may take up to five seconds even if `timeout_ms` is shorter. Idempotent.
+        The remaining records fail, and their number is logged. An open transaction is aborted, which may take up to
+        five seconds even if `timeout_ms` is shorter.
         """
-        if self._closed:
+        if self._intake.is_closed:
             return
+        deadline = self._cluster.deadline(self._config.delivery_timeout_ms if timeout_ms is None else timeout_ms)
         try:
             await self._end_transaction(timeout_ms)
-            await self.flush(timeout_ms=timeout_ms)
+            # Without a timeout, the records' own timeouts end the wait, and give them the more exact error.
+            await self._sender.flush(None if timeout_ms is None else deadline.remaining_ms())
+            # Delivery callbacks and other tasks may have sent more.
+            while self.counters.pending:
+                await self._sender.flush(deadline.remaining_ms())
         except ClientError:
             # The unsent records are failed below.
             pass
         finally:
-            self._closed = True
-            lookups = list(self._metadata_lookups.values())
-            for lookup in lookups:
-                lookup.cancel()
-            await asyncio.gather(*lookups, return_exceptions=True)
+            await self._intake.close()
             await self._sender.stop()
             await self._cluster.close()
-
-    # Accepting records.
-
-    async def _wait_for_topic(self, topic: str) -> TopicMetadata:
-        """Wait for a topic's metadata. Concurrent callers share one lookup and resume in arrival order."""
-        lookup = self._metadata_lookups.get(topic)
-        if lookup is None:
-            deadline = self._cluster.deadline(self._config.max_block_ms)
-            lookup = asyncio.get_running_loop().create_task(
-                self._cluster.wait_for_topic(topic, deadline), name=f"metadata of {topic}"
-            )
-            self._metadata_lookups[topic] = lookup
-            lookup.add_done_callback(lambda _: self._metadata_lookups.pop(topic))
-        return await await_shared(lookup)
-
-    def _choose_partition(self, topic: TopicMetadata, key: bytes | None, partition: int | None, size_bytes: int) -> int:
-        if partition is None and self._partitioner is not None:
-            available = [number for number, each in topic.partitions.items() if each.leader_id >= 0]
-            partition = self._partitioner(topic.name, key, list(topic.partitions), available)
-        if partition is not None:
-            if partition not in topic.partitions:
-                raise failure(
-                    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-                    f"{topic.name}/{partition}",
-                    f"the topic has {len(topic.partitions)} partitions, numbered from 0",
-                )
-            return partition
-        if key is not None:
-            return partition_for_key(key, len(topic.partitions))
-        sticky = self._sticky.get(topic.name)
-        if sticky is None:
-            sticky = self._sticky[topic.name] = StickyPartition(max(1, self._config.batch_size), self._cluster.rng)
-        available = [number for number, partition in topic.partitions.items() if partition.leader_id >= 0]
-        return sticky.choose(available or list(topic.partitions), size_bytes)
-
-
-def _check_still_open(transactions: Transactions, number: int) -> None:
-    """Raise KafkaError if transaction `number` is no longer open or cannot be committed."""
-    transactions.check_open()
-    if transactions.number != number:
-        raise failure(ErrorCode.INVALID_TXN_STATE, detail="the transaction ended while this call was waiting")

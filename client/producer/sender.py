@@ -7,15 +7,16 @@ Source: KIP-98 (idempotence), KIP-91 (delivery timeout), KIP-951 (leader hints).
 
 import asyncio
 from collections import deque
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Final
 
 from client.config import ProducerConfig
 from client.errors import AuthenticationError, ClientError, failure, timed_out
 from client.network.client import Cluster
-from client.network.retry import STALE_METADATA, TRANSIENT, backoff_ms
+from client.network.problem_log import log
+from client.network.retry import STALE_METADATA, TRANSIENT, Deadline, backoff_ms
 from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, ProducerId
 from client.producer.delivery import NO_OFFSET, BatchAck, Counters, Delivery
 from client.producer.transaction_session import TransactionSession
@@ -38,6 +39,8 @@ from cluster.wire.messages.produce import (
 )
 from cluster.wire.messages.transactions import InitProducerIdRequest
 
+#: How long records are still sent when the program ends, or leaves a producer's block with an exception.
+EXIT_FLUSH_MS: Final = 5000
 #: The last Produce version that identifies topics by name.
 _VERSION_WITH_NAMES: Final = 12
 #: The last version of Produce that does not add partitions to transactions (KIP-890).
@@ -67,6 +70,7 @@ class Sender:
         self._producer_id_task: asyncio.Task[None] | None = None
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
+        self._is_stopped = False
         self._last_error: KafkaError | None = None
         self.counters = Counters()
         cluster.subscribe(self.wake)
@@ -88,9 +92,6 @@ class Sender:
             self._start()
             self._wake.set()
         return Delivery(self._outcomes[batch.number], partition, record_index, record.timestamp), is_new or is_full
-
-    def begin_transaction(self, producer: ProducerId) -> None:
-        self._accumulator.begin(producer)
 
     async def flush(self, timeout_ms: int | None) -> None:
         """Wait until the records queued so far are acknowledged or have failed. Raises REQUEST_TIMED_OUT."""
@@ -119,13 +120,50 @@ class Sender:
 
     async def stop(self) -> None:
         """End all tasks, and fail the remaining records."""
+        self._is_stopped = True
         tasks = [task for task in (*self._connecting.values(), self._task, self._producer_id_task) if task is not None]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         if self.session is not None:
             await self.session.stop()
-        self._fail_all(timed_out("producer", "the producer was closed before the broker acknowledged the record"))
+        self._drop_all("the producer was closed")
+
+    def report_unsent(self, reason: str) -> None:
+        """Log the number of pending records, which are lost for `reason`. No rate limit applies."""
+        if self.counters.pending:
+            cause = "" if self.trouble is None else f": {self.trouble}"
+            log.warning("%s before %d records were acknowledged%s", reason, self.counters.pending, cause)
+
+    def count_refused(self, cause: Exception) -> KafkaError:
+        """Count and log a record that could not be appended though its `send` has returned. Return its error."""
+        error = cause if isinstance(cause, KafkaError) else ClientError(ErrorCode.INVALID_REQUEST, str(cause))
+        self.counters.failed += 1
+        self.counters.first_error = self.counters.first_error or error
+        self._cluster.problems.warn(("refused", error.code), f"a record has failed: {error}")
+        return error
+
+    def _drop_all(self, reason: str) -> None:
+        self.report_unsent(reason)
+        error = timed_out("producer", f"{reason} before the broker acknowledged the record")
+        for batch in self._accumulator.drop_all():
+            self._fail(batch, error)
+
+    # Transactions.
+
+    def begin_transaction(self, producer: ProducerId) -> None:
+        self._accumulator.begin(producer)
+
+    def add_to_transaction(self, partition: TopicPartition) -> None:
+        if self._transactions is not None and self.session is not None and not self._transactions.may_send(partition):
+            self._transactions.add_partition(partition)
+            self.session.wake()
+
+    def on_records_failed(self, error: KafkaError, *, were_sent: bool) -> None:
+        """Report a failure to the open transaction, if any."""
+        if self._transactions is not None and self.session is not None:
+            self._transactions.on_records_failed(error, were_sent=were_sent)
+            self.session.wake()
 
     # Buffer space.
 
@@ -133,9 +171,8 @@ class Sender:
         """Return whether a record may be appended without `wait_for_room`."""
         return not self._buffer_waiters and self._accumulator.has_capacity(size_bytes)
 
-    async def wait_for_room(self, size_bytes: int) -> None:
+    async def wait_for_room(self, size_bytes: int, deadline: Deadline) -> None:
         """Wait for buffer space. Waiters are served in arrival order."""
-        deadline = self._cluster.deadline(self._config.max_block_ms)
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._buffer_waiters.append(waiter)
         self._accumulator.has_buffer_waiters = True
@@ -170,13 +207,28 @@ class Sender:
             self._task = asyncio.get_running_loop().create_task(self._run(), name="producer sender")
             self._task.add_done_callback(self._on_done)
 
-    def _on_done(self, sender: "asyncio.Task[None]") -> None:
-        if not sender.cancelled() and sender.exception() is not None:
+    def _on_done(self, task: "asyncio.Task[None]") -> None:
+        self._task = None
+        if task.cancelled():
+            if not self._is_stopped:
+                self._drop_all("the event loop ended")
+        elif task.exception() is not None:
             self._fail_all(
-                failure(ErrorCode.UNKNOWN_SERVER_ERROR, "producer", f"the sender task failed: {sender.exception()!r}")
+                failure(ErrorCode.UNKNOWN_SERVER_ERROR, "producer", f"the sender task failed: {task.exception()!r}")
             )
 
     async def _run(self) -> None:
+        try:
+            await self._send_until(lambda: False)
+        except asyncio.CancelledError:
+            if not self._is_stopped:
+                # `asyncio.run` cancels all tasks when the program ends, and waits for them.
+                with self.without_linger(), suppress(TimeoutError):
+                    async with asyncio.timeout(EXIT_FLUSH_MS / 1000):
+                        await self._send_until(lambda: self._accumulator.is_empty)
+            raise
+
+    async def _send_until(self, is_done: Callable[[], bool]) -> None:
         while True:
             self._wake.clear()
             now_ms = self._clock.now_ms()
@@ -185,6 +237,8 @@ class Sender:
             if self._transactions is not None:
                 self._fail_uncommittable(self._transactions)
             self._send_ready(now_ms)
+            if is_done():
+                return
             event_ms = self._accumulator.next_event_ms(now_ms)
             try:
                 async with asyncio.timeout(None if event_ms is None else max(0, event_ms - now_ms) / 1000):
@@ -271,6 +325,7 @@ class Sender:
             return
         task = asyncio.get_running_loop().create_task(self._connect(node_id), name=f"producer to broker {node_id}")
         self._connecting[node_id] = task
+        task.add_done_callback(partial(self._on_connect_done, node_id))
 
     async def _connect(self, node_id: int) -> None:
         try:
@@ -279,13 +334,15 @@ class Sender:
         except AuthenticationError as error:
             self._on_auth_failed(node_id, error)
             self._back_off(node_id)
-        except KafkaError:
+        except KafkaError as error:
             # The broker is unreachable, so the leader may have moved. The delivery timeout limits the retries.
+            self._last_error = error
             self._cluster.request_refresh()
             self._back_off(node_id)
-        finally:
-            self._connecting.pop(node_id, None)
-            self._wake.set()
+
+    def _on_connect_done(self, node_id: int, _task: "asyncio.Task[None]") -> None:
+        del self._connecting[node_id]
+        self._wake.set()
 
     def _back_off(self, node_id: int) -> None:
         """Delay the next connection attempt to a broker."""
@@ -309,6 +366,11 @@ class Sender:
             self._producer_id_task = asyncio.get_running_loop().create_task(
                 self._obtain_producer_id(), name="producer id"
             )
+            self._producer_id_task.add_done_callback(self._on_producer_id_done)
+
+    def _on_producer_id_done(self, _task: "asyncio.Task[None]") -> None:
+        self._producer_id_task = None
+        self._wake.set()
 
     async def _obtain_producer_id(self) -> None:
         async def attempt() -> ProducerId:
@@ -328,9 +390,6 @@ class Sender:
             )
         except KafkaError as error:
             self._fail_all(error)
-        finally:
-            self._producer_id_task = None
-            self._wake.set()
 
     # Handling responses.
 
@@ -423,9 +482,8 @@ class Sender:
 
     def _fail_and_report(self, batch: Batch, error: KafkaError) -> None:
         """Fail a batch and report the failure to the open transaction, if any."""
-        if self._transactions is not None and self.session is not None:
-            self._transactions.on_records_failed(error, were_sent=batch.attempts > 0)
-            self.session.wake()
+        self.on_records_failed(error, were_sent=batch.attempts > 0)
+        self._log_failure(batch, error)
         self._fail(batch, error)
 
     def _fail(self, batch: Batch, error: KafkaError) -> None:
@@ -442,7 +500,13 @@ class Sender:
 
     def _fail_all(self, error: KafkaError) -> None:
         for batch in self._accumulator.drop_all():
+            self._log_failure(batch, error)
             self._fail(batch, error)
+
+    def _log_failure(self, batch: Batch, error: KafkaError) -> None:
+        topic = batch.partition.topic
+        if batch.number in self._outcomes:
+            self._cluster.problems.warn(("delivery", topic, error.code), f"records for {topic} have failed: {error}")
 
     def _expiry_error(self, batch: Batch) -> ClientError:
         attempts_text = f"after {batch.attempts} attempts" if batch.attempts else "without an attempt"

@@ -1,22 +1,29 @@
 """`ShareConsumer`: a worker that takes records from topics as from a queue, as a member of a share group (KIP-932)."""
 
 import asyncio
+import signal
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from types import TracebackType
-from typing import Self
+from typing import Generic, Self
 
+from client.arguments import check_integer, check_topics
 from client.config import Setting, share_consumer_config
-from client.errors import timed_out
+from client.consumer.decoder import RecordDecoder
+from client.errors import closed_error, timed_out
 from client.network.client import Cluster
+from client.network.missing_topics import MissingTopics
 from client.network.retry import Deadline
+from client.serializers import AnyDeserializer, KeyT, ValueT
 from client.share.fetch_loop import ShareFetchLoop
 from client.share.membership import ShareMembership
 from client.share.record import ShareRecord
+from client.share.signals import StopSignals
 from cluster.errors import KafkaError
 from cluster.ids import format_uuid
 
 
-class ShareConsumer:
+class ShareConsumer(Generic[KeyT, ValueT]):
     """Takes records that no other member of group.id holds. Any number of members can share a partition.
 
     Use it from one event loop, with `async with`. Call `subscribe`, then iterate or call `poll`, and accept, release or
@@ -25,13 +32,21 @@ class ShareConsumer:
     """
 
     def __init__(
-        self, config: Mapping[str, Setting] | None = None, /, *, cluster: Cluster | None = None, **settings: Setting
+        self,
+        config: Mapping[str, Setting] | None = None,
+        /,
+        *,
+        key_deserializer: AnyDeserializer[KeyT] | None = None,
+        value_deserializer: AnyDeserializer[ValueT] | None = None,
+        cluster: Cluster | None = None,
+        **settings: Setting,
     ) -> None:
+        decoder = RecordDecoder(key_deserializer, value_deserializer, "to give the record up, call its reject(error)")
         self._config = share_consumer_config({**(config or {}), **settings})
         self._cluster = cluster or Cluster(self._config)
         member_id = format_uuid(self._cluster.rng.uuid())
         self._membership = ShareMembership(self._cluster, self._config, member_id, self._reassign, self._report)
-        self._fetch_loop = ShareFetchLoop(self._cluster, self._config, member_id, self._notify, self._report)
+        self._fetch_loop = ShareFetchLoop(self._cluster, self._config, member_id, decoder, self._notify, self._report)
         self._cluster.subscribe(self._reassign)
         self._heartbeats: asyncio.Task[None] | None = None
         #: One event for each call that waits for a change.
@@ -39,7 +54,9 @@ class ShareConsumer:
         #: The error for the next `poll`.
         self._error: KafkaError | None = None
         self._poll_count = 0
-        self._closed = False
+        self._missing_topics = MissingTopics(self._cluster)
+        self._signals = StopSignals(self.stop)
+        self._is_stopped = self._closed = False
 
     async def __aenter__(self) -> Self:
         return self
@@ -52,13 +69,14 @@ class ShareConsumer:
     async def close(self, *, timeout_ms: int = 30_000) -> None:
         """Send the remaining acknowledgements, release all other records and leave the group. Idempotent.
 
-        A failed acknowledgement is not raised; call `commit` first to learn of one.
+        A failed acknowledgement is logged but not raised; call `commit` first to learn of one.
         """
         if self._closed:
             return
-        self._closed = True
-        self._notify()
         deadline = self._cluster.deadline(timeout_ms)
+        self._is_stopped = self._closed = True
+        self._missing_topics.watch(())
+        self._notify()
         try:
             if self._heartbeats is not None:
                 self._heartbeats.cancel()
@@ -66,55 +84,82 @@ class ShareConsumer:
             await self._fetch_loop.close(deadline)
             await self._membership.leave(deadline)
         finally:
+            self._signals.restore()
             await self._cluster.close()
 
     def subscribe(self, topics: str | Iterable[str]) -> None:
         """Join the group and take records of these topics. Replaces any earlier subscription."""
-        assert not self._closed, "the consumer is closed"
-        names = [topics] if isinstance(topics, str) else list(topics)
+        if self._closed:
+            raise closed_error("share consumer")
+        names = check_topics("topics", topics)
         if not names:
             raise ValueError("subscribe needs at least one topic")
         self._cluster.track(names)
+        self._missing_topics.watch(names)
         self._cluster.start_refresher()
         self._cluster.request_refresh()
         self._membership.subscribe(names)
         if self._heartbeats is None:
             self._heartbeats = asyncio.create_task(self._membership.run(), name="share group heartbeats")
 
-    async def poll(self, timeout_ms: int = 1000, *, max_records: int | None = None) -> list[ShareRecord]:
+    def stop(self) -> None:
+        """End iteration after the current record, which can still be acknowledged. `poll` then returns no records.
+
+        Any thread and any signal handler may call it.
+        """
+        self._is_stopped = True
+        if self._heartbeats is not None:
+            with suppress(RuntimeError):
+                self._heartbeats.get_loop().call_soon_threadsafe(self._notify)
+
+    def stop_on(self, *signals: signal.Signals) -> None:
+        """Call `stop` at the first of these signals (default: SIGTERM). Only the main thread may call this.
+
+        The former handlers return after that signal, and with `close`.
+        """
+        self._signals.install(signals or (signal.SIGTERM,))
+
+    async def poll(self, timeout_ms: int = 1000, *, max_records: int | None = None) -> list[ShareRecord[KeyT, ValueT]]:
         """Return up to `max_records` (default: max.poll.records) records, or none after `timeout_ms`.
 
         Raises KafkaError for a failure that retries do not fix, such as a missing permission.
         """
-        records_max = max_records or self._config.max_poll_records
+        records_max = check_integer("max_records", max_records or self._config.max_poll_records, 1)
         return await self._poll(self._cluster.deadline(timeout_ms), records_max, records_max)
 
-    async def next_record(self) -> ShareRecord | None:
-        """Wait for one record, and return None once the consumer is closed. Iteration calls this."""
-        while not self._closed:
+    async def next_record(self) -> ShareRecord[KeyT, ValueT] | None:
+        """Wait for one record, and return None once the consumer is stopped or closed. Iteration calls this."""
+        if record := self._take_fetched():
+            return record
+        while not self._is_stopped:
             if records := await self._poll(self._cluster.deadline(), 1, self._config.max_poll_records):
                 return records[0]
         return None
 
+    def _take_fetched(self) -> ShareRecord[KeyT, ValueT] | None:
+        """Return the next record if it is at hand. Any thread may call it."""
+        return None if self._is_stopped else self._fetch_loop.buffer.take_next(self._cluster.clock.now_ms())
+
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> ShareRecord:
+    async def __anext__(self) -> ShareRecord[KeyT, ValueT]:
         record = await self.next_record()
         if record is None:
             raise StopAsyncIteration
         return record
 
-    async def _poll(self, deadline: Deadline, records_max: int, fetch_max: int) -> list[ShareRecord]:
-        assert self._heartbeats is not None, "call subscribe first"
+    async def _poll(self, deadline: Deadline, records_max: int, fetch_max: int) -> list[ShareRecord[KeyT, ValueT]]:
+        if self._heartbeats is None:
+            raise ValueError("the share consumer has no topics: call subscribe first")
         self._poll_count += 1
         try:
-            while not self._closed:
+            while not self._is_stopped:
                 self._raise_error(self._heartbeats)
-                if records := self._fetch_loop.take(records_max):
+                if records := self._fetch_loop.take(records_max, is_only_caller=self._poll_count == 1):
                     return records
                 self._fetch_loop.want(fetch_max)
-                if not await self._wait(deadline):
+                if not await self._wait(deadline, self._fetch_loop.wait_ms_max()):
                     # Let the fetches start, so that a program that polls without a timeout gets records too.
                     await asyncio.sleep(0)
                     break
@@ -130,21 +175,24 @@ class ShareConsumer:
         Raises KafkaError if one has failed since the last `commit`. Its record may then be delivered again.
         """
         deadline = self._cluster.deadline(timeout_ms)
-        while self._fetch_loop.is_acknowledging and self._fetch_loop.acknowledge_error is None:
+        while self._fetch_loop.is_acknowledging() and self._fetch_loop.acknowledge_error is None:
+            self._fetch_loop.send_acknowledgements()
             if not await self._wait(deadline):
                 raise timed_out(self._config.group_id, "the acknowledgements were not confirmed in time")
         error, self._fetch_loop.acknowledge_error = self._fetch_loop.acknowledge_error, None
         if error is not None:
             raise error
 
-    async def _wait(self, deadline: Deadline) -> bool:
-        """Wait for a change or the deadline. Return False if the deadline had passed already."""
+    async def _wait(self, deadline: Deadline, wait_ms_max: int | None = None) -> bool:
+        """Wait for a change, the deadline or `wait_ms_max`. Return False if the deadline had passed already."""
         remaining_ms = deadline.remaining_ms()
         if not remaining_ms:
             return False
         changed = asyncio.Event()
         self._waiting.append(changed)
-        timer = self._cluster.clock.call_later_ms(remaining_ms, changed.set)
+        timer = self._cluster.clock.call_later_ms(
+            remaining_ms if wait_ms_max is None else min(remaining_ms, wait_ms_max + 1), changed.set
+        )
         try:
             await changed.wait()
         finally:

@@ -1,26 +1,28 @@
 """Fetches and acknowledges records for a share consumer, with one task and one share session for each broker.
 
 Records are fetched only while the application waits for them, because other members cannot get a record that waits
-here. For the same reason a fetch asks only for about as many records as the application handles in a moment.
+here. `RecordBuffer` decides how many to fetch, and when they go back to their brokers.
 """
 
 import asyncio
 import threading
-from collections import deque
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Any, Final
 
 from client.config import ShareConsumerConfig
-from client.errors import failure
+from client.consumer.decoder import RecordDecoder
+from client.errors import failure, timed_out
 from client.network.client import Channel, Cluster
 from client.network.connection import Connection
 from client.network.retry import TRANSIENT_OR_UNKNOWN_TOPIC, Deadline
 from client.share.acquired import read_acquired
+from client.share.buffer import Buffered, RecordBuffer
 from client.share.record import ShareRecord
 from client.share.session import ShareSession
+from client.threads import Handoff
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.wakeup import Wakeup
@@ -29,11 +31,11 @@ from cluster.wire.messages.share_fetch import (
     AcknowledgeType,
     FetchedSharePartition,
     ShareAcknowledgeRequest,
-    ShareFetchRequest,
+    ShareAcknowledgeResponse,
 )
 
-#: A fetch asks for twice as many records if the application handled the previous ones within this time.
-_QUICK_MS: Final = 200
+#: How long the application waits for a broker to end a fetch or take records back, before it takes records alone.
+_SETTLE_MS_MAX: Final = 500
 _FIRST_VERSION_WITH_RENEWAL: Final = 2
 _RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {
     ErrorCode.REQUEST_TIMED_OUT,
@@ -52,13 +54,22 @@ class _Broker:
     partitions: Collection[TopicIdPartition] = ()
     #: Whether the request in flight carries acknowledgements.
     is_acknowledging: bool = False
+    #: Whether it carries unseen records.
+    is_releasing: bool = False
+    #: The connection of the fetch in flight, and the request that was sent to end that fetch.
+    fetch_connection: Connection | None = None
+    ending: asyncio.Future[ShareAcknowledgeResponse] | None = None
+    #: Whether the application has stopped waiting for the request in flight.
+    is_late: bool = False
+
+    @property
+    def is_unsettled(self) -> bool:
+        """Whether it may hold records for this member that the application will not take."""
+        return self.fetch_connection is not None or self.is_releasing or self.session.has_unseen
 
 
-class _Buffered(NamedTuple):
-    record: ShareRecord
-    session: ShareSession
-    key: TopicIdPartition
-    acquired_ms: int
+#: The broker and the session that acquired a record, its partition and offset, the type and the reason.
+_Acknowledgement = tuple[_Broker, ShareSession, TopicIdPartition, int, AcknowledgeType, str]
 
 
 class ShareFetchLoop:
@@ -69,23 +80,25 @@ class ShareFetchLoop:
         cluster: Cluster,
         config: ShareConsumerConfig,
         member_id: str,
+        decoder: RecordDecoder,
         on_change: Callable[[], None],
         on_error: Callable[[KafkaError], None],
     ) -> None:
         self._cluster = cluster
         self._config = config
         self._member_id = member_id
+        self._decoder = decoder
         self._on_change = on_change
         self._on_error = on_error
         self._brokers: dict[int, _Broker] = {}
         self._tasks: list[asyncio.Task[None]] = []
-        #: The fetched records that the application has not taken yet.
-        self._buffer: deque[_Buffered] = deque()
+        self.buffer = RecordBuffer(config.max_poll_records)
         #: The most records that a waiting `poll` wants, or 0 if none is waiting.
         self._wanted = 0
-        self._fetch_size = 1
-        #: When the application took the first record of the buffer. None while it waits for records.
-        self._busy_since_ms: int | None = None
+        #: While the application waits to take records alone: when it stops waiting for the brokers.
+        self._settle_deadline: Deadline | None = None
+        #: It is created with the first records, because it needs the running loop.
+        self._from_threads: Handoff[_Acknowledgement] | None = None
         self._is_closing = False
         #: The first failure of an acknowledgement since the owner last cleared this.
         self.acknowledge_error: KafkaError | None = None
@@ -109,35 +122,62 @@ class ShareFetchLoop:
             broker.partitions = by_leader.get(broker.node_id, ())
             broker.wakeup.set()
 
-    def take(self, records_max: int) -> list[ShareRecord]:
-        """Return buffered records. Those of a lost session are dropped, as they go to other members."""
-        records: list[ShareRecord] = []
-        now_ms = self._cluster.clock.now_ms()
-        while self._buffer and len(records) < records_max:
-            record, session, key, _ = self._buffer.popleft()
-            if not session.is_lost:
-                session.on_taken(key, record.offset, now_ms)
-                records.append(record)
-        if records and self._busy_since_ms is None:
-            self._busy_since_ms = now_ms
+    def take(self, records_max: int, *, is_only_caller: bool) -> list[ShareRecord[Any, Any]]:
+        """Return buffered records. Return none while the brokers prepare for records to be taken alone."""
+        buffer, clock = self.buffer, self._cluster.clock
+        if self._settle_deadline is None and is_only_caller and buffer.must_be_taken_alone:
+            self._settle_deadline = self._cluster.deadline(_SETTLE_MS_MAX)
+            for broker in self._brokers.values():
+                self._end_fetch(broker)
+        if self._settle_deadline is not None:
+            if not buffer.is_reserved and self._is_settled(self._settle_deadline):
+                buffer.reserve(records_max)
+                self._wake_brokers()
+            if not self._is_settled(self._settle_deadline):
+                return []
+            self._settle_deadline = None
+        had_deadline = buffer.give_back_at_ms() is not None
+        records = buffer.take(records_max, clock.now_ms())
+        if buffer and not had_deadline:
+            self._wake_brokers()
         return records
+
+    def _is_settled(self, deadline: Deadline) -> bool:
+        """Return whether no broker has a fetch or unseen records. A late broker is waited for only once."""
+        busy = [each for each in self._brokers.values() if each.is_unsettled and not each.is_late]
+        if deadline.remaining_ms():
+            return not busy
+        for broker in busy:
+            broker.is_late = True
+        return True
+
+    def wait_ms_max(self) -> int | None:
+        """Return the time after which `take` may have records although nothing has changed."""
+        return None if self._settle_deadline is None else self._settle_deadline.remaining_ms()
 
     def want(self, records_max: int) -> None:
         """Fetch up to `records_max` records from each broker while the buffer is empty. 0 stops that."""
         self._wanted = records_max
-        if not records_max:
-            return
-        if self._busy_since_ms is not None:
-            is_quick = self._cluster.clock.now_ms() - self._busy_since_ms < _QUICK_MS
-            self._fetch_size = min(2 * self._fetch_size, self._config.max_poll_records) if is_quick else 1
-            self._busy_since_ms = None
+        if records_max and self._settle_deadline is None:
+            self._drain_threads()
+            self.buffer.on_idle(self._cluster.clock.now_ms())
+            self._wake_brokers()
+
+    def _wake_brokers(self) -> None:
         for broker in self._brokers.values():
             broker.wakeup.set()
 
-    @property
     def is_acknowledging(self) -> bool:
-        """Whether any acknowledgement is unsent or in flight."""
+        """Return whether any acknowledgement is unsent or in flight."""
+        self._drain_threads()
         return any(broker.is_acknowledging or broker.session.has_unsent for broker in self._brokers.values())
+
+    def send_acknowledgements(self) -> None:
+        """End the fetches that delay an acknowledgement, or the response to one."""
+        self._drain_threads()
+        for broker in self._brokers.values():
+            if broker.is_acknowledging or broker.session.has_unsent:
+                self._end_fetch(broker)
 
     def raise_if_crashed(self) -> None:
         """Raise the exception of a task that a bug has ended."""
@@ -147,9 +187,11 @@ class ShareFetchLoop:
 
     async def close(self, deadline: Deadline) -> None:
         """Send the remaining acknowledgements and close the sessions, which releases all other records."""
+        self._drain_threads()
         self._is_closing = True
         for broker in self._brokers.values():
-            broker.wakeup.set()
+            self._end_fetch(broker)
+        self._wake_brokers()
         try:
             if self._tasks:
                 await asyncio.wait(self._tasks, timeout=deadline.remaining_ms() / 1000)
@@ -157,6 +199,9 @@ class ShareFetchLoop:
             for task in self._tasks:
                 task.cancel()
             await asyncio.gather(*self._tasks, return_exceptions=True)
+            for broker in self._brokers.values():
+                if not broker.session.is_lost:
+                    self._end_session(broker, timed_out(self._config.group_id, "the consumer was closed"))
 
     # The brokers' side.
 
@@ -166,39 +211,70 @@ class ShareFetchLoop:
             try:
                 await self._step(broker)
                 backoff.reset()
+                broker.is_late = False
             except KafkaError as error:
                 self._lose_session(broker, error)
                 await self._cluster.clock.sleep_ms(backoff.next_ms())
         if broker.session.is_open:
-            with suppress(KafkaError):
-                await self._release_unseen(broker, self._cluster.clock.now_ms())
+            try:
+                self.buffer.give_back(lambda each: each.session is broker.session)
+                await self._release_unseen(broker)
                 await self._acknowledge(broker, broker.session.acknowledge_request(close=True))
+            except KafkaError as error:
+                self._end_session(broker, error)
+        broker.session.is_lost = True
 
     async def _step(self, broker: _Broker) -> None:
         """Send the most urgent request, or wait until there is one. Raises KafkaError if the session fails."""
         session, now_ms = broker.session, self._cluster.clock.now_ms()
-        if session.renew_at_ms is not None and session.renew_at_ms <= now_ms:
-            await self._release_unseen(broker, now_ms - self._config.max_poll_interval_ms)
+        if self.buffer.give_back_overdue(now_ms):
+            self._wake_brokers()
+        if session.has_unseen:
+            await self._release_unseen(broker)
+        elif session.renew_at_ms is not None and session.renew_at_ms <= now_ms:
+            since_ms = now_ms - self._config.max_poll_interval_ms
+            self.buffer.give_back(lambda each: each.session is session and each.acquired_ms <= since_ms)
             await self._renew(broker, now_ms)
-        elif self._wanted and not self._buffer and broker.partitions:
-            await self._fetch(broker, session.fetch_request(broker.partitions, min(self._wanted, self._fetch_size)))
+        elif self._wanted and self._may_fetch and broker.partitions:
+            await self._fetch(broker, min(self._wanted, self.buffer.fetch_size))
         elif session.has_unsent:
             await self._acknowledge(broker, session.acknowledge_request())
-        elif session.renew_at_ms is None:
-            await broker.wakeup.wait()
+        elif times := [each for each in (session.renew_at_ms, self.buffer.give_back_at_ms()) if each is not None]:
+            await broker.wakeup.wait_at_most(self._cluster.clock, max(min(times) - now_ms, 0))
         else:
-            await broker.wakeup.wait_at_most(self._cluster.clock, session.renew_at_ms - now_ms)
+            await broker.wakeup.wait()
+
+    @property
+    def _may_fetch(self) -> bool:
+        return not (self.buffer or self.buffer.is_reserved or self._is_closing) and self._settle_deadline is None
 
     async def _connect(self, broker: _Broker) -> Connection:
         return await self._cluster.connection(broker.node_id, Channel.FETCH)
 
-    async def _fetch(self, broker: _Broker, request: ShareFetchRequest) -> None:
+    def _end_fetch(self, broker: _Broker) -> None:
+        """Make the broker respond to its fetch now, if it has one. Apache Kafka would let it wait all the same."""
+        connection = broker.fetch_connection
+        if connection is not None and broker.ending is None and self.buffer.at_risk_count:
+            with suppress(KafkaError):
+                broker.ending = connection.start(broker.session.empty_request())
+                # If the connection fails, the fetch reports that.
+                broker.ending.add_done_callback(lambda done: done.cancelled() or done.exception())
+
+    async def _fetch(self, broker: _Broker, records_max: int) -> None:
+        connection = await self._connect(broker)
+        if not self._may_fetch:
+            return
+        request = broker.session.fetch_request(broker.partitions, records_max)
         broker.is_acknowledging = any(
             part.acknowledgement_batches for topic in request.topics for part in topic.partitions
         )
-        connection = await self._connect(broker)
-        response = await connection.call(request, timeout_ms=self._config.request_timeout_ms + request.max_wait_ms)
+        broker.fetch_connection = connection
+        try:
+            response = await connection.call(request, timeout_ms=self._config.request_timeout_ms + request.max_wait_ms)
+        finally:
+            broker.fetch_connection = broker.ending = None
         self._check_session(response.error_code, response.error_message)
+        self.buffer.at_risk_count = response.at_risk_count or self.buffer.at_risk_count
         has_errors = False
         for topic in response.responses:
             for part in topic.partitions:
@@ -226,40 +302,49 @@ class ShareFetchLoop:
         session.on_acquired(key, (record.offset for record, _ in records), lock_ms, now_ms)
         for offset, kind in unusable.items():
             session.acknowledge(key, offset, kind)
-        acknowledge = partial(
-            self._from_any_thread,
-            asyncio.get_running_loop(),
-            threading.get_ident(),
-            partial(self._queue, broker, session, key),
-        )
-        self._buffer.extend(
-            _Buffered(ShareRecord(record, count, acknowledge), session, key, now_ms) for record, count in records
+        if self._from_threads is None:
+            self._from_threads = Handoff(asyncio.get_running_loop(), self._queue)
+        acknowledge = partial(self._from_any_thread, self._from_threads, threading.get_ident(), broker, session, key)
+        self.buffer.add(
+            [
+                Buffered(ShareRecord(record, count, acknowledge, self._decoder), session, key, now_ms)
+                for record, count in records
+            ]
         )
         if error is not None:
             self._on_error(error)
 
     def _from_any_thread(
         self,
-        loop: asyncio.AbstractEventLoop,
+        handoff: Handoff[_Acknowledgement],
         loop_thread: int,
-        queue: Callable[[int, AcknowledgeType], None],
+        broker: _Broker,
+        session: ShareSession,
+        key: TopicIdPartition,
         offset: int,
         kind: AcknowledgeType,
+        reason: str,
     ) -> None:
-        if threading.get_ident() == loop_thread:
-            queue(offset, kind)
-        elif not loop.is_closed():
-            loop.call_soon_threadsafe(queue, offset, kind)
+        if self._is_closing:
+            text = f"a record of {self._label(key)} was acknowledged after close, so it will be delivered again"
+            self._cluster.problems.warn("late acknowledgement", f"{text} -> to end a worker, call stop")
+        elif threading.get_ident() == loop_thread:
+            self._queue((broker, session, key, offset, kind, reason))
+        else:
+            handoff.put((broker, session, key, offset, kind, reason))
 
-    def _queue(
-        self, broker: _Broker, session: ShareSession, key: TopicIdPartition, offset: int, kind: AcknowledgeType
-    ) -> None:
+    def _drain_threads(self) -> None:
+        if self._from_threads is not None:
+            self._from_threads.drain()
+
+    def _queue(self, acknowledgement: _Acknowledgement) -> None:
+        broker, session, key, offset, kind, reason = acknowledgement
         if session.is_lost:
             self._on_acknowledged(
                 key, ErrorCode.SHARE_SESSION_NOT_FOUND, "the session that acquired the record has ended"
             )
         else:
-            session.acknowledge(key, offset, kind)
+            session.acknowledge(key, offset, kind, reason)
             broker.wakeup.set()
 
     async def _acknowledge(self, broker: _Broker, request: ShareAcknowledgeRequest) -> None:
@@ -274,19 +359,14 @@ class ShareFetchLoop:
         broker.is_acknowledging = False
         self._on_change()
 
-    async def _release_unseen(self, broker: _Broker, until_ms: int) -> None:
-        """Release the buffered records that were acquired until `until_ms`. If that fails, their locks expire."""
-        kept: deque[_Buffered] = deque()
-        unseen = []
-        for each in self._buffer:
-            if each.session is broker.session and each.acquired_ms <= until_ms:
-                unseen.append((each.key, each.record.offset))
-            else:
-                kept.append(each)
-        if unseen:
-            self._buffer = kept
-            response = await (await self._connect(broker)).call(broker.session.unseen_request(unseen))
+    async def _release_unseen(self, broker: _Broker) -> None:
+        """Release the records that the buffer has given back. If that fails for a partition, their locks expire."""
+        if broker.session.has_unseen:
+            broker.is_releasing = True
+            response = await (await self._connect(broker)).call(broker.session.unseen_request())
             self._check_session(response.error_code, response.error_message)
+            broker.is_releasing = False
+            self._on_change()
 
     async def _renew(self, broker: _Broker, now_ms: int) -> None:
         connection = await self._connect(broker)
@@ -310,8 +390,14 @@ class ShareFetchLoop:
             raise failure(code, self._config.group_id, message)
 
     def _on_acknowledged(self, key: TopicIdPartition, code: int, message: str | None) -> None:
-        if code and self.acknowledge_error is None:
-            self.acknowledge_error = failure(code, self._label(key), message)
+        if code:
+            self._on_acknowledge_error(failure(code, self._label(key), message))
+
+    def _on_acknowledge_error(self, error: KafkaError) -> None:
+        self.acknowledge_error = self.acknowledge_error or error
+        self._cluster.problems.warn(
+            ("acknowledgement", error.code), f"an acknowledgement has failed, so its record may be run again: {error}"
+        )
 
     def _on_fetch_error(self, error: KafkaError) -> None:
         if error.code in _RETRIABLE:
@@ -319,10 +405,17 @@ class ShareFetchLoop:
         else:
             self._on_error(error)
 
-    def _lose_session(self, broker: _Broker, error: KafkaError) -> None:
+    def _end_session(self, broker: _Broker, error: KafkaError) -> None:
         if broker.is_acknowledging or broker.session.has_unsent:
-            self.acknowledge_error = self.acknowledge_error or error
-        broker.session.is_lost, broker.is_acknowledging = True, False
+            self._on_acknowledge_error(error)
+        broker.session.is_lost = True
+        broker.is_acknowledging = broker.is_releasing = False
+
+    def _lose_session(self, broker: _Broker, error: KafkaError) -> None:
+        if broker.session.is_open:
+            text = f"the share session with broker {broker.node_id} is lost, and its records will be delivered again"
+            self._cluster.problems.warn(("share session", broker.node_id), f"{text}: {error}")
+        self._end_session(broker, error)
         broker.session = ShareSession(self._config, self._member_id)
         self._on_fetch_error(error)
         self._on_change()

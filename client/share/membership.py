@@ -61,6 +61,7 @@ class ShareMembership:
                 delay_ms = backoff.next_ms()
                 if error.code in _REMOVED and self._epoch != _JOIN_EPOCH:
                     self._epoch = _JOIN_EPOCH
+                    self._cluster.problems.warn("membership", f"the worker must join its group again: {error}")
                 elif error.code in COORDINATOR_RETRIABLE:
                     self._coordinator.invalidate()
                 else:

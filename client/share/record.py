@@ -1,19 +1,28 @@
 """A record that a share consumer has acquired, and its acknowledgement."""
 
 from collections.abc import Callable
+from functools import cached_property
+from traceback import format_exception_only
 from types import TracebackType
-from typing import Self
+from typing import Generic, Self, cast
 
+from client.arguments import wrong_type
+from client.consumer.decoder import RecordDecoder
 from client.consumer.record_reader import ConsumerRecord
+from client.serializers import KeyT, ValueT
 from cluster.records.record import Headers
-from cluster.wire.messages.share_fetch import AcknowledgeType
+from cluster.wire.messages.share_fetch import REASON_CHARS_MAX, AcknowledgeType
+
+#: It receives the offset, the type and the reason.
+Acknowledge = Callable[[int, AcknowledgeType, str], None]
 
 
-class ShareRecord:
+class ShareRecord(Generic[KeyT, ValueT]):
     """A record that this member holds until it accepts, releases or rejects it. Only the first of these calls counts.
 
     As a context manager, with `with` or `async with`, it is accepted when the block ends, and released if the block
-    raises an exception. The exception is not suppressed. The methods do not wait, and any thread may call them.
+    raises an exception, with that exception as the reason. The exception is not suppressed. The methods do not wait,
+    and any thread may call them.
     """
 
     topic: str
@@ -21,41 +30,52 @@ class ShareRecord:
     offset: int
     #: Milliseconds since the Unix epoch, -1 for none.
     timestamp: int
-    key: bytes | None
-    value: bytes | None
     headers: Headers
     #: 1 for the first delivery.
     delivery_count: int
 
     def __init__(
-        self, record: ConsumerRecord, delivery_count: int, acknowledge: Callable[[int, AcknowledgeType], None]
+        self, record: ConsumerRecord, delivery_count: int, acknowledge: Acknowledge, decoder: RecordDecoder
     ) -> None:
         """Only `ShareConsumer` creates these."""
-        self.topic, self.partition, self.offset, self.timestamp, _, self.key, self.value, self.headers, _ = record
+        self.topic, self.partition, self.offset, self.timestamp, _, key, value, self.headers, _ = record
+        if decoder.is_identity:
+            vars(self).update(key=key, value=value)
         self.delivery_count = delivery_count
-        #: The same record as `Consumer` would return it.
+        #: The same record as a `Consumer` without deserializers would return it.
         self.record = record
-        self._acknowledge: Callable[[int, AcknowledgeType], None] | None = acknowledge
+        self._decoder = decoder
+        self._acknowledge: Acknowledge | None = acknowledge
 
     def __repr__(self) -> str:
         return f"<ShareRecord {self.topic}-{self.partition} offset {self.offset}, delivery {self.delivery_count}>"
 
+    @cached_property
+    def key(self) -> KeyT | None:
+        """It is deserialized when it is first read, which raises DeserializationError if that fails."""
+        return cast("KeyT | None", self._decoder.decode_field(self.record, "key"))
+
+    @cached_property
+    def value(self) -> ValueT | None:
+        """It is deserialized when it is first read, which raises DeserializationError if that fails."""
+        return cast("ValueT | None", self._decoder.decode_field(self.record, "value"))
+
     def accept(self) -> None:
         """The record is done, and is not delivered again."""
-        self._settle(AcknowledgeType.ACCEPT)
+        self._settle(AcknowledgeType.ACCEPT, "")
 
-    def release(self) -> None:
+    def release(self, reason: str | BaseException = "") -> None:
         """Deliver the record again, to any member, unless it has reached the group's delivery limit."""
-        self._settle(AcknowledgeType.RELEASE)
+        self._settle(AcknowledgeType.RELEASE, _describe(reason))
 
-    def reject(self) -> None:
-        """Give the record up. It goes to the group's dead-letter topic, if there is one."""
-        self._settle(AcknowledgeType.REJECT)
+    def reject(self, reason: str | BaseException = "") -> None:
+        """Give the record up. It goes to the group's dead-letter topic, if there is one, with `reason` in a header."""
+        self._settle(AcknowledgeType.REJECT, _describe(reason))
 
-    def _settle(self, kind: AcknowledgeType) -> None:
+    def _settle(self, kind: AcknowledgeType, reason: str) -> None:
         acknowledge, self._acknowledge = self._acknowledge, None
         if acknowledge is not None:
-            acknowledge(self.offset, kind)
+            acknowledge(self.offset, kind, reason)
 
     def __enter__(self) -> Self:
         return self
@@ -63,7 +83,10 @@ class ShareRecord:
     def __exit__(
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        self._settle(AcknowledgeType.ACCEPT if exc_type is None else AcknowledgeType.RELEASE)
+        if exc_type is None:
+            self.accept()
+        else:
+            self.release(exc or "")
 
     async def __aenter__(self) -> Self:
         return self
@@ -72,3 +95,12 @@ class ShareRecord:
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
         self.__exit__(exc_type, exc, traceback)
+
+
+def _describe(reason: object) -> str:
+    """Return a text that a request can carry."""
+    if isinstance(reason, BaseException):
+        reason = "".join(format_exception_only(reason)).strip()
+    if not isinstance(reason, str):
+        raise wrong_type("reason", "a str or an exception", reason)
+    return reason[:REASON_CHARS_MAX].encode(errors="replace").decode()

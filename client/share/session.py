@@ -1,7 +1,8 @@
 """The client's side of a share session with one broker, as a state machine. No I/O or clock.
 
 It tracks the session's epoch and partitions, the records that the member holds, and the acknowledgements that are not
-sent yet. One request is in flight at a time. Source: KIP-932, KIP-1222 (renewal).
+sent yet. One request is in flight at a time, except for `empty_request`.
+Source: KIP-932, KIP-1222 (renewal).
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -26,7 +27,8 @@ from cluster.wire.messages.share_fetch import (
 #: Locks are renewed this many times per lock duration, so that one late renewal does not lose them.
 _RENEWALS_PER_LOCK: Final = 3
 
-Acknowledgements = dict[TopicIdPartition, dict[int, AcknowledgeType]]
+#: The type and the reason of each offset.
+Acknowledgements = dict[TopicIdPartition, dict[int, tuple[AcknowledgeType, str]]]
 
 
 class ShareSession:
@@ -40,7 +42,10 @@ class ShareSession:
         #: The offsets whose locks are renewed, each with the monotonic time at which it was acquired or taken.
         self._held: dict[TopicIdPartition, dict[int, int]] = {}
         self._unsent: Acknowledgements = {}
+        self._unseen: Acknowledgements = {}
         self._lock_duration_ms = 0
+        #: It is higher for a session from which the application has taken a record more recently.
+        self.turn = 0
         #: When the next renewal is due. None if no record is held.
         self.renew_at_ms: int | None = None
         #: Whether the session has ended. Its records can then no longer be acknowledged.
@@ -54,21 +59,31 @@ class ShareSession:
     def has_unsent(self) -> bool:
         return bool(self._unsent)
 
+    @property
+    def has_unseen(self) -> bool:
+        return bool(self._unseen)
+
     def on_acquired(self, key: TopicIdPartition, offsets: Iterable[int], lock_duration_ms: int, now_ms: int) -> None:
         self._held.setdefault(key, {}).update(dict.fromkeys(offsets, now_ms))
         self._lock_duration_ms = lock_duration_ms
         if self.renew_at_ms is None:
             self.renew_at_ms = now_ms + lock_duration_ms // _RENEWALS_PER_LOCK
 
-    def on_taken(self, key: TopicIdPartition, offset: int, now_ms: int) -> None:
+    def on_taken(self, key: TopicIdPartition, offset: int, now_ms: int, turn: int) -> None:
         """The application has taken the record, so its max.poll.interval.ms starts again."""
+        self.turn = turn
         held = self._held.get(key)
         if held and offset in held:
             held[offset] = now_ms
 
-    def acknowledge(self, key: TopicIdPartition, offset: int, kind: AcknowledgeType) -> None:
+    def acknowledge(self, key: TopicIdPartition, offset: int, kind: AcknowledgeType, reason: str = "") -> None:
         self._held.get(key, {}).pop(offset, None)
-        self._unsent.setdefault(key, {})[offset] = kind
+        self._unsent.setdefault(key, {})[offset] = (kind, reason)
+
+    def give_back(self, key: TopicIdPartition, offset: int) -> None:
+        """Queue the release of a record that the application has not taken, for `unseen_request`."""
+        self._held.get(key, {}).pop(offset, None)
+        self._unseen.setdefault(key, {})[offset] = (AcknowledgeType.RELEASE, "")
 
     def stop_renewing(self, key: TopicIdPartition) -> None:
         self._held.pop(key, None)
@@ -101,12 +116,12 @@ class ShareSession:
         acknowledgements, self._unsent = self._unsent, {}
         return self._acknowledge_request(acknowledgements, CLOSE_EPOCH if close else self._take_epoch())
 
-    def unseen_request(self, records: Iterable[tuple[TopicIdPartition, int]]) -> ShareAcknowledgeRequest:
-        """Return a release of records that the application has not taken."""
-        releases: Acknowledgements = {}
-        for key, offset in records:
-            self._held.get(key, {}).pop(offset, None)
-            releases.setdefault(key, {})[offset] = AcknowledgeType.RELEASE
+    def empty_request(self) -> ShareAcknowledgeRequest:
+        """Return a request that may follow a fetch in flight. Blumfeld's brokers then end that fetch at once."""
+        return self._acknowledge_request({}, self._take_epoch())
+
+    def unseen_request(self) -> ShareAcknowledgeRequest:
+        releases, self._unseen = self._unseen, {}
         request = self._acknowledge_request(releases, self._take_epoch())
         request.is_unseen = True
         return request
@@ -126,7 +141,7 @@ class ShareSession:
             self.renew_at_ms = None
             return None
         self.renew_at_ms = now_ms + self._lock_duration_ms // _RENEWALS_PER_LOCK
-        renewals = {key: dict.fromkeys(held, AcknowledgeType.RENEW) for key, held in self._held.items()}
+        renewals = {key: dict.fromkeys(held, (AcknowledgeType.RENEW, "")) for key, held in self._held.items()}
         request = self._acknowledge_request(renewals, self._take_epoch())
         request.is_renew_ack = True
         return request
@@ -167,12 +182,16 @@ def _topics(acknowledgements: Acknowledgements) -> list[ShareTopic]:
     ]
 
 
-def _batches(kinds: Mapping[int, AcknowledgeType]) -> list[AcknowledgementBatch]:
-    """Return one batch for each run of consecutive offsets with the same type."""
+def _batches(outcomes: Mapping[int, tuple[AcknowledgeType, str]]) -> list[AcknowledgementBatch]:
+    """Return one batch for each run of consecutive offsets with the same type and reason."""
     batches: list[AcknowledgementBatch] = []
-    for offset, kind in sorted(kinds.items()):
-        if batches and batches[-1].last_offset + 1 == offset and batches[-1].acknowledge_types[0] == kind:
+    previous = None
+    for offset, outcome in sorted(outcomes.items()):
+        if outcome == previous and batches[-1].last_offset + 1 == offset:
             batches[-1].last_offset = offset
         else:
-            batches.append(AcknowledgementBatch(first_offset=offset, last_offset=offset, acknowledge_types=[kind]))
+            kind, reason = previous = outcome
+            batches.append(
+                AcknowledgementBatch(first_offset=offset, last_offset=offset, acknowledge_types=[kind], reason=reason)
+            )
     return batches

@@ -32,6 +32,7 @@ def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
         output = run_page("docs/client.md", tmp_path, port)
         assert re.search(r"^\d \d b'\w+'$", output, re.MULTILINE)
         assert "User:carol" in output
+        assert "item='tea' count=2" in output
     finally:
         for cluster in tmp_path.glob("*/cluster.json"):
             subprocess.run([sys.executable, "-P", "-m", "node.main", "down", "--dir", cluster.parent], check=False)

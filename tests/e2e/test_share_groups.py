@@ -86,8 +86,29 @@ def test_the_worker_pool_of_the_manual_runs(cluster, tmp_path):
         for each in workers:
             each.terminate()
     lines = sorted(line.partition(":")[0] for each in workers for line in each.communicate()[0].splitlines())
+    assert [each.returncode for each in workers] == [0, 0]
     assert lines == ["1", "16", "4", *(f"attempt {number} failed" for number in range(1, 6))]
-    assert re.search(r"\nthree .*__dlq.errors.topic=jobs.*count=5.*exceeded the threshold", shell(inspection))
+    output = shell(inspection)
+    assert re.search(r"\nthree .*__dlq.errors.topic=jobs.*count=5.*threshold.*exception=ValueError: invalid", output)
+    assert "sent 1 dead letter of workers" in output
+    assert "sent 0 dead letters" in command(cluster, "group", "redrive", "workers")
+    assert command(cluster, "consume", "jobs", "--share", "workers", "-e").split() == ["three"]
+
+
+def test_redrive_sends_the_original_of_a_dead_letter_without_a_copy_and_names_one_that_is_gone(cluster):
+    make_queue(cluster, "again", 1, "errors.deadletterqueue.topic.name=dlq.again")
+    cluster.create_topic("dlq.again", **{"errors.deadletterqueue.group.enable": "true"})
+    with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        producer.send("again", "kept", headers={"trace": "7"})
+    with worker(cluster, "again") as consumer, Admin(bootstrap_servers=cluster.bootstrap) as admin:
+        for _ in range(2):
+            take(consumer).reject()
+        wait_for(lambda: admin.list_share_group_offsets("again")[0].lag == 0 or None, "the dead letters")
+        admin.delete_records({TopicPartition("again", 0): 1})
+        done = blumfeld("group", "redrive", "again", "-b", cluster.bootstrap, check=False)
+        assert (done.returncode, "again/0 at offset 0 no longer exists" in done.stderr) == (1, True)
+        job = take(consumer)
+        assert (job.value, job.headers, job.delivery_count) == (b"kept", (("trace", b"7"),), 1)
 
 
 def test_long_work_keeps_its_record_and_closing_releases_it(cluster):
@@ -248,15 +269,17 @@ def test_a_worker_that_closes_leaves_its_group_though_the_coordinator_has_moved(
 
 
 @pytest.mark.promise
-def test_a_new_leader_delivers_only_unaccepted_records(cluster):
-    make_queue(cluster, "failover", 3)
+def test_a_new_leader_delivers_only_unaccepted_records_that_are_not_delayed(cluster):
+    make_queue(cluster, "failover", 4, "blumfeld.share.retry.delay.ms=3600000")
     with worker(cluster, "failover") as consumer:
-        held, accepted = take(consumer), take(consumer)
+        held, accepted, delayed = take(consumer), take(consumer), take(consumer)
         accepted.accept()
+        delayed.release()
         consumer.commit()
         leader = cluster.leader("failover")
         cluster.kill(leader)
         try:
-            assert sorted(take(consumer).offset for _ in range(2)) == [held.offset, 2]
+            assert sorted(take(consumer).offset for _ in range(2)) == [held.offset, 3]
+            assert "delayed 1" in command(cluster, "group", "describe", "failover")
         finally:
             cluster.start(leader)

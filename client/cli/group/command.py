@@ -1,4 +1,4 @@
-"""`blumfeld group`: list, describe, lag, seek, delete."""
+"""`blumfeld group`: list, describe, lag, seek, config, redrive, delete."""
 
 from typing import Final
 
@@ -141,6 +141,23 @@ def config(name: str, changes: tuple[tuple[str, str], ...], resets: tuple[str, .
     from client.cli.group import run
 
     failures.run(run.config(target, name, dict(changes), resets))
+
+
+@group.command()
+@click.argument("name", metavar="GROUP")
+@click.option("--dry-run", is_flag=True, help="Count the dead letters without sending them.")
+@target_options
+def redrive(name: str, dry_run: bool, target: Target) -> None:
+    """Send the dead letters of a share group back to their queues. A second run sends only the new ones.
+
+    \b
+      blumfeld group redrive workers --dry-run
+      blumfeld group redrive workers
+    """
+    from client.cli import failures
+    from client.cli.group import redrive
+
+    failures.run(redrive.redrive(target, name, dry_run=dry_run))
 
 
 @group.command()

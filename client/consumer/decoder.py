@@ -1,0 +1,48 @@
+"""Applies a consumer's deserializers to its records. No I/O."""
+
+from typing import Any, Literal
+
+from client.consumer.record_reader import ConsumerRecord
+from client.errors import ClientError
+from client.serializers import SerializationContext, converter
+from cluster.errors import ErrorCode
+
+
+class DeserializationError(ClientError):
+    """A deserializer has failed for `record`, whose key and value are bytes. Its exception is the `__cause__`."""
+
+    record: ConsumerRecord
+
+
+class RecordDecoder:
+    """`advice` tells the program how to get past a record that cannot be decoded. The constructor raises TypeError."""
+
+    def __init__(self, key_deserializer: object, value_deserializer: object, advice: str) -> None:
+        self._deserializers = {
+            "key": converter("key_deserializer", key_deserializer, "deserialize"),
+            "value": converter("value_deserializer", value_deserializer, "deserialize"),
+        }
+        self._advice = advice
+        #: Whether records stay as they are.
+        self.is_identity = key_deserializer is None and value_deserializer is None
+
+    def decode(self, record: ConsumerRecord) -> ConsumerRecord[Any, Any]:
+        """Raises DeserializationError."""
+        return record._replace(key=self.decode_field(record, "key"), value=self.decode_field(record, "value"))
+
+    def decode_field(self, record: ConsumerRecord, field: Literal["key", "value"]) -> Any:
+        """Raises DeserializationError."""
+        data, deserialize = getattr(record, field), self._deserializers[field]
+        if data is None or deserialize is None:
+            return data
+        try:
+            return deserialize(data, SerializationContext(record.topic, field, record.headers))
+        except Exception as cause:
+            error = DeserializationError(
+                ErrorCode.INVALID_RECORD,
+                f"the {field} cannot be deserialized: {type(cause).__name__}: {cause}",
+                subject=f"{record.topic}/{record.partition} at offset {record.offset}",
+                advice=self._advice,
+            )
+            error.record = record
+            raise error from cause

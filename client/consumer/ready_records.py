@@ -1,0 +1,68 @@
+"""The records that have left the fetcher and that the application has not received yet. No I/O.
+
+They do not count as consumed. The blocking consumer takes them in the application's thread, while the event loop may
+read them. So they are only changed by single operations of a deque, and are iterated over only in a copy.
+"""
+
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from itertools import islice
+from typing import Any
+
+from client.consumer.decoder import DeserializationError, RecordDecoder
+from client.consumer.record_reader import ConsumerRecord
+from cluster.ids import TopicPartition
+
+
+class ReadyRecords:
+    def __init__(self, decoder: RecordDecoder) -> None:
+        self._decoder = decoder
+        #: Ordered within each partition, and not deserialized.
+        self.records: deque[ConsumerRecord] = deque()
+
+    def take_one(self) -> ConsumerRecord[Any, Any] | None:
+        """Return the next record, if any. If that raises DeserializationError, the record stays the next one."""
+        records = self.records
+        try:
+            record = records.popleft()
+        except IndexError:
+            return None
+        if self._decoder.is_identity:
+            return record
+        try:
+            return self._decoder.decode(record)
+        except BaseException:
+            records.appendleft(record)
+            raise
+
+    def take(self, records_max: int) -> list[ConsumerRecord[Any, Any]]:
+        """Return the next records. DeserializationError is raised only once those before it have been returned."""
+        taken: list[ConsumerRecord] = []
+        with suppress(IndexError):
+            taken.extend(islice(iter(self.records.popleft, None), records_max))
+        if self._decoder.is_identity:
+            return taken
+        decoded: list[ConsumerRecord[Any, Any]] = []
+        try:
+            decoded.extend(map(self._decoder.decode, taken))
+        except BaseException as error:
+            if not decoded or not isinstance(error, DeserializationError):
+                self.records.extendleft(reversed(taken))
+                raise
+            self.records.extendleft(reversed(taken[len(decoded) :]))
+        return decoded
+
+    def skip(self, record: ConsumerRecord[Any, Any]) -> None:
+        """Remove `record` if it is the next one."""
+        if self.records and self.records[0][:3] == record[:3]:
+            self.records.popleft()
+
+    def next_offsets(self) -> dict[TopicPartition, int]:
+        """Return the offset of the first record of each partition that has any."""
+        offsets = {record[:2]: record.offset for record in reversed(self.records.copy())}
+        return {TopicPartition(*partition): offset for partition, offset in offsets.items()}
+
+    def discard(self, is_discarded: Callable[[tuple[str, int]], bool]) -> None:
+        """Remove the records of some partitions."""
+        self.records = deque(record for record in self.records.copy() if not is_discarded(record[:2]))

@@ -1,0 +1,169 @@
+"""The blocking consumer. The loop prepares a poll's worth of records, which the caller's thread takes one by one."""
+
+import threading
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from functools import partial
+from typing import Generic
+
+from client.arguments import check_partitions
+from client.config import Setting
+from client.consumer import consumer
+from client.consumer.record_reader import ConsumerRecord
+from client.consumer.subscription import (
+    ListenerMethod,
+    RebalanceListener,
+    Topics,
+    check_listener,
+    listener_error,
+    maybe_await,
+)
+from client.group.membership import Identity
+from client.serializers import AnyDeserializer, KeyT, ValueT
+from client.sync.facade import Facade, blocking, on_loop
+from client.sync.loop_thread import in_calling_thread
+from cluster.ids import TopicPartition
+
+
+class _ListenerInCallingThread(RebalanceListener):
+    """Runs the methods of `listener` in the thread that waits for the consumer. Async methods run on the loop."""
+
+    def __init__(self, listener: RebalanceListener, listening_threads: set[int]) -> None:
+        self._listener = listener
+        self._listening_threads = listening_threads
+
+    async def on_partitions_assigned(self, partitions: list[TopicPartition]) -> None:
+        await self._call(self._listener.on_partitions_assigned, partitions)
+
+    async def on_partitions_revoked(self, partitions: list[TopicPartition]) -> None:
+        await self._call(self._listener.on_partitions_revoked, partitions)
+
+    async def on_partitions_lost(self, partitions: list[TopicPartition]) -> None:
+        await self._call(self._listener.on_partitions_lost, partitions)
+
+    async def _call(self, method: ListenerMethod, partitions: list[TopicPartition]) -> None:
+        def call() -> Awaitable[None] | None:
+            self._listening_threads.add(threading.get_ident())
+            try:
+                return method(partitions)
+            finally:
+                self._listening_threads.discard(threading.get_ident())
+
+        await maybe_await(await in_calling_thread(call))
+
+
+class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
+    """See `blumfeld.Consumer`. Iteration waits for records until the consumer is closed."""
+
+    def __init__(
+        self,
+        config: Mapping[str, Setting] | None = None,
+        /,
+        *,
+        key_deserializer: AnyDeserializer[KeyT] | None = None,
+        value_deserializer: AnyDeserializer[ValueT] | None = None,
+        **settings: Setting,
+    ) -> None:
+        merged = {**(config or {}), **settings}
+        self._listening_threads: set[int] = set()
+        super().__init__(
+            lambda: consumer.Consumer(merged, key_deserializer=key_deserializer, value_deserializer=value_deserializer),
+            "consumer",
+        )
+
+    def close(self, *, timeout_ms: int = 30_000) -> None:
+        """See `blumfeld.Consumer.close`."""
+        self._check_not_in_listener("close")
+        self._close(lambda inner: inner.close(timeout_ms=timeout_ms))
+
+    def wakeup(self) -> None:
+        """See `blumfeld.Consumer.wakeup`. Safe to call from any thread, and from a signal handler."""
+        inner = self._inner
+        self._thread.call_soon(inner.wakeup)
+
+    @property
+    def assignment(self) -> frozenset[TopicPartition]:
+        """The currently assigned partitions."""
+        return self._inner.assignment
+
+    @property
+    def paused(self) -> frozenset[TopicPartition]:
+        """The assigned partitions that are paused."""
+        inner = self._inner
+        return self._thread.call(lambda: inner.paused)
+
+    @property
+    def group_metadata(self) -> Identity:
+        """See `blumfeld.Consumer.group_metadata`."""
+        return self._inner.group_metadata
+
+    def subscribe(self, topics: Topics, listener: RebalanceListener | None = None) -> None:
+        """See `blumfeld.Consumer.subscribe`."""
+        check_listener(listener)
+        wrapped = None if listener is None else _ListenerInCallingThread(listener, self._listening_threads)
+        self._start_reading(partial(self._inner.subscribe, topics, wrapped))
+
+    def assign(self, partitions: Iterable[TopicPartition]) -> None:
+        """See `blumfeld.Consumer.assign`."""
+        # A generator that calls this consumer must not run on the loop.
+        self._start_reading(partial(self._inner.assign, check_partitions("partitions", partitions)))
+
+    def _start_reading(self, start: Callable[[], None]) -> None:
+        self._thread.call(start)
+        self._fork_obstacle = "the parent reads with it: create the consumer in the child"
+
+    def unsubscribe(self, *, timeout_ms: int | None = None) -> None:
+        """See `blumfeld.Consumer.unsubscribe`."""
+        self._check_not_in_listener("unsubscribe")
+        inner = self._inner
+        self._thread.wait(inner.unsubscribe(timeout_ms=timeout_ms))
+
+    def poll(self, timeout_ms: int = 0, *, max_records: int | None = None) -> list[ConsumerRecord[KeyT, ValueT]]:
+        """See `blumfeld.Consumer.poll`."""
+        self._check_not_in_listener("poll")
+        inner = self._inner
+        return inner._ready.take(self._thread.wait(inner._fill(timeout_ms, max_records)))
+
+    def getmany(
+        self, timeout_ms: int = 0, *, max_records: int | None = None
+    ) -> dict[TopicPartition, list[ConsumerRecord[KeyT, ValueT]]]:
+        """Like `poll`, but return the records grouped by partition."""
+        return consumer.group_by_partition(self.poll(timeout_ms, max_records=max_records))
+
+    def __iter__(self) -> Iterator[ConsumerRecord[KeyT, ValueT]]:
+        return self
+
+    def __next__(self) -> ConsumerRecord[KeyT, ValueT]:
+        inner = self._inner
+        while not inner._closed:
+            if (record := inner._ready.take_one()) is not None:
+                return record
+            self._check_not_in_listener("poll")
+            try:
+                self._thread.wait(inner._fill(None, None))
+            except ValueError:
+                if not inner._closed:
+                    raise
+        raise StopIteration
+
+    def _check_not_in_listener(self, method: str) -> None:
+        if threading.get_ident() in self._listening_threads:
+            raise listener_error(method)
+
+    seek = on_loop(consumer.Consumer.seek)
+    skip = on_loop(consumer.Consumer.skip)
+    seek_to_beginning = on_loop(consumer.Consumer.seek_to_beginning)
+    seek_to_end = on_loop(consumer.Consumer.seek_to_end)
+    seek_to_committed = on_loop(consumer.Consumer.seek_to_committed)
+    pause = on_loop(consumer.Consumer.pause)
+    resume = on_loop(consumer.Consumer.resume)
+    high_watermark = on_loop(consumer.Consumer.high_watermark)
+    lag = on_loop(consumer.Consumer.lag)
+    consumed = on_loop(consumer.Consumer.consumed)
+    commit_async = on_loop(consumer.Consumer.commit_async)
+    position = blocking(consumer.Consumer.position)
+    commit = blocking(consumer.Consumer.commit)
+    committed = blocking(consumer.Consumer.committed)
+    partitions_for = blocking(consumer.Consumer.partitions_for)
+    beginning_offsets = blocking(consumer.Consumer.beginning_offsets)
+    end_offsets = blocking(consumer.Consumer.end_offsets)
+    offsets_for_times = blocking(consumer.Consumer.offsets_for_times)

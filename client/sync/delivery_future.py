@@ -1,0 +1,74 @@
+"""The future that the blocking `send` returns.
+
+Creating and completing a `Future` costs more than all the rest of a `send`, and most programs never look at it. So this
+one gets the state of a `Future` only when it is first used.
+"""
+
+import threading
+from concurrent.futures import Future
+from typing import Any
+
+from client.producer.delivery import Delivery, RecordMetadata
+from client.sync.loop_thread import LoopThread
+
+
+class DeliveryFuture(Future[RecordMetadata]):
+    """It cannot be cancelled, because a queued record cannot be recalled."""
+
+    #: None until the loop has passed the record to the producer, or has failed to.
+    _source: Delivery | Exception | None = None
+    #: Whether `_state` and the other attributes of a `Future` exist.
+    _is_used = False
+
+    def __init__(self, thread: LoopThread) -> None:
+        self._thread = thread
+
+    def set_source(self, source: Delivery | Exception) -> None:
+        """Called once, on the loop."""
+        self._source = source
+        if self._is_used:
+            self._follow_source()
+
+    def __getattr__(self, name: str) -> Any:
+        """Create the attributes of a `Future`. Python calls this only for a missing attribute."""
+        if not self._is_used:
+            plain: Future[RecordMetadata] = Future()
+            plain.set_running_or_notify_cancel()
+            # If two threads get here, both end up with the same attributes.
+            for attribute, value in (vars(plain) | {"_completion": threading.Lock()}).items():
+                vars(self).setdefault(attribute, value)
+            self._is_used = True
+            self._follow_source()
+        return object.__getattribute__(self, name)
+
+    def _follow_source(self) -> None:
+        source = self._source
+        if isinstance(source, Exception):
+            self._complete(None, source)
+        elif source is not None:
+            if not source.done() and not self._thread.is_current:
+                self._thread.call_soon(self._follow_source)
+            # It is checked again, because the loop may have completed the delivery and ended meanwhile.
+            if source.done():
+                self._complete(*source._result())
+            elif self._thread.is_current:
+                source.add_done_callback(self._complete)
+
+    def _complete(self, metadata: RecordMetadata | None, error: Exception | None) -> None:
+        if self._completion.acquire(blocking=False):
+            if metadata is None:
+                self.set_exception(error)
+            else:
+                self.set_result(metadata)
+
+    def result(self, timeout: float | None = None) -> RecordMetadata:
+        self._check_may_block(timeout)
+        return super().result(timeout)
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        self._check_may_block(timeout)
+        return super().exception(timeout)
+
+    def _check_may_block(self, timeout: float | None) -> None:
+        if timeout != 0 and not self.done():
+            self._thread.check_may_block("the future of a send")

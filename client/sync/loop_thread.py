@@ -1,0 +1,156 @@
+"""The background thread in which a blocking client runs its event loop, and the calls from other threads into it."""
+
+import asyncio
+import socket
+import sys
+import threading
+from collections.abc import Callable, Coroutine
+from concurrent.futures import CancelledError, Future
+from contextlib import suppress
+from contextvars import ContextVar
+from functools import cache, partial
+from queue import SimpleQueue
+from typing import Any, Final, TypeVar
+
+from client.errors import closed_error
+from client.threads import start_on
+
+ResultT = TypeVar("ResultT")
+
+#: The functions that the waiting caller of the current task must run. None ends its wait.
+_mailbox: Final[ContextVar["SimpleQueue[Callable[[], None] | None]"]] = ContextVar("mailbox")
+
+
+class _Loop(asyncio.SelectorEventLoop):
+    async def getaddrinfo(self, *args: Any, **kwargs: Any) -> Any:
+        try:
+            return await super().getaddrinfo(*args, **kwargs)
+        except RuntimeError:
+            # Executors take no work once the interpreter is exiting, but the last records must still be sent.
+            return socket.getaddrinfo(*args, **kwargs)
+
+
+def _start(name: str) -> tuple[_Loop, threading.Thread]:
+    loop = _Loop()
+    thread = threading.Thread(target=loop.run_forever, name=name, daemon=True)
+    thread.start()
+    return loop, thread
+
+
+#: Greenlets share one system thread, and asyncio runs only one loop in a system thread.
+_start_shared: Final = cache(partial(_start, "blumfeld clients"))
+
+
+def _threads_are_greenlets() -> bool:
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and bool(monkey.is_module_patched("threading"))
+
+
+class LoopThread:
+    """`client` names the owner in errors. After `stop`, every call raises ValueError."""
+
+    def __init__(self, client: str) -> None:
+        self._client = client
+        self._is_shared = _threads_are_greenlets()
+        self.loop, self._thread = _start_shared() if self._is_shared else _start(f"{client} client")
+        self._calls: set[Future[Any]] = set()
+        self.is_stopped = False
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the caller runs on the loop, that is, in a callback."""
+        return self._thread.ident == threading.get_ident()
+
+    def check_may_block(self, call: str) -> None:
+        if self.is_current:
+            raise RuntimeError(
+                f"{call} cannot wait inside a callback, which runs in the thread that does the {self._client}'s work: "
+                "pass the work to another thread, for example through a queue.Queue"
+            )
+
+    def wait(self, work: Coroutine[Any, Any, ResultT]) -> ResultT:
+        """Run a coroutine on the loop and return its result. An interrupt of the calling thread cancels it."""
+        mailbox: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        future = self._submit(work, mailbox)
+        try:
+            future.add_done_callback(lambda _: mailbox.put(None))
+            self._calls.add(future)
+            if self.is_stopped:
+                future.cancel()
+            while (job := mailbox.get()) is not None:
+                job()
+            return future.result()
+        except CancelledError:
+            raise closed_error(self._client) from None
+        finally:
+            future.cancel()
+            self._calls.discard(future)
+
+    def _submit(
+        self, work: Coroutine[Any, Any, ResultT], mailbox: "SimpleQueue[Callable[[], None] | None]"
+    ) -> "Future[ResultT]":
+        if self.is_stopped or self.is_current:
+            work.close()
+            self.check_may_block("a blocking call")
+            raise closed_error(self._client)
+        # The task gets a copy of this thread's context.
+        token = _mailbox.set(mailbox)
+        try:
+            return start_on(self.loop, work)
+        except RuntimeError:
+            raise closed_error(self._client) from None
+        finally:
+            _mailbox.reset(token)
+
+    def call(self, work: Callable[[], ResultT]) -> ResultT:
+        """Run a function that does not wait on the loop, and return its result."""
+
+        async def call() -> ResultT:
+            return work()
+
+        return work() if self.is_current else self.wait(call())
+
+    def call_soon(self, work: Callable[[], None]) -> None:
+        """Run a function on the loop without waiting for it. Do nothing if the loop is closed."""
+        with suppress(RuntimeError):
+            self.loop.call_soon_threadsafe(work)
+
+    def stop(self) -> None:
+        """End the calls of other threads, and the thread. Idempotent."""
+        if self.is_stopped:
+            return
+        self.is_stopped = True
+        for call in self._calls.copy():
+            call.cancel()
+        if not self._is_shared:
+            start_on(self.loop, _end_loop())
+            self._thread.join()
+            self.loop.close()
+
+
+async def _end_loop() -> None:
+    if others := asyncio.all_tasks() - {asyncio.current_task()}:
+        for task in others:
+            task.cancel()
+        await asyncio.wait(others, timeout=1)
+    asyncio.get_running_loop().stop()
+
+
+async def in_calling_thread(work: Callable[[], ResultT]) -> ResultT:
+    """Run a function in the thread that waits for the current task in `LoopThread.wait`. It may call `wait` too."""
+    outcome: Future[ResultT] = Future()
+
+    def job() -> None:
+        if outcome.set_running_or_notify_cancel():
+            try:
+                outcome.set_result(work())
+            except Exception as error:
+                outcome.set_exception(error)
+
+    _mailbox.get().put(job)
+    return await asyncio.wrap_future(outcome)
+
+
+def forget_shared_loop() -> None:
+    """Call this in a forked child, which must not use its parent's loop."""
+    _start_shared.cache_clear()

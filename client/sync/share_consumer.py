@@ -1,0 +1,81 @@
+"""The blocking share consumer. While jobs are quick, the caller's thread takes fetched records without the loop."""
+
+import signal
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Generic
+
+from client.config import Setting
+from client.serializers import AnyDeserializer, KeyT, ValueT
+from client.share import consumer
+from client.share.record import ShareRecord
+from client.sync.facade import Facade, blocking
+from cluster.errors import KafkaError
+
+
+class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
+    """See `blumfeld.ShareConsumer`. Iteration waits for records until the consumer is stopped or closed."""
+
+    def __init__(
+        self,
+        config: Mapping[str, Setting] | None = None,
+        /,
+        *,
+        key_deserializer: AnyDeserializer[KeyT] | None = None,
+        value_deserializer: AnyDeserializer[ValueT] | None = None,
+        **settings: Setting,
+    ) -> None:
+        merged = {**(config or {}), **settings}
+        super().__init__(
+            lambda: consumer.ShareConsumer(
+                merged, key_deserializer=key_deserializer, value_deserializer=value_deserializer
+            ),
+            "share consumer",
+        )
+
+    def close(self, *, timeout_ms: int = 30_000) -> None:
+        """See `blumfeld.ShareConsumer.close`."""
+        try:
+            self._close(lambda inner: inner.close(timeout_ms=timeout_ms))
+        finally:
+            self._client._signals.restore()
+
+    def _flush_at_exit(self, timeout_ms: int) -> None:
+        # Failed acknowledgements are logged where they fail.
+        with suppress(KafkaError, ValueError):
+            self.commit(timeout_ms=timeout_ms)
+
+    def subscribe(self, topics: str | Iterable[str]) -> None:
+        """See `blumfeld.ShareConsumer.subscribe`."""
+        subscribe = partial(self._inner.subscribe, topics)
+        self._thread.call(subscribe)
+        self._fork_obstacle = "the parent takes records with it: create the consumer in the child"
+
+    def stop(self) -> None:
+        """See `blumfeld.ShareConsumer.stop`."""
+        self._inner.stop()
+
+    def stop_on(self, *signals: signal.Signals) -> None:
+        """See `blumfeld.ShareConsumer.stop_on`."""
+        self._inner.stop_on(*signals)
+
+    def poll(self, timeout_ms: int = 1000, *, max_records: int | None = None) -> list[ShareRecord[KeyT, ValueT]]:
+        """See `blumfeld.ShareConsumer.poll`."""
+        inner = self._inner
+        return self._thread.wait(inner.poll(timeout_ms, max_records=max_records))
+
+    def next_record(self) -> ShareRecord[KeyT, ValueT] | None:
+        """See `blumfeld.ShareConsumer.next_record`."""
+        inner = self._inner
+        try:
+            return inner._take_fetched() or self._thread.wait(inner.next_record())
+        except ValueError:
+            if inner._closed:
+                return None
+            raise
+
+    def __iter__(self) -> Iterator[ShareRecord[KeyT, ValueT]]:
+        return iter(self.next_record, None)
+
+    commit = blocking(consumer.ShareConsumer.commit)

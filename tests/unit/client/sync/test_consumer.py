@@ -1,0 +1,140 @@
+"""The blocking consumer: listeners, deserializers, wrong arguments and warnings."""
+
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from client import ConfigError, DeserializationError, Json, RebalanceListener, TopicPartition, sync
+from cluster.wire.messages.offsets import OFFSET_COMMIT
+from tests.unit.client.consumer.test_group_consumer import settings
+
+ORDERS = TopicPartition("orders", 0)
+
+
+def produce(fake, *values):
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
+        for value in values:
+            producer.send("orders", value)
+
+
+def test_a_listener_runs_in_the_polling_thread_and_may_seek_and_commit(fake):
+    produce(fake, b"a", b"b")
+    threads = []
+
+    class Listener(RebalanceListener):
+        def on_partitions_assigned(self, partitions):
+            threads.append(threading.current_thread())
+            consumer.seek(ORDERS, 1)
+            for call in (consumer.poll, consumer.unsubscribe, consumer.close):
+                with pytest.raises(RuntimeError, match="RebalanceListener cannot call"):
+                    call()
+
+        def on_partitions_revoked(self, partitions):
+            consumer.commit()
+
+    with sync.Consumer(settings(fake, enable_auto_commit=False)) as consumer:
+        consumer.subscribe("orders", Listener())
+        assert next(consumer).value == b"b"
+        consumer.unsubscribe()
+    (commit,) = fake.requests_of(OFFSET_COMMIT)
+    assert commit.member_id
+    assert (commit.topics[0].partitions[0].committed_offset, threads) == (2, [threading.current_thread()])
+
+
+def test_the_exception_of_a_listener_is_raised_by_poll(fake):
+    class Listener(RebalanceListener):
+        def on_partitions_assigned(self, partitions):
+            raise ZeroDivisionError
+
+    with sync.Consumer(settings(fake)) as consumer:
+        consumer.subscribe(["orders"], Listener())
+        with pytest.raises(ZeroDivisionError):
+            consumer.poll(10_000)
+
+
+def test_records_that_iteration_has_not_reached_are_not_consumed_and_come_from_poll(fake):
+    produce(fake, b"a", b"b", b"c")
+    with sync.Consumer(settings(fake)) as consumer:
+        consumer.assign([ORDERS])
+        assert next(consumer).value == b"a"
+        assert (consumer.consumed()[ORDERS].offset, consumer.position(ORDERS), consumer.lag(ORDERS)) == (1, 1, 2)
+        assert consumer.poll(10_000)[0].value == b"b"
+
+
+@pytest.mark.parametrize("read", [lambda consumer: consumer.poll(10_000)[0], next])
+def test_a_record_that_cannot_be_deserialized_says_where_it_is_and_stays_until_it_is_skipped(fake, read):
+    produce(fake, b"1", b"{", b"3")
+    with sync.Consumer(settings(fake), value_deserializer=Json()) as consumer:
+        consumer.assign([ORDERS])
+        assert read(consumer).value == 1
+        for _ in range(2):
+            with pytest.raises(DeserializationError, match="orders/0 at offset 1: the value") as raised:
+                read(consumer)
+        assert (raised.value.record.value, consumer.consumed()[ORDERS].offset) == (b"{", 1)
+        consumer.skip(raised.value.record)
+        assert read(consumer).value == 3
+
+
+def test_closing_ends_the_iteration_of_another_thread(fake):
+    produce(fake, b"a")
+    with sync.Consumer(settings(fake)) as consumer, ThreadPoolExecutor(1) as pool:
+        consumer.assign([ORDERS])
+        next(consumer)
+        rest = pool.submit(list, consumer)
+        consumer.close()
+        assert rest.result(10) == []
+
+
+@pytest.mark.parametrize(
+    ("call", "message"),
+    [
+        (lambda consumer: consumer.pause(consumer.assignment), "each argument must be a TopicPartition"),
+        (lambda consumer: consumer.pause(ORDERS, TopicPartition("orders", 1)), "orders/1 is not assigned"),
+        (lambda consumer: consumer.position(TopicPartition("other", 0)), "other/0 is not assigned"),
+        (lambda consumer: consumer.seek(ORDERS, -1), "offset must be from 0"),
+        (lambda consumer: consumer.seek(ORDERS, "1"), "offset must be an int"),
+        (lambda consumer: consumer.assign(ORDERS), "partitions must be a list"),
+        (lambda consumer: consumer.assign(["orders"]), "each of partitions"),
+        (lambda consumer: consumer.subscribe(["orders"]), "manual assignment"),
+        (lambda consumer: consumer.subscribe(["orders"], RebalanceListener), "listener must be"),
+        (lambda consumer: consumer.commit({ORDERS: "1"}), "each offset in offsets"),
+        (lambda consumer: consumer.commit([ORDERS]), "offsets must be a dict"),
+        (lambda consumer: consumer.end_offsets("orders"), "partitions must be a list"),
+        (lambda consumer: consumer.poll("1s"), "timeout_ms"),
+        (lambda consumer: consumer.poll(max_records=-1), "max_records"),
+    ],
+)
+def test_a_mistake_of_the_caller_is_named_and_changes_nothing(fake, call, message):
+    produce(fake, b"a")
+    with sync.Consumer(settings(fake)) as consumer:
+        consumer.assign([ORDERS])
+        with pytest.raises((TypeError, ValueError), match=message):
+            call(consumer)
+        assert consumer.poll(10_000)[0].value == b"a"
+
+
+def test_a_wrong_address_is_logged_once_however_often_it_is_tried(caplog):
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{unused.getsockname()[1]}"
+        given = {"group_id": "billing", "retry_backoff_ms": 1, "socket_connection_setup_timeout_ms": 100}
+        with sync.Consumer(bootstrap_servers=address, **given) as consumer:
+            consumer.subscribe("orders")
+            while not caplog.messages:
+                consumer.poll(50)
+            consumer.poll(50)
+    assert [address in message for message in caplog.messages] == [True]
+
+
+def test_the_settings_of_other_libraries_work_or_name_ours(fake):
+    address = {"bootstrap.servers": fake.bootstrap_servers}
+    theirs = {"message.timeout.ms": 9000, "queue.buffering.max.ms": 7, "max_batch_size": 99, "compression_type": None}
+    with sync.Producer(address | theirs) as producer:
+        config = producer._inner._config
+    assert (config.delivery_timeout_ms, config.linger_ms, config.batch_size) == (9000, 7, 99)
+    with pytest.raises(ConfigError, match=r"use buffer\.memory"):
+        sync.Producer(address | {"queue.buffering.max.kbytes": 1})
+    with pytest.raises(ConfigError, match=r"linger\.ms is given twice"):
+        sync.Producer(address | theirs, linger_ms=1)

@@ -1,0 +1,113 @@
+"""Programs that exit without flushing, fork, or run under gevent. Each runs in a process of its own."""
+
+import subprocess
+import sys
+import textwrap
+
+import pytest
+
+from cluster.wire.messages.produce import PRODUCE
+from tests.unit.client.fake_cluster import InjectedFault
+
+PRELUDE = """
+import asyncio, multiprocessing, os, sys
+import blumfeld
+from blumfeld import sync
+settings = {"bootstrap.servers": sys.argv[1], "linger.ms": 60_000}
+"""
+ENDINGS = {
+    "blocking, never closed": """
+        producer = sync.Producer(settings)
+        for _ in range(10): producer.send("orders", b"x")
+    """,
+    "blocking, exit in the block": """
+        with sync.Producer(settings) as producer:
+            for _ in range(10): producer.send("orders", b"x")
+            sys.exit(0)
+    """,
+    "blocking, in a child of multiprocessing": """
+        producer = sync.Producer(settings)
+        def child():
+            for _ in range(10): producer.send("orders", b"x")
+        multiprocessing.get_context("fork").Process(target=child).start()
+    """,
+    "asyncio, exit in the block": """
+        async def main():
+            async with blumfeld.Producer(settings) as producer:
+                for _ in range(10): await producer.send("orders", b"x")
+                sys.exit(0)
+        asyncio.run(main())
+    """,
+    "asyncio, never closed": """
+        async def main():
+            producer = blumfeld.Producer(settings)
+            for _ in range(10): await producer.send("orders", b"x")
+        asyncio.run(main())
+    """,
+}
+
+
+def run(fake, program, first_line=""):
+    source = first_line + PRELUDE + textwrap.dedent(program)
+    command = [sys.executable, "-W", "ignore::DeprecationWarning", "-c", source, fake.bootstrap_servers]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stderr
+    return done
+
+
+def stored(fake):
+    return [value for _, value in fake.topics["orders"].logs[0].records()]
+
+
+@pytest.mark.parametrize("ending", ENDINGS)
+def test_a_program_that_ends_sends_its_records_first(fake, ending):
+    assert run(fake, ENDINGS[ending]).stderr == ""
+    assert len(stored(fake)) == 10
+
+
+@pytest.mark.parametrize("ending", ["blocking, never closed", "asyncio, never closed"])
+def test_a_program_that_ends_says_how_many_records_it_could_not_send(fake, ending):
+    fake.script(PRODUCE, InjectedFault.SILENCE)
+    shorter = "from client.producer import sender; sender.EXIT_FLUSH_MS = 200"
+    assert "ended before 10 records were acknowledged" in run(fake, ENDINGS[ending], shorter).stderr
+
+
+def test_a_forked_child_gets_its_own_producer_and_is_told_why_it_cannot_use_a_consumer(fake):
+    program = """
+        producer = sync.Producer(settings)
+        consumer = sync.Consumer(bootstrap_servers=sys.argv[1], auto_offset_reset="earliest")
+        consumer.assign([("orders", 0)])
+        producer.send("orders", b"parent")
+        if not os.fork():
+            producer.send("orders", b"child")
+            try:
+                consumer.poll()
+            except RuntimeError as error:
+                print(error)
+            consumer.close()
+            sys.exit(0)
+        os.wait()
+        producer.flush()
+        print(next(consumer).value, next(consumer).value)
+    """
+    done = run(fake, program)
+    assert "inherited through a fork" in done.stdout
+    assert done.stdout.endswith("b'child' b'parent'\n")
+    assert (stored(fake), done.stderr) == ([b"child", b"parent"], "")
+
+
+def test_several_clients_work_under_gevent(fake):
+    program = """
+        import gevent
+        def send(value):
+            with sync.Producer(bootstrap_servers=sys.argv[1]) as producer:
+                producer.send("orders", value).result(10)
+        with sync.Consumer(bootstrap_servers=sys.argv[1], auto_offset_reset="earliest") as consumer:
+            consumer.assign([("orders", 0)])
+            gevent.joinall([gevent.spawn(send, value) for value in (b"a", b"b")], raise_error=True)
+            print(sorted(next(consumer).value for _ in range(2)))
+        producer = sync.Producer(settings)
+        producer.send("orders", b"last")
+    """
+    done = run(fake, program, "from gevent import monkey; monkey.patch_all()")
+    assert (done.stdout, done.stderr, stored(fake)[-1]) == ("[b'a', b'b']\n", "", b"last")

@@ -1,0 +1,161 @@
+"""The blocking producer: wrong arguments, callbacks, futures and threads."""
+
+import array
+import asyncio
+import random
+import socket
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager
+
+import pytest
+
+from client import ClientError, ErrorCode, Json, sync
+from client import Producer as AsyncProducer
+from client.sync.loop_thread import LoopThread
+from cluster.wire.messages.produce import PRODUCE
+from tests.unit.client.fake_cluster import InjectedFault
+
+WRONG = {
+    "topic": [None, b"orders", ["orders"], "\udc80", "x" * 40_000],
+    "value": [1, 1.5, {"id": 1}, [b"a"], object(), "\udc80"],
+    "key": [1, ("a",), "\udc80"],
+    "partition": ["0", 0.0, [0]],
+    "timestamp_ms": [1.5e12, "now", -2, 2**63 - 1],
+    "headers": [
+        1,
+        "ab",
+        b"ab",
+        ["ab"],
+        [("a",)],
+        [(b"a", b"b")],
+        [(None, b"")],
+        [("a", 1)],
+        {"a": {}},
+        {"\udc80": b""},
+    ],
+    "on_delivery": [1, "print"],
+}
+
+
+def values(fake, topic="orders"):
+    return [value for _, value in fake.topics[topic].logs[0].records()]
+
+
+@contextmanager
+def producer_of(kind, fake):
+    """Yield `send` of a blocking or an asyncio producer, and that producer."""
+    settings = {"bootstrap.servers": fake.bootstrap_servers, "batch.size": 300}
+    if kind == "blocking":
+        with sync.Producer(settings) as producer:
+            yield producer.send, producer
+        return
+    thread = LoopThread("test")
+    producer = thread.call(lambda: AsyncProducer(settings))
+    yield (lambda **arguments: thread.wait(producer.send(**arguments))), producer
+    thread.wait(producer.close())
+    thread.stop()
+
+
+@pytest.mark.parametrize("kind", ["blocking", "asyncio"])
+@pytest.mark.parametrize("seed", range(3))
+def test_a_send_with_a_wrong_argument_names_it_and_changes_nothing(fake, kind, seed):
+    rng, expected = random.Random(seed), []
+    mistakes = [(name, value) for name, wrong in WRONG.items() for value in wrong]
+    rng.shuffle(mistakes)
+    with producer_of(kind, fake) as (send, producer):
+        for name, value in mistakes:
+            with pytest.raises((TypeError, ValueError), match=name):
+                send(**{"topic": "orders", "value": b"wrong", name: value})
+            for _ in range(rng.randrange(4)):
+                expected.append(b"%d" % len(expected))
+                as_given = rng.choice((bytes, bytearray, memoryview, bytes.decode, lambda data: array.array("B", data)))
+                send(topic="orders", value=as_given(expected[-1]), headers=rng.choice(((), {"a": "b"}, [("a", None)])))
+    assert values(fake) == expected
+    assert (producer.counters.pending, producer.counters.failed) == (0, 0)
+
+
+def test_a_buffer_may_be_changed_as_soon_as_send_returns(fake):
+    buffer = bytearray(b"0")
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
+        for digit in b"123":
+            buffer[0] = digit
+            producer.send("orders", buffer)
+    assert values(fake) == [b"1", b"2", b"3"]
+
+
+def test_a_serializer_learns_the_topic_and_the_field_and_never_sees_none(fake):
+    class Describing:
+        def serialize(self, value, context):
+            return f"{context.topic} {context.field} {value}"
+
+    settings = {"bootstrap.servers": fake.bootstrap_servers}
+    with sync.Producer(settings, key_serializer=Describing(), value_serializer=Json()) as producer:
+        producer.send("orders", {"é": 1}, key=7)
+        producer.send("orders", None)
+        with pytest.raises(TypeError, match="value cannot be serialized"):
+            producer.send("orders", {1, 2})
+    assert fake.topics["orders"].logs[0].records() == [(b"orders key 7", '{"é":1}'.encode()), (None, None)]
+
+
+def test_futures_work_with_the_standard_library_whenever_they_are_first_used(fake):
+    async def awaited(future):
+        return await asyncio.wrap_future(future)
+
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers, linger_ms=50) as producer:
+        early, wrapped, flushed, closed = (producer.send("orders", b"x") for _ in range(4))
+        assert not early.cancel()
+        assert not wait([early], 10).not_done
+        assert asyncio.run(awaited(wrapped)).offset == 1
+        producer.flush()
+        assert flushed.done()
+    assert closed.result(0).offset == 3
+
+
+def test_the_records_of_each_thread_keep_their_order_in_a_small_buffer(fake):
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers, buffer_memory=5000) as producer:
+
+        def send_all(name):
+            futures = [producer.send("orders", b"%d %d" % (name, number)) for number in range(500)]
+            return [future.result(30).offset for future in futures]
+
+        with ThreadPoolExecutor(4) as pool:
+            offsets = list(pool.map(send_all, range(4)))
+    assert all(each == sorted(each) for each in offsets)
+    assert len(set(values(fake))) == 2000
+
+
+def test_a_callback_may_send_even_to_a_new_topic_and_is_refused_calls_that_wait(fake):
+    fake.add_topic("forwarded")
+    refusals = []
+
+    def forward(metadata, error):
+        future = producer.send("forwarded", b"two")
+        producer.send("orders", b"three")
+        for call in (producer.flush, producer.close, future.result, lambda: producer.send_and_wait("orders")):
+            try:
+                call()
+            except RuntimeError as refusal:
+                refusals.append("inside a callback" in str(refusal))
+
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
+        producer.send("orders", b"one", on_delivery=forward)
+    assert (values(fake), values(fake, "forwarded"), refusals) == ([b"one", b"three"], [b"two"], [True] * 4)
+
+
+def test_close_reports_how_many_records_it_drops_and_later_calls_are_refused(fake, caplog):
+    fake.script(PRODUCE, InjectedFault.SILENCE)
+    producer = sync.Producer(bootstrap_servers=fake.bootstrap_servers)
+    futures = [producer.send("orders", b"x") for _ in range(3)]
+    producer.close(timeout_ms=100)
+    assert caplog.messages == ["the producer was closed before 3 records were acknowledged"]
+    assert {future.exception(0).code for future in futures} == {ErrorCode.REQUEST_TIMED_OUT}
+    for call in (producer.flush, lambda: producer.send("orders")):
+        with pytest.raises(ValueError, match="the producer is closed"):
+            call()
+
+
+def test_max_block_ms_ends_a_connection_attempt_that_gets_no_response():
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        settings = {"bootstrap.servers": f"127.0.0.1:{silent.getsockname()[1]}", "max.block.ms": 50}
+        with sync.Producer(settings) as producer, pytest.raises(ClientError, match="responded within 50 ms"):
+            producer.send("orders")
