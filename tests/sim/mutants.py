@@ -630,11 +630,16 @@ def record_locks_expire_early(patch: Patch) -> None:
 
 
 def record_locks_never_expire(patch: Patch) -> None:
-    patch.setattr(SharePartition, "_expire_locks", lambda self: None)
+    patch.setattr(SharePartition, "_on_timer", lambda self: None)
 
 
 def a_closing_session_releases_the_records_of_all_members(patch: Patch) -> None:
-    patch.setattr(DeliveryWindow, "release_member", lambda self, member_id: self._release_all(self._held()))
+    def release_all(self, member_id, now_ms):
+        for offsets in self._held():
+            self._release(offsets, now_ms)
+        self._advance_start()
+
+    patch.setattr(DeliveryWindow, "release_member", release_all)
 
 
 def the_delivery_limit_is_one_too_high(patch: Patch) -> None:
@@ -648,15 +653,29 @@ def the_delivery_limit_is_one_too_high(patch: Patch) -> None:
 
 
 def released_records_are_archived(patch: Patch) -> None:
-    patch.setattr(DeliveryWindow, "_release", lambda self, offsets: self._set_state(offsets, DeliveryState.ARCHIVED))
+    patch.setattr(
+        DeliveryWindow, "_release", lambda self, offsets, now_ms: self._set_state(offsets, DeliveryState.ARCHIVED)
+    )
 
 
 def a_release_resets_the_delivery_count(patch: Patch) -> None:
-    def release(self, offsets):
+    def release(self, offsets, now_ms):
         offsets.delivery_count = 0
         self._set_state(offsets, DeliveryState.AVAILABLE)
 
     patch.setattr(DeliveryWindow, "_release", release)
+
+
+def a_new_leader_forgets_retry_delays(patch: Patch) -> None:
+    unstored_batches = DeliveryWindow.unstored_batches
+
+    def without_delays(self, wall_offset_ms):
+        batches = unstored_batches(self, wall_offset_ms)
+        for batch in batches:
+            batch.retry_timestamp = 0
+        return batches
+
+    patch.setattr(DeliveryWindow, "unstored_batches", without_delays)
 
 
 def a_failed_dead_letter_is_not_retried(patch: Patch) -> None:
@@ -671,8 +690,8 @@ def a_failed_dead_letter_is_not_retried(patch: Patch) -> None:
 def a_new_leader_forgets_unwritten_dead_letters(patch: Patch) -> None:
     unstored_batches = DeliveryWindow.unstored_batches
 
-    def as_archived(self):
-        batches = unstored_batches(self)
+    def as_archived(self, wall_offset_ms):
+        batches = unstored_batches(self, wall_offset_ms)
         for batch in batches:
             if batch.delivery_state == DeliveryState.ARCHIVING:
                 batch.delivery_state = DeliveryState.ARCHIVED
@@ -841,6 +860,7 @@ MUTANTS: Final = (
     Mutant(the_delivery_limit_is_one_too_high, ("Q3",), draw=draw_with_share_group),
     Mutant(released_records_are_archived, ("Q4",), draw=draw_with_share_group),
     Mutant(a_release_resets_the_delivery_count, ("Q1", "Q3"), draw=draw_with_share_group),
+    Mutant(a_new_leader_forgets_retry_delays, ("Q6",), draw=draw_with_share_group),
     Mutant(a_failed_dead_letter_is_not_retried, ("Q5",), draw=draw_with_share_group),
     Mutant(a_new_leader_forgets_unwritten_dead_letters, ("Q5",), draw=draw_with_share_group),
     Mutant(a_dead_letter_copies_the_first_record_of_its_batch, ("Q5",), draw=draw_with_share_group),
