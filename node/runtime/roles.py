@@ -56,8 +56,9 @@ log = logging.getLogger(__name__)
 CONTROLLER_DIRECTORY = "__cluster_metadata"
 
 #: Request handling must not create reference cycles, so the garbage collector can run rarely. With the default
-#: threshold of 700 and a thousand requests in flight, it used a tenth of a broker's CPU time.
-GC_THRESHOLDS = (20_000, 20, 20)
+#: threshold of 700 and a thousand requests in flight, it used a tenth of a broker's CPU time. The middle generation
+#: stays small, because the loop waits while it is scanned.
+GC_THRESHOLDS = (20_000, 3, 120)
 #: Maximum number of malloc arenas. By default each gRPC thread can get its own, which retains the pages of its largest
 #: messages. Fewer arenas use less memory and are reused more.
 MALLOC_ARENAS_MAX = 2

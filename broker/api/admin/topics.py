@@ -12,10 +12,11 @@ The response is sent once every live broker has applied the change, so the next 
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from broker.api.admin.config_entries import ConfigEntries
+from broker.api.admin.config_entries import ConfigEntries, ConfigEntry, ConfigSource
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.quotas.mutation_quota import MESSAGE as QUOTA_EXCEEDED
 from broker.quotas.mutation_quota import MutationQuota
@@ -88,6 +89,8 @@ class TopicsApi:
         self._controller = controller
         self._configs = configs
         self._deletion_enabled = deletion_enabled
+        #: The last entry of each key, and its form in a response. Topics share the entries that they do not override.
+        self._converted: dict[str, tuple[ConfigEntry, CreatableTopicConfigs]] = {}
 
     def refusal(
         self, request: CreateTopicsRequest | CreatePartitionsRequest | DeleteTopicsRequest
@@ -191,15 +194,13 @@ class TopicsApi:
         """
         configs = []
         for entry in self._configs.of_topic(self._controller.image, name):
-            value = given.get(entry.key.name)
-            configs.append(
-                CreatableTopicConfigs(
-                    name=entry.key.name,
-                    value=entry.value if value is None else value,
-                    config_source=entry.source if value is None else 1,
-                    is_sensitive=entry.is_sensitive,
-                )
-            )
+            key = entry.key.name
+            if (value := given.get(key)) is not None:
+                configs.append(_created_config(replace(entry, value=value, source=ConfigSource.TOPIC)))
+                continue
+            if key not in self._converted or self._converted[key][0] is not entry:
+                self._converted[key] = entry, _created_config(entry)
+            configs.append(self._converted[key][1])
         return configs
 
     @serves(DELETE_TOPICS, "1-6")
@@ -309,6 +310,12 @@ class TopicsApi:
                 for topic in result.topics
             ]
         )
+
+
+def _created_config(entry: ConfigEntry) -> CreatableTopicConfigs:
+    return CreatableTopicConfigs(
+        name=entry.key.name, value=entry.value, config_source=entry.source, is_sensitive=entry.is_sensitive
+    )
 
 
 def _refuse(message: str, request: Any, _context: RequestContext) -> Response:
