@@ -3,7 +3,7 @@
 from collections.abc import Callable, Generator, Iterable
 from heapq import merge
 from itertools import islice
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, Generic, TypeAlias, TypeVar
 
 T = TypeVar("T")
 
@@ -39,6 +39,26 @@ class Budget:
             return False
         self._spent = 0
         return True
+
+
+class SharedSteps(Generic[T]):
+    """One computation that several callers want. Whoever waits for it advances it. Its result is not None."""
+
+    def __init__(self, steps: Steps[T]) -> None:
+        self._steps = steps
+        self._result: T | None = None
+
+    def result(self) -> Steps[T]:
+        while self._result is None:
+            try:
+                next(self._steps)
+            except StopIteration as end:
+                if end.value is None:
+                    raise RuntimeError("the computation has failed for another caller") from None
+                self._result = end.value
+            else:
+                yield
+        return self._result
 
 
 def sort(items: Iterable[T], key: Callable[[T], Any] | None = None) -> Steps[list[T]]:

@@ -95,13 +95,13 @@ def _group_metrics(reports: Sequence[OffsetReport], ends: Mapping[tuple[str, int
     known_sums = {key: lag for key, lag in lag_sums.items() if key not in unknown_sums}
     labels = ("consumergroup", "topic", "partition")
     for name, help, label_count, series in (
-        ("members", "The number of members.", 1, sorted(members.items())),
-        ("current_offset", "The committed offset.", 3, _by_labels(commits)),
-        ("current_offset_sum", "The sum of the committed offsets in a topic.", 2, _by_labels(offset_sums)),
-        ("lag", "Offsets between the committed offset and the high watermark.", 3, _largest_first(lags)),
-        ("lag_sum", "The sum of the lags in a topic.", 2, _largest_first(known_sums)),
+        ("members", "The number of members.", 1, lambda: sorted(members.items())),
+        ("current_offset", "The committed offset.", 3, lambda: _by_labels(commits)),
+        ("current_offset_sum", "The sum of the committed offsets in a topic.", 2, lambda: _by_labels(offset_sums)),
+        ("lag", "Offsets between the committed offset and the high watermark.", 3, lambda: _largest_first(lags)),
+        ("lag_sum", "The sum of the lags in a topic.", 2, lambda: _largest_first(known_sums)),
     ):
-        yield Metric(f"kafka_consumergroup_{name}", "gauge", help, labels[:label_count], series)
+        yield Metric(f"kafka_consumergroup_{name}", "gauge", help, labels[:label_count], series())
 
 
 def _share_group_metrics(reports: Sequence[OffsetReport]) -> Iterator[Metric]:

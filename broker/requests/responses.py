@@ -8,9 +8,11 @@ from collections.abc import Callable, Coroutine
 from struct import Struct
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeAlias, TypeVar
 
+from cluster import steps
 from cluster.security.principals import ANONYMOUS
+from cluster.steps import Steps
 from cluster.value_class import value_class
-from cluster.wire.headers import encode_response
+from cluster.wire.headers import begin_response, encode_response
 from cluster.wire.messages.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
 from cluster.wire.schema import Response
 
@@ -75,6 +77,15 @@ class RawToken(Encoded):
 def encoded(response: Response, version: int) -> Encoded:
     """Encode `response` without its size and correlation id, so that it can be reused."""
     return Encoded(b"".join(encode_response(response, version, 0))[_PREFIX.size :])
+
+
+def encoded_in_steps(response: Response, version: int) -> Steps[Encoded]:
+    encoding = begin_response(response, version, 0, steps.WORK_PER_STEP)
+    buffers = encoding if isinstance(encoding, list) else None
+    while buffers is None:
+        yield
+        buffers = next(encoding)  # type: ignore[arg-type]
+    return Encoded(b"".join(buffers)[_PREFIX.size :])
 
 
 class DeferredResponse(Generic[ResponseT]):

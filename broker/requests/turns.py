@@ -20,6 +20,21 @@ def in_turns(steps: Steps[T]) -> T | Coroutine[Any, Any, T]:
     return _resume(steps)
 
 
+def respond_in_turns(steps: Steps[HandlerResult[Any]]) -> HandlerResult[Any]:
+    """Like `in_turns`, for steps whose result may have to be awaited in turn."""
+
+    async def resume() -> Any:
+        await asyncio.sleep(0)
+        return await as_future(await finish(steps))
+
+    try:
+        next(steps)
+    except StopIteration as end:
+        result: HandlerResult[Any] = end.value
+        return result
+    return resume()
+
+
 async def finish(steps: Steps[T]) -> T:
     """Run all steps, the first one at once."""
     try:

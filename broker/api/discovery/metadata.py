@@ -8,12 +8,15 @@ Versions 0-13.
   lookup by id (KIP-516), v13 a top-level error code, which is not used yet (KIP-1102).
 - Partitions without a leader are still listed, each with its own error code.
 
-Encoded responses are cached until the image changes. When a broker dies, responses wait until new leaders are
-elected, and the broker stays listed for a while: see `broker.metadata.failover`.
+A large response is built in steps, from one image. Encoded responses are cached until the image changes. When a broker
+dies, responses wait until new leaders are elected, and the broker stays listed for a while: see
+`broker.metadata.failover`.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import starmap
 from typing import Final
+from weakref import WeakValueDictionary
 
 from broker.api.discovery.auto_create import TopicCreator
 from broker.api.operations import CLUSTER_OPERATIONS, OPERATIONS_NOT_REQUESTED, TOPIC_OPERATIONS
@@ -21,11 +24,13 @@ from broker.metadata.cluster_view import Images, controller_id, fenced_brokers, 
 from broker.metadata.failover import DETECTION_MS, NEW_CLIENT_DETECTION_MS, FailoverTracker
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.registry import serves
-from broker.requests.responses import Encoded, HandlerResult, RequestContext, encoded
+from broker.requests.responses import Encoded, HandlerResult, RequestContext, encoded_in_steps
+from broker.requests.turns import finish, respond_in_turns
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
-from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
+from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import NO_LEADER
+from cluster.steps import Budget, SharedSteps, Steps, collect
 from cluster.topic_names import INTERNAL_TOPICS, is_legal_name
 from cluster.wire.messages.metadata import (
     METADATA,
@@ -72,29 +77,34 @@ class MetadataApi:
         self._cached_image: MetadataImage | None = None
         self._cache: dict[CacheKey, Encoded] = {}
         self._cached_bytes = 0
+        #: The responses that are being built from `_cached_image`, each for all clients that wait for it.
+        self._building: WeakValueDictionary[CacheKey, SharedSteps[Encoded]] = WeakValueDictionary()
 
     @serves(METADATA, "0-13")
     def metadata(self, request: MetadataRequest, context: RequestContext) -> HandlerResult[MetadataResponse]:
-        image = self._images.image
-        references = _references(request, context.api_version)
+        return respond_in_turns(self._respond(request, context))
+
+    def _respond(self, request: MetadataRequest, context: RequestContext) -> Steps[HandlerResult[MetadataResponse]]:
+        # The guard has checked the creation of the topics that are missing in this image.
+        existing = self._images.image.topic_ids
+        references = yield from _references(request, context.api_version)
         if self._creator is not None and request.allow_auto_topic_creation and references:
-            missing = [
-                name
+            missing = yield from collect(
+                name if name and name not in existing and name not in INTERNAL_TOPICS and is_legal_name(name) else None
                 for name, _ in references
-                if name is not None
-                and name not in image.topic_ids
-                and name not in INTERNAL_TOPICS
-                and is_legal_name(name)
-            ]
+            )
             missing, _ = self._quota.split(context, missing, lambda _: self._default_partitions, strict=True)
             if missing:
                 return self._create_and_respond(self._creator, missing, request, references, context)
         failover = self._failover
         if failover is None:
-            return self._cached_response(image, request, references, context)
-        if failover.is_failover_pending:
+            return (yield from self._cached_response(request, references, context))
+        cached = None
+        if not failover.is_failover_pending:
+            cached = yield from self._cached_response(request, references, context)
+        # A broker may also have died while a large response was built.
+        if cached is None or failover.is_failover_pending:
             return self._respond_after_election(failover, request, references, context)
-        cached = self._cached_response(image, request, references, context)
         may_have_switched = failover.may_have_switched(context.client_address)
         if failover.should_wait(context.client_address, cached.body):
             return self._respond_during_failover(failover, DETECTION_MS, request, references, context)
@@ -114,7 +124,7 @@ class MetadataApi:
         await failover.wait_for_failure(wait_ms)
         if failover.is_failover_pending:
             return await self._respond_after_election(failover, request, references, context)
-        return self._cached_response(self._images.image, request, references, context)
+        return await finish(self._cached_response(request, references, context))
 
     async def _respond_after_election(
         self,
@@ -125,9 +135,8 @@ class MetadataApi:
     ) -> MetadataResponse:
         while failover.is_failover_pending:
             await failover.wait_for_recheck()
-        return _ResponseBuilder(self._images.image, context, self._broker_id, failover.recently_fenced()).response(
-            request, references
-        )
+        builder = _ResponseBuilder(self._images.image, context, self._broker_id, failover.recently_fenced())
+        return await finish(builder.response(request, references))
 
     async def _create_and_respond(
         self,
@@ -138,22 +147,17 @@ class MetadataApi:
         context: RequestContext,
     ) -> MetadataResponse:
         failures = await creator.create(missing)
-        response = _ResponseBuilder(self._images.image, context, self._broker_id).response(request, references)
-        for topic in response.topics:
-            if topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and topic.name in failures:
-                topic.error_code = failures[topic.name]
-        return response
+        builder = _ResponseBuilder(self._images.image, context, self._broker_id, creation_errors=failures)
+        return await finish(builder.response(request, references))
 
     def _cached_response(
-        self,
-        image: MetadataImage,
-        request: MetadataRequest,
-        references: tuple[TopicNameOrId, ...] | None,
-        context: RequestContext,
-    ) -> Encoded:
+        self, request: MetadataRequest, references: tuple[TopicNameOrId, ...] | None, context: RequestContext
+    ) -> Steps[Encoded]:
+        image = self._images.image
         if image is not self._cached_image:
             self._cached_image = image
             self._cache.clear()
+            self._building.clear()
             self._cached_bytes = 0
         listed = () if self._failover is None else self._failover.recently_fenced()
         key = (
@@ -164,23 +168,32 @@ class MetadataApi:
             references,
             listed,
         )
-        cached = self._cache.get(key)
-        if cached is None:
-            response = _ResponseBuilder(image, context, self._broker_id, listed).response(request, references)
-            cached = encoded(response, context.api_version)
-            size = len(cached.body)
-            if len(self._cache) < CACHED_RESPONSES_MAX and self._cached_bytes + size <= CACHED_BYTES_MAX:
-                self._cache[key] = cached
-                self._cached_bytes += size
-        return cached
+        if (cached := self._cache.get(key)) is not None:
+            return cached
+
+        def build() -> Steps[Encoded]:
+            response = yield from _ResponseBuilder(image, context, self._broker_id, listed).response(
+                request, references
+            )
+            built = yield from encoded_in_steps(response, context.api_version)
+            has_room = (
+                len(self._cache) < CACHED_RESPONSES_MAX and self._cached_bytes + len(built.body) <= CACHED_BYTES_MAX
+            )
+            if has_room and image is self._cached_image:
+                self._cache[key] = built
+                self._cached_bytes += len(built.body)
+            return built
+
+        building = self._building.setdefault(key, SharedSteps(build()))
+        return (yield from building.result())
 
 
-def _references(request: MetadataRequest, version: int) -> tuple[TopicNameOrId, ...] | None:
+def _references(request: MetadataRequest, version: int) -> Steps[tuple[TopicNameOrId, ...] | None]:
     """Return the requested topics without duplicates, or None for all topics."""
     topics = request.topics
     if topics is None or (version < _FIRST_VERSION_WITH_NULL_TOPICS and not topics):
         return None
-    return tuple(dict.fromkeys(_reference(topic, version) for topic in topics))
+    return tuple(dict.fromkeys((yield from collect(_reference(topic, version) for topic in topics))))
 
 
 def _reference(topic: MetadataRequestTopic, version: int) -> TopicNameOrId:
@@ -194,7 +207,12 @@ class _ResponseBuilder:
     """Builds the response to one client from one image."""
 
     def __init__(
-        self, image: MetadataImage, context: RequestContext, broker_id: int, listed: Collection[int] = ()
+        self,
+        image: MetadataImage,
+        context: RequestContext,
+        broker_id: int,
+        listed: Collection[int] = (),
+        creation_errors: Mapping[str, ErrorCode] | None = None,
     ) -> None:
         """`listed` holds fenced brokers that are included in the response anyway."""
         self._image = image
@@ -202,19 +220,23 @@ class _ResponseBuilder:
         self._listener = context.listener
         self._broker_id = broker_id
         self._listed = listed
+        self._creation_errors = creation_errors or {}
         self._live = live_brokers(image, context.listener)
         self._reachable = frozenset(address.node_id for address in self._live)
 
-    def response(self, request: MetadataRequest, references: Iterable[TopicNameOrId] | None) -> MetadataResponse:
+    def response(self, request: MetadataRequest, references: Iterable[TopicNameOrId] | None) -> Steps[MetadataResponse]:
         image, live = self._image, self._live
         recently_fenced = [broker for broker in fenced_brokers(image, self._listener) if broker.node_id in self._listed]
         if references is None:
-            topics = [self._existing_topic(image.topics[image.topic_ids[name]]) for name in sorted(image.topic_ids)]
-        else:
-            topics = [self._topic(name, topic_id) for name, topic_id in references]
-        if request.include_topic_authorized_operations:
-            for topic in topics:
+            references = ((name, ZERO_UUID) for name in sorted(image.topic_ids))
+        topics, budget = [], Budget()
+        for name, topic_id in references:
+            topic = yield from self._topic(name, topic_id)
+            if request.include_topic_authorized_operations:
                 topic.topic_authorized_operations = TOPIC_OPERATIONS
+            topics.append(topic)
+            if budget.spend(1 + len(topic.partitions)):
+                yield
         return MetadataResponse(
             brokers=[
                 MetadataResponseBroker(node_id=b.node_id, host=b.host, port=b.port, rack=b.rack)
@@ -228,26 +250,21 @@ class _ResponseBuilder:
             ),
         )
 
-    def _topic(self, name: str | None, topic_id: Uuid) -> MetadataResponseTopic:
-        if name is None:
-            by_id = self._image.topics.get(topic_id)
-            if by_id is None:
-                return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=topic_id)
-            return self._existing_topic(by_id)
-        topic = self._image.topic(name)
+    def _topic(self, name: str | None, topic_id: Uuid) -> Steps[MetadataResponseTopic]:
+        topic = self._image.topics.get(topic_id) if name is None else self._image.topic(name)
         if topic is not None:
-            return self._existing_topic(topic)
-        legal = is_legal_name(name)
-        code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if legal else ErrorCode.INVALID_TOPIC_EXCEPTION
+            partitions = yield from collect(starmap(self._partition, enumerate(topic.partitions)))
+            return MetadataResponseTopic(
+                name=topic.name,
+                topic_id=topic.topic_id,
+                is_internal=topic.name in INTERNAL_TOPICS,
+                partitions=partitions,
+            )
+        if name is None:
+            return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=topic_id)
+        code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if is_legal_name(name) else ErrorCode.INVALID_TOPIC_EXCEPTION
+        code = self._creation_errors.get(name, code)
         return MetadataResponseTopic(error_code=code, name=name, is_internal=name in INTERNAL_TOPICS)
-
-    def _existing_topic(self, topic: TopicImage) -> MetadataResponseTopic:
-        return MetadataResponseTopic(
-            name=topic.name,
-            topic_id=topic.topic_id,
-            is_internal=topic.name in INTERNAL_TOPICS,
-            partitions=[self._partition(number, partition) for number, partition in enumerate(topic.partitions)],
-        )
 
     def _partition(self, number: int, partition: PartitionImage) -> MetadataResponsePartition:
         reachable = self._reachable

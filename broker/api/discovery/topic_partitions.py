@@ -8,15 +8,18 @@ Version 0.
 - Authorized operations are always included.
 """
 
+from bisect import bisect_left
 from collections.abc import Iterable
 
 from broker.api.operations import TOPIC_OPERATIONS
 from broker.metadata.cluster_view import Images, is_offline, leader_error
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
+from broker.requests.turns import in_turns
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import NO_LEADER
+from cluster.steps import Budget, Steps, collect
 from cluster.topic_names import INTERNAL_TOPICS, is_legal_name
 from cluster.wire.messages.topic_partitions import (
     DESCRIBE_TOPIC_PARTITIONS,
@@ -39,32 +42,35 @@ class TopicPartitionsApi:
     @serves(DESCRIBE_TOPIC_PARTITIONS, "0")
     def describe_topic_partitions(
         self, request: DescribeTopicPartitionsRequest, context: RequestContext
-    ) -> DescribeTopicPartitionsResponse:
-        image = self._images.image
-        requested = {topic.name for topic in request.topics}
-        cursor = request.cursor
+    ) -> HandlerResult[DescribeTopicPartitionsResponse]:
+        return in_turns(self._describe(request, context.listener))
+
+    def _describe(
+        self, request: DescribeTopicPartitionsRequest, listener: str
+    ) -> Steps[DescribeTopicPartitionsResponse]:
+        requested = set((yield from collect(topic.name for topic in request.topics)))
+        image, cursor = self._images.image, request.cursor
         if cursor is not None and (cursor.partition_index < 0 or (requested and cursor.topic_name not in requested)):
-            return DescribeTopicPartitionsResponse(
-                topics=[
-                    DescribeTopicPartitionsResponseTopic(error_code=ErrorCode.INVALID_REQUEST, name=topic.name)
-                    for topic in request.topics
-                ]
+            errors = yield from collect(
+                DescribeTopicPartitionsResponseTopic(error_code=ErrorCode.INVALID_REQUEST, name=topic.name)
+                for topic in request.topics
             )
+            return DescribeTopicPartitionsResponse(topics=errors)
         names = sorted(requested or image.topic_ids)
         first = 0
         if cursor is not None:
-            names = [name for name in names if name >= cursor.topic_name]
+            names = names[bisect_left(names, cursor.topic_name) :]
             first = cursor.partition_index if names[:1] == [cursor.topic_name] else 0
         limit = max(1, min(request.response_partition_limit, self._partitions_max))
-        return _page(image, context.listener, names, first, limit)
+        return (yield from _page(image, listener, names, first, limit))
 
 
 def _page(
     image: MetadataImage, listener: str, names: Iterable[str], first: int, limit: int
-) -> DescribeTopicPartitionsResponse:
+) -> Steps[DescribeTopicPartitionsResponse]:
     """Return at most `limit` partitions of the topics in `names`, starting at partition `first` of the first topic."""
     topics: list[DescribeTopicPartitionsResponseTopic] = []
-    remaining = limit
+    remaining, budget = limit, Budget()
     for name in names:
         if remaining == 0:
             return DescribeTopicPartitionsResponse(
@@ -75,13 +81,15 @@ def _page(
             topics.append(_missing_topic(name))
         else:
             end = min(first + remaining, len(topic.partitions))
-            topics.append(_describe_topic(image, listener, topic, range(first, end)))
+            topics.append((yield from _describe_topic(image, listener, topic, range(first, end))))
             if end < len(topic.partitions):
                 return DescribeTopicPartitionsResponse(
                     topics=topics, next_cursor=Cursor(topic_name=name, partition_index=end)
                 )
             remaining -= max(end - first, 0)
         first = 0
+        if budget.spend(1 + len(topics[-1].partitions)):
+            yield
     return DescribeTopicPartitionsResponse(topics=topics)
 
 
@@ -97,12 +105,13 @@ def _missing_topic(name: str) -> DescribeTopicPartitionsResponseTopic:
 
 def _describe_topic(
     image: MetadataImage, listener: str, topic: TopicImage, numbers: Iterable[int]
-) -> DescribeTopicPartitionsResponseTopic:
+) -> Steps[DescribeTopicPartitionsResponseTopic]:
+    partitions = yield from collect(_partition(image, listener, number, topic.partitions[number]) for number in numbers)
     return DescribeTopicPartitionsResponseTopic(
         name=topic.name,
         topic_id=topic.topic_id,
         is_internal=topic.name in INTERNAL_TOPICS,
-        partitions=[_partition(image, listener, number, topic.partitions[number]) for number in numbers],
+        partitions=partitions,
         topic_authorized_operations=TOPIC_OPERATIONS,
     )
 

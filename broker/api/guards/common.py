@@ -15,7 +15,7 @@ from typing import Any, Final
 from broker.api.guards.access import DENIAL_CODES, AccessControl
 from broker.requests.registry import Handle
 from broker.requests.responses import DeferredResponse, Encoded, HandlerResult, RequestContext
-from broker.requests.turns import as_future, finish, in_turns
+from broker.requests.turns import as_future, finish, in_turns, respond_in_turns
 from broker.security.authorizer import CLUSTER, Resource
 from cluster import steps
 from cluster.errors import ErrorCode
@@ -41,6 +41,11 @@ def guarded(access: AccessControl, guards: Sequence[Guard], handle: Handle) -> H
     for guard in reversed(guards):
         handle = partial(guard, access, handle)
     return handle
+
+
+def in_steps(guard: Callable[[AccessControl, Handle, Any, RequestContext], Steps[HandlerResult[Any]]]) -> Guard:
+    """Make a guard from a generator that pauses. The metadata and the ACLs may change at each pause."""
+    return lambda access, handle, request, context: respond_in_turns(guard(access, handle, request, context))
 
 
 # One permission for a whole request.

@@ -1,17 +1,21 @@
 """Guards of the metadata APIs. They hide the topics that a client may not describe."""
 
-from collections.abc import Coroutine, Sequence
+from bisect import bisect_left
+from collections.abc import Coroutine, Iterable, Sequence
 from typing import Any, Final
 
 from broker.api.discovery.metadata import FIRST_VERSION_BY_ID
 from broker.api.guards.access import AccessControl
-from broker.api.guards.common import map_response
+from broker.api.guards.common import in_steps, map_response, map_response_in_steps
 from broker.api.operations import CLUSTER_OPERATIONS, OPERATIONS_NOT_REQUESTED, TOPIC_OPERATIONS
 from broker.requests.registry import Handle
 from broker.requests.responses import HandlerResult, RequestContext
+from broker.requests.turns import as_future
 from broker.security.authorizer import CLUSTER, Subject
 from cluster.errors import ErrorCode
+from cluster.metadata.image import MetadataImage
 from cluster.security.acls import AclOperation, AclResourceType
+from cluster.steps import Budget, Steps, collect
 from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest, DescribeClusterResponse
 from cluster.wire.messages.metadata import (
@@ -32,9 +36,9 @@ _TOPIC: Final = AclResourceType.TOPIC
 _FIRST_VERSION_WITH_NULL_TOPICS: Final = 1
 
 
-def _visible_topics(access: AccessControl, subject: Subject) -> list[str]:
+def _visible_topics(names: Iterable[str], subject: Subject) -> Steps[list[str]]:
     """Return the topics that the client may describe."""
-    return [name for name in access.image.topic_ids if subject.may(AclOperation.DESCRIBE, (_TOPIC, name))]
+    return collect(name if subject.may(AclOperation.DESCRIBE, (_TOPIC, name)) else None for name in names)
 
 
 def _cluster_operations(access: AccessControl, context: RequestContext) -> int:
@@ -46,28 +50,33 @@ def _cluster_operations(access: AccessControl, context: RequestContext) -> int:
 # Metadata.
 
 
+@in_steps
 def topics(
     access: AccessControl, handle: Handle, request: MetadataRequest, context: RequestContext
-) -> HandlerResult[Any]:
+) -> Steps[HandlerResult[Any]]:
     """Look up only topics that the client may describe, and auto-create only those that it may create."""
-    version = context.api_version
+    version, checked = context.api_version, access.image
     denied: list[MetadataResponseTopic] = []
     if request.topics is None or (version < _FIRST_VERSION_WITH_NULL_TOPICS and not request.topics):
-        names = _visible_topics(access, access.subject(context))
-        if len(names) == len(access.image.topic_ids):
-            result = handle(request, context)
-            return _without_hidden_topics(access, result, request, context) if isinstance(result, Coroutine) else result
-        request.topics = [MetadataRequestTopic(name=name) for name in sorted(names)]
+        names = yield from _visible_topics(checked.topic_ids, access.subject(context))
+        if len(names) == len(checked.topic_ids):
+            return _without_hidden_topics(access, checked, handle(request, context), request, context)
+        request.topics = yield from collect(MetadataRequestTopic(name=name) for name in sorted(names))
         request.allow_auto_topic_creation = False
     else:
-        allowed = []
+        allowed, budget = [], Budget()
         for item in request.topics:
             denial = _error_for(access, context, request, item)
             if denial is None:
                 allowed.append(item)
             else:
                 denied.append(denial)
+            if budget.spend():
+                yield
         request.topics = allowed
+        if access.image.topic_ids is not checked.topic_ids:
+            # A topic that was deleted during a pause has not been checked for creation. The client asks again.
+            request.allow_auto_topic_creation = False
     if not request.topics and version < _FIRST_VERSION_WITH_NULL_TOPICS:
         # Use version 1, in which an empty list means no topics. The response is otherwise the same.
         version = _FIRST_VERSION_WITH_NULL_TOPICS
@@ -75,25 +84,35 @@ def topics(
     if not denied and version == context.api_version:
         return result
 
-    def add(response: MetadataResponse) -> None:
-        response.topics = [*response.topics, *denied]
+    def add(response: MetadataResponse) -> Steps[None]:
+        response.topics = [*response.topics, *(yield from collect(denied))]
 
-    return map_response(result, add, request, version)
+    return map_response_in_steps(result, add, request, version)
 
 
-async def _without_hidden_topics(
-    access: AccessControl, result: Coroutine[Any, Any, Any], request: MetadataRequest, context: RequestContext
-) -> Any:
-    """Filter a delayed response for all topics, which may include hidden topics that were created meanwhile."""
-    response = await result
-    visible = set(_visible_topics(access, access.subject(context)))
-    if len(visible) == len(access.image.topic_ids):
-        return response
+def _without_hidden_topics(
+    access: AccessControl,
+    checked: MetadataImage,
+    result: HandlerResult[Any],
+    request: MetadataRequest,
+    context: RequestContext,
+) -> HandlerResult[Any]:
+    """Filter a response for all topics if topics or ACLs have changed since the image that was `checked`."""
 
-    def hide(response: MetadataResponse) -> None:
-        response.topics = [topic for topic in response.topics if topic.name in visible]
+    def hide(response: MetadataResponse) -> Steps[None]:
+        may = access.subject(context).may
+        response.topics = yield from collect(
+            topic if may(AclOperation.DESCRIBE, (_TOPIC, topic.name or "")) else None for topic in response.topics
+        )
 
-    return map_response(response, hide, request, context.api_version)
+    async def when_ready(response: Coroutine[Any, Any, Any]) -> Any:
+        return await as_future(_without_hidden_topics(access, checked, await response, request, context))
+
+    if isinstance(result, Coroutine):
+        return when_ready(result)
+    if access.image.topic_ids is checked.topic_ids and access.image.acls is checked.acls:
+        return result
+    return map_response_in_steps(result, hide, request, context.api_version)
 
 
 def _error_for(
@@ -127,19 +146,22 @@ def add_authorized_operations(
     if not (request.include_topic_authorized_operations or request.include_cluster_authorized_operations):
         return result
 
-    def add_operations(response: MetadataResponse) -> None:
+    def add_operations(response: MetadataResponse) -> Steps[None]:
         if request.include_cluster_authorized_operations:
             response.cluster_authorized_operations = _cluster_operations(access, context)
         if request.include_topic_authorized_operations:
-            _add_topic_operations(access.subject(context), response.topics)
+            yield from _add_topic_operations(access.subject(context), response.topics)
 
-    return map_response(result, add_operations, request, context.api_version)
+    return map_response_in_steps(result, add_operations, request, context.api_version)
 
 
 def _add_topic_operations(
     subject: Subject, entry: Sequence[MetadataResponseTopic | DescribeTopicPartitionsResponseTopic]
-) -> None:
+) -> Steps[None]:
+    budget = Budget()
     for item in entry:
+        if budget.spend():
+            yield
         if item.name is None or item.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
             item.topic_authorized_operations = OPERATIONS_NOT_REQUESTED
         else:
@@ -149,38 +171,42 @@ def _add_topic_operations(
 # DescribeTopicPartitions.
 
 
+@in_steps
 def partitions(
     access: AccessControl, handle: Handle, request: DescribeTopicPartitionsRequest, context: RequestContext
-) -> HandlerResult[Any]:
+) -> Steps[HandlerResult[Any]]:
     """Filter the topics of a page. The cursor may point to a topic that the client may no longer describe."""
     subject, cursor = access.subject(context), request.cursor
-    requested = {item.name for item in request.topics}
+    requested = set((yield from collect(item.name for item in request.topics)))
     if cursor is not None and (cursor.partition_index < 0 or (requested and cursor.topic_name not in requested)):
         # The handler rejects this cursor as invalid.
         return handle(request, context)
     denied: list[DescribeTopicPartitionsResponseTopic] = []
     if requested:
-        hidden = access.hidden_topics(context, requested)
-        denied = [
+        hidden = yield from collect(
+            None if access.allows(context, AclOperation.DESCRIBE, (_TOPIC, name)) else name
+            for name in sorted(requested)
+        )
+        denied = yield from collect(
             DescribeTopicPartitionsResponseTopic(name=name, error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-            for name in sorted(hidden)
-        ]
-        names = sorted(requested - hidden)
+            for name in hidden
+        )
+        names = sorted(requested.difference(hidden))
     else:
-        names = sorted(_visible_topics(access, subject))
+        names = sorted((yield from _visible_topics(access.image.topic_ids, subject)))
     if cursor is not None:
-        names = [name for name in names if name >= cursor.topic_name]
+        names = names[bisect_left(names, cursor.topic_name) :]
         if names[:1] != [cursor.topic_name]:
             request.cursor = None
     if not names:
         return DescribeTopicPartitionsResponse(topics=denied)
-    request.topics = [TopicRequest(name=name) for name in names]
+    request.topics = yield from collect(TopicRequest(name=name) for name in names)
 
-    def add_operations(response: DescribeTopicPartitionsResponse) -> None:
-        _add_topic_operations(subject, response.topics)
+    def add_operations(response: DescribeTopicPartitionsResponse) -> Steps[None]:
+        yield from _add_topic_operations(subject, response.topics)
         response.topics = [*response.topics, *denied]
 
-    return map_response(handle(request, context), add_operations, request, context.api_version)
+    return map_response_in_steps(handle(request, context), add_operations, request, context.api_version)
 
 
 # DescribeCluster.

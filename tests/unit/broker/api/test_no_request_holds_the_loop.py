@@ -62,8 +62,6 @@ NOT_SLICED = (
     "DeleteAcls*",
     "ExportMetadata",
     "DescribeLogDirs.topics",
-    "Metadata*",
-    "DescribeTopicPartitions*",
 )
 #: The most lines for each element of those.
 LINES_PER_ELEMENT_MAX = 400
@@ -176,19 +174,20 @@ class LargeCluster(GuardedBroker):
             raise KafkaError(result.error_code, result.message)
         return result
 
-    async def exchange(self, who, frame):
-        """Send a request over a new connection, and return the response's frame, or None if the connection closes."""
+    async def exchange(self, who, frame, turns=20_000):
+        """Send a request over a new connection, and return the response's frame, or None if there is none."""
         client = Client(ConnectionLimits(request_bytes=1 << 24, queued_bytes=1 << 24), table=self.table)
         client.connection.admit(user(who))
         client.send(frame)
-        for turn in range(1, 20_000):
+        for turn in range(1, turns):
             if client.transport.written or client.transport.closed:
                 return client.received[4:] or None
             self._refuse_transactions()
             if turn % 2000 == 0:
                 self.clock.advance(10_000)
             await asyncio.sleep(0)
-        raise AssertionError("the request gets no response")
+        client.lose()
+        return None
 
 
 def serve(directory, name, who, size):
@@ -202,8 +201,9 @@ def serve(directory, name, who, size):
         asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context))
         broker = await LargeCluster(directory, [TOPIC]).grow(size)
         response, lines = await longest_turn(lambda: broker.exchange(who, frame))
+        assert response
         assert not errors
-        return response and decode_response(request.api.response, version, response), lines
+        return decode_response(request.api.response, version, response), lines
 
     return asyncio.run(scenario())
 
@@ -223,7 +223,7 @@ def test_every_api_is_covered_and_every_exception_exists():
     assert [pattern for pattern in NOT_SLICED if not any(fnmatch(name, pattern) for name in CASES)] == []
 
 
-@pytest.mark.parametrize("who", ["admin", "half"])
+@pytest.mark.parametrize("who", ["admin", pytest.param("half", marks=pytest.mark.long)])
 @pytest.mark.parametrize("name", SLICED)
 def test_the_longest_turn_does_not_grow_and_slices_do_not_change_the_response(tmp_path, monkeypatch, name, who):
     # This also generates the codecs, which is work for the first request only.
@@ -236,7 +236,7 @@ def test_the_longest_turn_does_not_grow_and_slices_do_not_change_the_response(tm
     assert contents(sliced) == contents(whole) or name == "AlterReplicaLogDirs.dirs"
 
 
-@pytest.mark.parametrize("who", ["admin", "half"])
+@pytest.mark.parametrize("who", ["admin", pytest.param("half", marks=pytest.mark.long)])
 @pytest.mark.parametrize("name", [name for name in CASES if name not in SLICED])
 def test_work_that_is_not_sliced_is_proportional_to_its_elements(tmp_path, name, who):
     serve(tmp_path / "first", name, who, 1)

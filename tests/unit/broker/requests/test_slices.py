@@ -1,6 +1,7 @@
 """What a client sees of requests that are decoded, served and encoded in steps."""
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
@@ -11,12 +12,15 @@ from broker.requests.slices import PATIENCE_MS
 from cluster import steps
 from cluster.errors import ErrorCode
 from cluster.metadata.results import CreatedTopic, TopicsCreated
+from cluster.security.acls import AclOperation, AclResourceType
 from cluster.security.quotas import QuotaEntity, QuotaPart
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.groups import ListedGroup, ListGroupsResponse
+from cluster.wire.messages.metadata import MetadataRequest
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 from cluster.wire.messages.topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest
 from tests.fakes.work import longest_turn
+from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
 from tests.unit.broker.api.rig import Broker, batch, cluster_image, partition_image, turn
 from tests.unit.broker.network.wire_rig import Client, frames, list_groups, on_loop, sent
 
@@ -183,3 +187,31 @@ async def test_a_listing_pauses_between_large_shards():
 
     await listed(1)
     assert await listed(40) < 2 * await listed(10)
+
+
+@on_loop
+async def test_clients_share_one_large_metadata_response_and_a_stale_one_is_not_cached(tmp_path):
+    broker, _, _ = leader(tmp_path)
+    first, second = (asyncio.ensure_future(broker.call(MetadataRequest(topics=None), 12)) for _ in range(2))
+    broker.controller.image = cluster_image()
+    newer = broker.call(MetadataRequest(topics=None), 12)
+    assert await first is await second
+    assert broker.call(MetadataRequest(topics=None), 12) == newer != await first
+
+
+@pytest.mark.parametrize("turns", range(12))
+@on_loop
+async def test_a_hidden_topic_that_is_created_during_a_pause_stays_hidden(tmp_path, turns):
+    names = [f"a{number}" for number in range(PARTITIONS)]
+    broker = await GuardedBroker(tmp_path, []).start()
+    rights = [entry("ann", AclOperation.DESCRIBE, AclResourceType.TOPIC, name) for name in (*broker.topics, *names)]
+
+    def show(*more):
+        topics = broker.topics | {name: [partition_image()] for name in (*names, *more)}
+        broker.show(replace(cluster_image(topics), acls=frozenset(rights)))
+
+    show()
+    response = asyncio.ensure_future(broker.answer("ann", MetadataRequest(topics=None), 12))
+    await settle(turns)
+    show("secret")
+    assert {topic.name for topic in (await response).topics} == {*broker.topics, *names}
