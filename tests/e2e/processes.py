@@ -33,3 +33,11 @@ def resident_bytes(pid: int) -> int:
 
 def command_line(pid: int) -> str:
     return " ".join(psutil.Process(pid).cmdline())
+
+
+def is_connected(pid: int, port: int) -> bool:
+    """Return whether the process has a TCP connection to that port."""
+    try:
+        return any(each.raddr and each.raddr.port == port for each in psutil.Process(pid).net_connections("tcp"))
+    except psutil.NoSuchProcess:
+        return False

@@ -20,6 +20,7 @@ from cluster.ids import TopicPartition as Key
 from cluster.metadata.balancing import DRAINED_BROKERS
 from node.local.free_ports import free_ports
 from tests.e2e.harness import BLUMFELD, Load, blumfeld, running_cluster, wait_for
+from tests.e2e.processes import is_connected
 
 AUTHORIZER = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -192,6 +193,7 @@ class Source:
                 self.acknowledged_before = {number: len(each) for number, each in load.acknowledged.items()}
                 victim = cluster.leader("transfers")
                 running = subprocess.Popen([*BLUMFELD, *command])
+                wait_for(lambda: is_connected(running.pid, cluster.node(victim).port) or running.poll(), "a connection")
                 cluster.kill(victim)
                 assert running.wait(90) == 0
                 shutil.copytree(self.folder, self.under_load[1])

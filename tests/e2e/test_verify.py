@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from client.verify.history import analyse, load, lost_values
 from node.local import faults
-from tests.e2e.harness import BLUMFELD, blumfeld
+from tests.e2e.harness import BLUMFELD, blumfeld, wait_for
 
 
 @contextmanager
@@ -35,6 +35,8 @@ def test_verify_finds_the_records_that_an_isolated_leader_acknowledged_with_acks
     leader = cluster.node(cluster.leader("risky"))
     with verifying(cluster, "-t", "risky", "--acks=1", f"--history={tmp_path / 'history'}") as (wait_for_line, result):
         faults.cut_off(leader)
+        # Until its lease expires, the isolated leader acknowledges records that its successor does not have.
+        wait_for(lambda: cluster.leader("risky") != leader.node_id or None, "a new leader")
         wait_for_line("sent ")
         faults.rejoin(leader)
         cluster.wait_full_isr("risky")
