@@ -5,7 +5,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from cluster.metadata.image import MetadataImage, PartitionImage
+from cluster.metadata.records import NO_LEADER
 from cluster.metrics import Metric, Series, gauge
+from cluster.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE
 
 #: The name, the description and the value of each metric of a partition that comes from the metadata.
 _PARTITION_GAUGES: Final[Sequence[tuple[str, str, Callable[[PartitionImage], int]]]] = (
@@ -43,6 +45,12 @@ def cluster_metrics(image: MetadataImage, reports: Mapping[int, OffsetReport | N
         "blumfeld_cluster_incomplete_brokers",
         "Brokers in service whose offsets or groups are missing from this scrape.",
         sum(report is None or not report.is_complete for report in reports.values()),
+    )
+    coordinator_topics = filter(None, map(image.topic, (CONSUMER_OFFSETS, SHARE_GROUP_STATE)))
+    yield gauge(
+        "blumfeld_cluster_offline_coordinators",
+        "Partitions of internal topics that have no leader, so that their groups are missing from this scrape.",
+        sum(partition.leader == NO_LEADER for topic in coordinator_topics for partition in topic.partitions),
     )
     yield from _topic_metrics(image)
     received = {broker_id: report for broker_id, report in reports.items() if report is not None}

@@ -37,6 +37,10 @@ def replica_metrics(replicas: ReplicaManager) -> Iterator[Metric]:
     yield gauge(f"{prefix}offlinereplicacount", "Replicas that cannot serve requests.", replicas.offline_count)
     yield counter(f"{prefix}isrshrinks_total", "Times that the ISR of a led partition shrank.", replicas.isr_shrinks)
     yield counter(f"{prefix}isrexpands_total", "Times that the ISR of a led partition grew.", replicas.isr_expansions)
+    isolated = sum(partition.is_isolated for partition in partitions)
+    yield gauge(
+        "blumfeld_isolated_partitions", "Led partitions for which this broker may have been replaced.", isolated
+    )
     sizes = [(each.topic, each.partition, each.log.size_bytes) for each in partitions]
     yield Metric("kafka_log_log_size", "gauge", "Bytes in a replica's log.", _PARTITION_LABELS, sizes)
     yield gauge("blumfeld_log_size_bytes", "Bytes in all logs of this broker.", sum(size for _, _, size in sizes))
@@ -67,7 +71,8 @@ def _leader_metrics(partitions: list[Partition]) -> Iterator[Metric]:
         role, image = partition.role, partition.image
         if not isinstance(role, LeaderRole) or image is None:
             continue
-        in_sync = len(image.isr)
+        # Without an active controller, the ISR keeps members that are gone.
+        in_sync = len(image.isr) - role.disconnected
         is_under_min, is_at_min = int(in_sync < partition.min_isr), int(in_sync == partition.min_isr)
         under_replicated_count += in_sync < len(image.replicas) - len(image.adding_replicas)
         under_min_isr_count += is_under_min

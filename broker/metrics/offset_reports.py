@@ -6,6 +6,7 @@ The reports travel over the connections between nodes, so the cluster's metrics 
 import asyncio
 import json
 import logging
+from collections.abc import Sequence
 from typing import Final, TypeVar
 
 from broker.metrics.cluster_metrics import OffsetReport
@@ -15,13 +16,14 @@ from broker.requests.responses import RequestContext, await_response
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.seams import Net, Unavailable
 from cluster.wire.messages.consumer_groups import ConsumerGroupDescribeRequest
-from cluster.wire.messages.groups import DescribeGroupsRequest, ListGroupsRequest
+from cluster.wire.messages.groups import DescribeGroupsRequest, ListedGroup, ListGroupsRequest
 from cluster.wire.messages.offsets import OffsetFetchRequest
 from cluster.wire.messages.share_groups import (
     DescribeShareGroupOffsetsRequest,
     ShareGroupDescribeRequest,
     ShareOffsetsQuery,
 )
+from cluster.wire.messages.streams_groups import StreamsGroupDescribeRequest
 from cluster.wire.schema import Request, Response
 
 log = logging.getLogger(__name__)
@@ -92,10 +94,10 @@ class OffsetReports:
             if max(len(groups), len(commits)) >= _ENTRIES_MAX:
                 return False
             step = listing.groups[start : start + _GROUPS_PER_STEP]
-            classic_ids = [group.group_id for group in step if group.group_type == "classic"]
-            consumer_ids = [group.group_id for group in step if group.group_type == "consumer"]
-            groups += await self._member_counts(classic_ids, consumer_ids)
-            group_ids = classic_ids + consumer_ids
+            group_ids = [group.group_id for group in step if group.group_type != "share"]
+            counts = await self._member_counts(step)
+            groups += counts
+            is_complete &= len(counts) == len(group_ids)
             requests = [OffsetFetchRequest(group_id=group_id, topics=None) for group_id in group_ids]
             responses = await asyncio.gather(*(self._call(request, 7) for request in requests))
             for group_id, response in zip(group_ids, responses, strict=True):
@@ -126,6 +128,7 @@ class OffsetReports:
                 is_complete = False
                 continue
             groups.append((group_id, len(group.members)))
+            is_complete &= not any(each.error_code for topic in offsets.topics for each in topic.partitions)
             partitions += [
                 (
                     group_id,
@@ -141,13 +144,18 @@ class OffsetReports:
             ]
         return is_complete
 
-    async def _member_counts(self, classic_ids: list[str], consumer_ids: list[str]) -> list[tuple[str, int]]:
-        classic = await self._call(DescribeGroupsRequest(groups=classic_ids), 5)
-        consumer = await self._call(ConsumerGroupDescribeRequest(group_ids=consumer_ids), 0)
-        return [
-            *((group.group_id, len(group.members)) for group in classic.groups if not group.error_code),
-            *((group.group_id, len(group.members)) for group in consumer.groups if not group.error_code),
-        ]
+    async def _member_counts(self, listed: Sequence[ListedGroup]) -> list[tuple[str, int]]:
+        def ids(group_type: str) -> list[str]:
+            return [group.group_id for group in listed if group.group_type == group_type]
+
+        classic = await self._call(DescribeGroupsRequest(groups=ids("classic")), 5)
+        consumer = await self._call(ConsumerGroupDescribeRequest(group_ids=ids("consumer")), 0)
+        counts = [(group.group_id, len(group.members)) for group in classic.groups if not group.error_code]
+        counts += [(group.group_id, len(group.members)) for group in consumer.groups if not group.error_code]
+        if streams_ids := ids("streams"):
+            streams = await self._call(StreamsGroupDescribeRequest(group_ids=streams_ids), 0)
+            counts += [(group.group_id, len(group.members)) for group in streams.groups if not group.error_code]
+        return counts
 
     async def _call(self, request: Request[ResponseT], version: int) -> ResponseT:
         context = RequestContext(version, "metrics", listener="", client_address="metrics")

@@ -58,6 +58,38 @@ groups:
         annotations:
           summary: "{{ $value }} logs on {{ $labels.instance }} are damaged or cannot be opened. See the node's log."
 
+      - alert: BlumfeldIsolatedBroker
+        expr: blumfeld_isolated_partitions{job="blumfeld"} > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reaches neither the controllers nor the followers of {{ $value }} partitions. Check its network and the other nodes."
+
+      - alert: BlumfeldDamagedRecords
+        expr: blumfeld_damaged_ranges{job="blumfeld"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} damaged ranges of offsets on {{ $labels.instance }} are not repaired. Start all replicas. See: blumfeld cluster status"
+
+      - alert: BlumfeldLostRecords
+        expr: blumfeld_lost_ranges{job="blumfeld"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "No replica has a copy of {{ $value }} damaged ranges of offsets on {{ $labels.instance }}. See: blumfeld topic give-up --help"
+
+      - alert: BlumfeldLogDirectoryOffline
+        expr: kafka_log_logmanager_offlinelogdirectorycount{job="blumfeld"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The log directory of {{ $labels.instance }} is missing or inaccessible. Check its mount."
+
+      - alert: BlumfeldDiskFull
+        expr: blumfeld_disk_full{job="blumfeld"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full, and the broker refuses writes. Add space, or delete topics or records."
+
       - alert: BlumfeldUncleanElection
         expr: sum(increase(kafka_controller_controllerstats_uncleanleaderelections_total{job="blumfeld"}[10m])) > 0
         labels: {severity: critical}
@@ -77,3 +109,23 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.consumergroup }} is {{ $value }} offsets behind in {{ $labels.topic }}."
+
+      - alert: BlumfeldShareGroupBacklog
+        expr: sum by (group, topic) (max by (group, topic, partition) (blumfeld_share_group_waiting_records{job="blumfeld-cluster"})) > 1000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Share group {{ $labels.group }} has {{ $value }} waiting records in {{ $labels.topic }}."
+
+      - alert: BlumfeldShareGroupGivesUp
+        expr: sum by (group, topic) (max by (group, topic, partition) (delta(blumfeld_share_group_given_up_records{job="blumfeld-cluster"}[10m]))) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Share group {{ $labels.group }} has given up records of {{ $labels.topic }}. See: blumfeld group describe"
+
+      - alert: BlumfeldLagUnknown
+        expr: (min(blumfeld_cluster_incomplete_brokers{job="blumfeld-cluster"} + blumfeld_cluster_offline_coordinators{job="blumfeld-cluster"}) or vector(1)) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Some offsets or groups are missing from the metrics, so the alerts for lag may not fire. See: blumfeld cluster status"

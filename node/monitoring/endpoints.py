@@ -9,7 +9,6 @@ from typing import Final, NamedTuple
 from client import VERSION
 from cluster.await_shared import await_shared
 from cluster.config.node import NodeConfig
-from cluster.host.disk import HostDisk
 from cluster.metrics import Metric, gauge
 from node.monitoring.channel import Channel, Report, Request
 from node.monitoring.exposition import render
@@ -67,15 +66,14 @@ class Endpoints:
         responding = [(role, int(report is not None)) for role, report in reports.items()]
         yield Metric("blumfeld_role_up", "gauge", "1 if the role's process responds.", ("role",), responding)
         yield gauge("blumfeld_node_ready", "1 if /readyz succeeds.", int(not _reasons_not_ready(reports)))
-        disk = HostDisk(self._config.log_dir)
         try:
-            size_bytes, free_bytes = disk.size_bytes(), disk.free_bytes()
+            disk = os.statvfs(self._config.log_dir)
         except OSError:
-            size_bytes = None
-        yield gauge(
-            "kafka_log_logmanager_offlinelogdirectorycount", "1 if log.dir is inaccessible.", int(size_bytes is None)
-        )
-        if size_bytes is not None:
+            disk = None
+        is_offline = disk is None or not os.path.isdir(self._config.log_dir)
+        yield gauge("kafka_log_logmanager_offlinelogdirectorycount", "1 if log.dir is inaccessible.", int(is_offline))
+        if disk is not None:
+            size_bytes, free_bytes = disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize
             yield gauge("blumfeld_disk_size_bytes", "The size of the file system of log.dir.", size_bytes)
             yield gauge("blumfeld_disk_free_bytes", "The usable space in the file system of log.dir.", free_bytes)
 

@@ -133,6 +133,8 @@ def test_the_dashboard_has_data_and_alerts_fire_while_a_node_is_dead(monitored, 
             names = {each["metric"]["alertname"] for each in query('ALERTS{alertstate="firing"}')}
             return names - {"BlumfeldDiskAlmostFull"}
 
+        with Admin(bootstrap_servers=cluster.bootstrap) as admin:
+            admin.alter_share_group_offsets("workers", {TopicPartition("orders", 0): 0})
         for expression in (target["expr"] for panel in panels for target in panel["targets"]):
             resolved = expression.replace("$node", ".*").replace("$__rate_interval", "1m")
             wait_for(lambda resolved=resolved: query(resolved) or None, f"data for {resolved}", 60)
@@ -145,6 +147,17 @@ def test_the_dashboard_has_data_and_alerts_fire_while_a_node_is_dead(monitored, 
         finally:
             cluster.start(3)
         wait_for(lambda: not firing() or None, "the alerts to end", 60)
+        figures = {panel["title"]: panel["targets"][0]["expr"] for panel in panels if panel["type"] == "stat"}
+        cluster.kill(2)
+        cluster.kill(3)
+        try:
+            wait_for(
+                lambda: [title for title in figures if query(figures[title])] == ["Active controllers"] or None,
+                "the other figures to be unknown",
+            )
+            wait_for(lambda: {"BlumfeldUnderMinIsr", "BlumfeldIsolatedBroker"} <= firing() or None, "more alerts")
+        finally:
+            cluster.start(2, 3)
 
 
 def test_a_failover_is_explained_by_any_broker_after_all_nodes_have_restarted(monitored):

@@ -3,7 +3,7 @@
 Versions 0-6. v1 adds key types (KIP-98), v4 several keys per request (KIP-699), v5 TRANSACTION_ABORTABLE (KIP-890),
 which does not occur here, and v6 share partitions (KIP-932). The coordinator is the leader of the key's partition in an
 internal topic, and its address is the one for the client's listener. The first request creates the topic.
-Every failure is reported as COORDINATOR_NOT_AVAILABLE, which clients retry.
+A missing coordinator is reported as COORDINATOR_NOT_AVAILABLE, which clients retry.
 """
 
 import re

@@ -103,3 +103,9 @@ def test_the_socket_for_a_response_stays_open_in_the_monitor_until_the_role_has_
     monkeypatch.setattr(socket, "recv_fds", receive)
     assert get(tmp_path, "/livez", broker=report()) == (200, "ok\n")
     assert is_intact == [True]
+
+
+def test_a_missing_log_directory_is_reported_and_not_created(tmp_path):
+    _, text = get(tmp_path / "gone", "/metrics", broker=report())
+    assert "kafka_log_logmanager_offlinelogdirectorycount 1" in text
+    assert not (tmp_path / "gone").exists()
