@@ -1,4 +1,4 @@
-"""Plans where replicas should be: evenly spread, off some brokers, or in another number. No I/O.
+"""Plans moves of replicas that rebalance, drain a broker, or change the replication factor. No I/O.
 
 A replica moves only if that fixes something. The goals, in order: no replica on a leaving broker; each partition in as
 many racks as possible; even counts for each topic, and in total; similar sizes; even numbers of preferred leaders.
@@ -103,7 +103,10 @@ def plan_fill(
     movable: Collection[TopicPartition],
     limit: int,
 ) -> list[Move]:
-    """Plan the next `limit` moves that give `receivers` their share. Each exchanges one replica of a `movable` one."""
+    """Plan the next `limit` moves that give `receivers` their share.
+
+    Each move replaces one replica of a partition in `movable`.
+    """
     layout = _Step(placements, racks, receivers, movable, limit)
     if len(set(racks.values())) > 1:
         for partition in sorted(movable):
@@ -229,7 +232,8 @@ class _Layout:
 
     def even_out_counts(self) -> None:
         """Make the brokers' counts differ by at most one, for each topic and in total, as far as the racks allow."""
-        # Every move lowers the sum of the squares of one topic's counts, or keeps those and lowers that of the totals.
+        # The loop ends because every move lowers the sum of the squared replica counts of one topic, or leaves that sum
+        # unchanged and lowers the sum of the squared total counts.
         # The totals come last: a broker that had reached its total would still need its share of the later topics.
         for totals_too in (False, True):
             while sum(self._even_out_topic(topic, totals_too=totals_too) for topic in sorted(self._held)):

@@ -62,6 +62,7 @@ ResultT = TypeVar("ResultT")
 BROKER_DEFAULT: Final = -1
 #: Offset for `delete_records` that deletes everything below the high watermark.
 HIGH_WATERMARK: Final = -1
+_RESOURCES_PER_REQUEST: Final = 200
 
 
 class ResourceType(IntEnum):
@@ -287,9 +288,18 @@ class Admin(
     ) -> dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError]:
         """Return each resource's config, sorted by key and limited to `names` if given.
 
-        A broker's config is requested from that broker.
+        A broker's config is requested from that broker. Many resources are requested in pages, so that no request keeps
+        a broker busy for long; `timeout_ms` applies to each page.
         """
-        deadline = self._cluster.deadline(timeout_ms)
+        results: dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError] = {}
+        for start in range(0, len(resources), _RESOURCES_PER_REQUEST):
+            page = resources[start : start + _RESOURCES_PER_REQUEST]
+            results |= await self._describe_config_page(page, names, self._cluster.deadline(timeout_ms))
+        return results
+
+    async def _describe_config_page(
+        self, resources: Sequence[ConfigResource], names: Collection[str] | None, deadline: Deadline
+    ) -> dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError]:
         by_node = _by_node(resources)
 
         async def describe_on_broker(node_id: int | None) -> dict[ConfigResource, tuple[ConfigEntry, ...] | KafkaError]:
@@ -366,6 +376,7 @@ class Admin(
         timeout_ms: int | None = None,
     ) -> dict[TopicPartition, OffsetAndTimestamp | KafkaError]:
         """Look up an offset per partition, by timestamp (ms since the epoch) or LATEST, EARLIEST or MAX_TIMESTAMP."""
+        self._track(partition.topic for partition in wanted)
         return await list_offsets(self._cluster, wanted, isolation_level, self._cluster.deadline(timeout_ms))
 
     async def delete_records(
@@ -373,6 +384,7 @@ class Admin(
     ) -> dict[TopicPartition, int | KafkaError]:
         """Delete the records below each offset (all records for HIGH_WATERMARK). Return the new log start offsets."""
         deadline = self._cluster.deadline(timeout_ms)
+        self._track(partition.topic for partition in before)
         results: dict[TopicPartition, int | KafkaError] = {}
         for partition, offset in sorted(before.items()):
             try:

@@ -1,7 +1,7 @@
 """Helpers shared by all admin calls: request routing, timeouts, retries and error conversion."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from types import TracebackType
 from typing import Final, Self, TypeVar
 
@@ -46,6 +46,11 @@ class AdminCalls:
     async def open(self, timeout_ms: int) -> None:
         """Connect to the cluster without retries. Other calls keep retrying until their deadline."""
         await self._cluster.open(timeout_ms)
+
+    def _track(self, topics: Iterable[str]) -> None:
+        """Let one metadata request fetch all these topics. Otherwise each would cause a request for all before it."""
+        known = self._cluster.metadata
+        self._cluster.track({*known.topics, *known.errors, *topics})
 
     def _request_timeout_ms(self, deadline: Deadline) -> int:
         return deadline.cap(self._cluster.config.request_timeout_ms)

@@ -279,6 +279,7 @@ class GroupAdmin(AdminCalls):
         committed = await self.list_group_offsets(group_id, timeout_ms=deadline.remaining_ms())
         owners = {partition: member for member in description.members for partition in member.assignment}
         partitions = sorted({*committed, *owners})
+        self._track(partition.topic for partition in partitions)
         ends = await list_offsets(self._cluster, dict.fromkeys(partitions, LATEST), READ_UNCOMMITTED, deadline)
         lags = []
         for partition in partitions:

@@ -1,17 +1,21 @@
 """Evaluates a cluster's health from what its brokers report."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
+from functools import cached_property
 from typing import Final
 
 from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.admin.cluster import LogDir
-from client.admin.quorum import QuorumDescription, Voter
+from client.admin.quorum import QUORUM_SUBJECT, QuorumDescription, Voter
+from client.admin.quorum import is_outage as is_outage
+from client.errors import ClientError
 from client.network.metadata import ClusterDescription, PartitionMetadata, TopicMetadata
-from client.wording import count
+from client.wording import count, join_ids
 from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition
 from cluster.outage import majority
 from cluster.renamed import add_former_names
 from cluster.storage import FREE_BYTES_MIN, is_nearly_full
@@ -20,6 +24,9 @@ from cluster.storage import FREE_BYTES_MIN, is_nearly_full
 _CONTROLLER_LAG_MS_MAX: Final = 2000
 #: A broker gets a third of a check's timeout to describe its disks, and at least this long.
 _BROKER_TIMEOUT_MS_MIN: Final = 3000
+#: How long one broker gets to describe the quorum before the others are asked.
+_QUORUM_TIMEOUT_MS: Final = 1500
+NO_RESPONSE: Final = (ErrorCode.NETWORK_EXCEPTION, ErrorCode.REQUEST_TIMED_OUT)
 _NO_COPY: Final = "and no replica has a sound copy: see blumfeld topic give-up --help"
 #: Errors that mean a check was impossible, not that the cluster is unhealthy, with the reason to display.
 _UNCHECKED_REASONS: Final = {
@@ -45,19 +52,20 @@ class PartitionState(StrEnum):
     OK = "ok"
     UNDER_REPLICATED = "under-replicated"
     UNDER_MIN_ISR = "under min ISR"
+    #: An in-sync replica does not respond, and no controller can remove it from the ISR.
+    WRITES_STOPPED = "writes stopped"
     OFFLINE = "offline"
 
-
-def is_outage(quorum: QuorumDescription | KafkaError) -> bool:
-    """Return whether describing the quorum failed because no controller is active."""
-    return isinstance(quorum, KafkaError) and quorum.code not in _UNCHECKED_REASONS
+    @property
+    def stops_writes(self) -> bool:
+        return self not in (PartitionState.OK, PartitionState.UNDER_REPLICATED)
 
 
 def is_full(log_dir: LogDir) -> bool:
     return 0 <= log_dir.usable_bytes < FREE_BYTES_MIN
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Health:
     """The data collected about a cluster."""
 
@@ -70,6 +78,32 @@ class Health:
     min_insync: Mapping[str, int]
     #: Brokers that are in service but did not respond.
     unresponsive: frozenset[int] = frozenset()
+    #: The replicas that reassignments are adding.
+    adding: Mapping[TopicPartition, tuple[int, ...]] = field(default_factory=dict)
+
+    @cached_property
+    def has_no_controller(self) -> bool:
+        """Whether no controller is active. The leaders and ISRs in the metadata may then be dead."""
+        return any(self._outage())
+
+    @cached_property
+    def silent_brokers(self) -> frozenset[int]:
+        """The brokers that the metadata lists as in service, but that did not respond to some request."""
+        errors = {node_id: dirs.code for node_id, dirs in self.log_dirs.items() if isinstance(dirs, KafkaError)}
+        return self.unresponsive.union(node_id for node_id, code in errors.items() if code in NO_RESPONSE)
+
+    @property
+    def stops_writes(self) -> bool:
+        """Whether some partition takes no write with acks=all."""
+        return any(state.stops_writes for state in self._partition_states)
+
+    @cached_property
+    def _partition_states(self) -> Counter[PartitionState]:
+        return Counter(
+            self.partition_state(topic.name, partition)
+            for topic in self.topics
+            for partition in topic.partitions.values()
+        )
 
     @property
     def partitions(self) -> list[PartitionMetadata]:
@@ -128,9 +162,13 @@ class Health:
         return min((each.usable_bytes for each in dirs if each.usable_bytes >= 0), default=None)
 
     def partition_state(self, topic: str, partition: PartitionMetadata) -> PartitionState:
-        if partition.leader_id < 0:
+        dead = self.silent_brokers if self.has_no_controller else frozenset()
+        if partition.leader_id < 0 or partition.leader_id in dead:
             return PartitionState.OFFLINE
-        if len(partition.isr) < min(self.min_insync.get(topic, 1), len(partition.replicas)):
+        if not dead.isdisjoint(partition.isr):
+            return PartitionState.WRITES_STOPPED
+        adding = self.adding.get(TopicPartition(topic, partition.partition), ())
+        if len(partition.isr) < effective_min_isr(partition, self.min_insync.get(topic, 1), adding):
             return PartitionState.UNDER_MIN_ISR
         return PartitionState.UNDER_REPLICATED if len(partition.isr) < len(partition.replicas) else PartitionState.OK
 
@@ -140,6 +178,17 @@ class Health:
     def problems(self) -> list[str]:
         """Return one sentence per problem, most severe first. The list is empty for a healthy cluster."""
         return [*self._outage(), *self._partition_problems(), *self._node_problems(), *self._disk_problems()]
+
+    def advice(self) -> str | None:
+        """Return what to do first if writes or failovers have stopped."""
+        if not (self.has_no_controller or self.stops_writes):
+            return None
+        down = sorted({*self.missing_brokers, *self.silent_brokers})
+        nodes = f"start or reconnect {'nodes' if len(down) > 1 else 'node'} {join_ids(down)}"
+        if self.has_no_controller:
+            needed = "a majority of the controllers must run and reach each other"
+            return f"{nodes}; {needed}" if down else needed
+        return nodes if down else "wait until the replicas have caught up, or see blumfeld explain"
 
     def warnings(self) -> list[str]:
         """Return one sentence for each thing that is not a problem yet, but will become one."""
@@ -173,20 +222,21 @@ class Health:
         consequence = "no failover and no change is possible, and what is shown here may be out of date"
         controllers = self.controllers()
         if isinstance(self.quorum, KafkaError) and is_outage(self.quorum):
-            yield f"no active controller can be reached: {consequence} ({self.quorum.message})"
+            # The broker's own explanation helps; the name of a request that timed out does not.
+            is_explained = isinstance(self.quorum, ClientError) and self.quorum.subject == QUORUM_SUBJECT
+            detail = f" ({self.quorum.message})" if is_explained else ""
+            yield f"no active controller can be reached: {consequence}{detail}"
         elif controllers:
             down = sum(state in (ControllerState.DOWN, ControllerState.CATCHING_UP) for _, state in controllers)
             if len(controllers) - down < majority(len(controllers)):
-                yield f"{len(controllers) - down} of {len(controllers)} controllers are no majority: {consequence}"
+                yield f"no majority, with {len(controllers) - down} of {len(controllers)} controllers up: {consequence}"
 
     def _partition_problems(self) -> Iterator[str]:
-        states = Counter(
-            self.partition_state(topic.name, partition)
-            for topic in self.topics
-            for partition in topic.partitions.values()
-        )
+        states = self._partition_states
         if leaderless := states[PartitionState.OFFLINE]:
-            yield f"{count(leaderless, 'partition')} without a leader: neither read nor written"
+            yield f"{count(leaderless, 'partition')} without a leader: cannot be read or written"
+        if stopped := states[PartitionState.WRITES_STOPPED]:
+            yield f"{count(stopped, 'partition')} with an in-sync replica that does not respond: writes have stopped"
         if under_min := states[PartitionState.UNDER_MIN_ISR]:
             yield f"{count(under_min, 'partition')} under min.insync.replicas: acks=all is refused"
         if under_replicated := states[PartitionState.UNDER_REPLICATED]:
@@ -204,8 +254,8 @@ class Health:
     def _disk_problems(self) -> Iterator[str]:
         for node_id, dirs in self.log_dirs.items():
             if isinstance(dirs, KafkaError):
-                if dirs.code not in _UNCHECKED_REASONS:
-                    yield f"broker {node_id} does not answer: {dirs.message}"
+                if dirs.code not in _UNCHECKED_REASONS and node_id not in self.unresponsive:
+                    yield f"broker {node_id} does not respond: {dirs.message}"
                 continue
             strays = sum(len(each.strays) for each in dirs)
             if strays:
@@ -224,7 +274,7 @@ async def check_health(admin: Admin, timeout_ms: int) -> Health:
     # Make the calls that may wait for a failover first, so that the later calls see the state after it.
     in_service = [broker.node_id for broker in (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers]
     log_dirs = await admin.describe_log_dirs(in_service, timeout_ms=max(timeout_ms // 3, _BROKER_TIMEOUT_MS_MIN))
-    quorum = await try_describe_quorum(admin, timeout_ms)
+    quorum = await use_current_broker(admin, timeout_ms)
     cluster = await admin.describe_cluster(timeout_ms=timeout_ms)
     topics = await admin.list_topics(internal=True, timeout_ms=timeout_ms)
     return Health(
@@ -233,6 +283,7 @@ async def check_health(admin: Admin, timeout_ms: int) -> Health:
         topics=topics,
         log_dirs={each.node_id: log_dirs[each.node_id] for each in cluster.brokers if each.node_id in log_dirs},
         min_insync=await min_insync_replicas(admin, topics, timeout_ms),
+        adding={} if is_outage(quorum) else await adding_replicas(admin, topics, timeout_ms),
     )
 
 
@@ -242,6 +293,18 @@ async def try_describe_quorum(admin: Admin, timeout_ms: int) -> QuorumDescriptio
         return await admin.describe_quorum(timeout_ms=timeout_ms)
     except KafkaError as error:
         return error
+
+
+async def use_current_broker(admin: Admin, timeout_ms: int) -> QuorumDescription | KafkaError:
+    """Describe the quorum. If the broker that is asked reaches no active controller, switch to one that does.
+
+    Raises KafkaError if no broker is reachable.
+    """
+    quorum = await try_describe_quorum(admin, min(timeout_ms, _QUORUM_TIMEOUT_MS))
+    if not is_outage(quorum):
+        return quorum
+    brokers = (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers
+    return await admin.prefer_current_broker((each.endpoint for each in brokers), timeout_ms=timeout_ms)
 
 
 async def min_insync_replicas(admin: Admin, topics: Sequence[TopicMetadata], timeout_ms: int) -> dict[str, int]:
@@ -255,6 +318,39 @@ async def min_insync_replicas(admin: Admin, topics: Sequence[TopicMetadata], tim
         for entry in entries
         if entry.name == "min.insync.replicas"
     }
+
+
+async def adding_replicas(
+    admin: Admin, topics: Sequence[TopicMetadata], timeout_ms: int
+) -> dict[TopicPartition, tuple[int, ...]]:
+    """Return the replicas that reassignments are adding to `topics`, as far as the user may know them."""
+    if all(len(each.isr) == len(each.replicas) for topic in topics for each in topic.partitions.values()):
+        return {}
+    try:
+        moves = await admin.list_partition_reassignments(timeout_ms=timeout_ms)
+    except KafkaError:
+        return {}
+    return {partition: move.adding for partition, move in moves.items()}
+
+
+def effective_min_isr(partition: PartitionMetadata, min_insync_replicas: int, adding: Collection[int] = ()) -> int:
+    """Return the size of the ISR that acks=all needs. A replica that is being added counts once it has caught up."""
+    return min(min_insync_replicas, sum(each in partition.isr or each not in adding for each in partition.replicas))
+
+
+async def offline_coordinators_warning(admin: Admin, topic: str) -> str | None:
+    """Return a warning if a list of groups or transactions is incomplete, as partitions of `topic` have no leader.
+
+    Raises KafkaError.
+    """
+    described = (await admin.describe_topics([topic])).get(topic)
+    if not isinstance(described, TopicMetadata):
+        return None
+    offline = sum(each.leader_id < 0 for each in described.partitions.values())
+    if not offline:
+        return None
+    partitions = f"{offline} of the {count(len(described.partitions), 'partition')} of {topic}"
+    return f"this list may be incomplete: no leader for {partitions} -> blumfeld cluster status"
 
 
 def controller_state(voter: Voter, quorum: QuorumDescription) -> ControllerState:

@@ -1,15 +1,17 @@
 """The part of `Admin` that describes the controllers and changes the voters. Source: KIP-595, KIP-836, KIP-853."""
 
-from collections.abc import Callable, Sequence
+import asyncio
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from client.admin.calls import AdminCalls
 from client.errors import ClientError, failure
+from client.network.client import Cluster
 from client.network.retry import Deadline
 from cluster.config.addresses import parse_endpoint
 from cluster.config.values import ConfigError
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, Endpoint, Uuid
 from cluster.wire.messages.quorum import (
     AddRaftVoterRequest,
@@ -26,7 +28,10 @@ from cluster.wire.messages.quorum import (
 from cluster.wire.schema import Request
 
 _METADATA_TOPIC: Final = "__cluster_metadata"
-_SUBJECT: Final = "controllers"
+#: Errors that say nothing about the controllers: the user may not describe them, or the brokers cannot.
+_NOT_AN_OUTAGE: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.UNSUPPORTED_VERSION)
+#: The subject of the errors that a broker reports about the quorum.
+QUORUM_SUBJECT: Final = "controllers"
 #: With these errors the controller's message says what to do, and the general advice for the code would mislead.
 _REFUSALS: Final = (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.INVALID_REQUEST)
 
@@ -63,6 +68,15 @@ class QuorumDescription:
     epoch: int = -1
 
 
+def is_outage(quorum: QuorumDescription | KafkaError) -> bool:
+    """Return whether describing the quorum failed because no controller is active."""
+    return isinstance(quorum, KafkaError) and quorum.code not in _NOT_AN_OUTAGE
+
+
+#: A broker that responds, and what it says about the quorum.
+_Probe = tuple[Endpoint, QuorumDescription | KafkaError]
+
+
 class QuorumAdmin(AdminCalls):
     """Describes the controller quorum, and changes its voters."""
 
@@ -80,6 +94,52 @@ class QuorumAdmin(AdminCalls):
             return _description(await self._call(None, request, deadline))
 
         return await self._cluster.retrying(attempt, deadline)
+
+    async def prefer_current_broker(
+        self, endpoints: Iterable[Endpoint] = (), *, timeout_ms: int | None = None
+    ) -> QuorumDescription | KafkaError:
+        """Send later calls to a broker that reaches the active controller, or else to any that responds.
+
+        A broker that is cut off reports an outdated state. All known brokers and `endpoints` are tried at once. Return
+        the quorum, or the error that prevented describing it. Raises KafkaError if no broker responds.
+        """
+        cluster = self._cluster
+        known = (broker.endpoint for broker in cluster.metadata.brokers.values())
+        candidates = {*endpoints, *known, *cluster.config.bootstrap_servers}
+        probes = [asyncio.create_task(self._probe(each, cluster.deadline(timeout_ms))) for each in candidates]
+        found: _Probe | None = None
+        errors: list[KafkaError] = []
+        try:
+            for probe in asyncio.as_completed(probes):
+                result = await probe
+                if isinstance(result, KafkaError):
+                    errors.append(result)
+                elif not is_outage((found := result)[1]):
+                    break
+        finally:
+            for task in probes:
+                task.cancel()
+            await asyncio.wait(probes)
+        if found is None:
+            raise errors[0]
+        cluster.preferred_broker, cluster.falls_back = found[0], True
+        # The broker that takes administrative requests was named by the previous one.
+        cluster.metadata.controller_id = -1
+        return found[1]
+
+    async def _probe(self, endpoint: Endpoint, deadline: Deadline) -> _Probe | KafkaError:
+        """Describe the quorum through one broker. Return only an error if that broker is unreachable."""
+        cluster = Cluster(self._cluster.config)
+        cluster.preferred_broker = endpoint
+        async with QuorumAdmin(cluster=cluster) as admin:
+            try:
+                await admin.open(deadline.cap(deadline.timeout_ms))
+            except KafkaError as error:
+                return error
+            try:
+                return endpoint, await admin.describe_quorum(timeout_ms=deadline.cap(deadline.timeout_ms))
+            except KafkaError as error:
+                return endpoint, error
 
     async def add_voter(self, node_id: int, *, listener: str | None = None, timeout_ms: int | None = None) -> None:
         """Make a running controller a voter, once it has caught up. Requires the Alter permission on the cluster.
@@ -126,9 +186,9 @@ class QuorumAdmin(AdminCalls):
             attempts += 1
             response = await self._call(None, request(), deadline)
             if response.error_code in _REFUSALS and response.error_message:
-                raise ClientError(ErrorCode(response.error_code), response.error_message, subject=_SUBJECT)
+                raise ClientError(ErrorCode(response.error_code), response.error_message, subject=QUORUM_SUBJECT)
             if response.error_code != ErrorCode.NONE and not (attempts > 1 and response.error_code == already_done):
-                raise failure(response.error_code, _SUBJECT, response.error_message)
+                raise failure(response.error_code, QUORUM_SUBJECT, response.error_message)
 
         await self._cluster.retrying(attempt, deadline)
 
@@ -148,12 +208,12 @@ def _parse_listener(text: str) -> VoterListener:
 def _description(response: DescribeQuorumResponse) -> QuorumDescription:
     """Convert a DescribeQuorum response. Raises KafkaError."""
     if response.error_code != ErrorCode.NONE:
-        raise failure(response.error_code, _SUBJECT, response.error_message)
+        raise failure(response.error_code, QUORUM_SUBJECT, response.error_message)
     log = next((partition for topic in response.topics for partition in topic.partitions), None)
     if log is None:
-        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, _SUBJECT, "the broker's response is empty")
+        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, QUORUM_SUBJECT, "the broker's response is empty")
     if log.error_code != ErrorCode.NONE:
-        raise failure(log.error_code, _SUBJECT, log.error_message)
+        raise failure(log.error_code, QUORUM_SUBJECT, log.error_message)
     endpoints = {
         node.node_id: Endpoint(node.listeners[0].host, node.listeners[0].port)
         for node in response.nodes

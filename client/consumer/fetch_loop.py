@@ -9,7 +9,7 @@ Source: KIP-320 (truncation), KIP-392 (nearest replica), KIP-951 (leader hints).
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from client.config import ConsumerConfig
 from client.consumer.fetcher import Fetch, Fetcher, StaleLeader
@@ -21,6 +21,10 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.renamed import add_former_names
 from cluster.wire.messages.fetch import FetchResponse
+
+#: After a broker has sent no records for this long, the consumer checks with another broker that it still leads. A
+#: leader that is cut off from the cluster may go on responding without an error.
+SILENCE_MS: Final = 5000
 
 #: Looks up the group's committed offsets. Partitions without a committed offset are omitted.
 CommittedLookup = Callable[[Collection[TopicPartition]], Awaitable[Mapping[TopicPartition, OffsetAndMetadata]]]
@@ -48,6 +52,8 @@ class FetchLoop:
         self._nodes_in_flight: set[int] = set()
         self._connecting: dict[int, asyncio.Task[None]] = {}
         self._not_before_ms: dict[int, int] = {}
+        #: Since when each broker has sent no records, or when its leadership was last checked.
+        self._silent_since_ms: dict[int, int] = {}
         self._lookup_tasks: set[asyncio.Task[None]] = set()
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
@@ -147,7 +153,16 @@ class FetchLoop:
             self._update_leaders(self._fetcher.on_failure(fetch, error, now_ms), None)
             return
         response = future.result()
+        self._check_silence(node_id, response, now_ms)
         self._update_leaders(self._fetcher.on_response(fetch, response, now_ms), response)
+
+    def _check_silence(self, node_id: int, response: FetchResponse, now_ms: int) -> None:
+        if any(data.records for topic in response.responses for data in topic.partitions):
+            self._silent_since_ms[node_id] = now_ms
+        elif now_ms - self._silent_since_ms.setdefault(node_id, now_ms) >= SILENCE_MS:
+            self._silent_since_ms = dict.fromkeys(self._silent_since_ms, now_ms)
+            if len(self._cluster.metadata.brokers) > 1:
+                self._cluster.request_refresh()
 
     def _update_leaders(self, stale: list[StaleLeader], response: FetchResponse | None) -> None:
         """Apply the broker's hint about each new leader (KIP-951), or refresh the metadata if there is none."""

@@ -7,14 +7,14 @@ comes from a broker that is in contact with the active controller, as a partitio
 import asyncio
 import time
 from collections import deque
-from collections.abc import Awaitable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Final, TypeVar
+from typing import Final
 
 from client.admin.admin import Admin
 from client.admin.cluster import LogDir
-from client.admin.health import Health, is_outage, min_insync_replicas
+from client.admin.health import Health, adding_replicas, is_outage, min_insync_replicas, try_describe_quorum
 from client.admin.quorum import QuorumDescription
 from client.config import Setting, client_config
 from client.monitor.snapshot import Snapshot
@@ -23,8 +23,6 @@ from client.network.client import Cluster
 from client.network.metadata import ClusterDescription, TopicMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint, TopicPartition
-
-T = TypeVar("T")
 
 #: The time series keep this many samples.
 POINTS_MAX: Final = 300
@@ -146,6 +144,7 @@ class Monitor:
             log_dirs={node_id: dirs for node_id, dirs in self._log_dirs.items() if node_id in in_service},
             min_insync=self._min_insync,
             unresponsive=frozenset(offsets.unresponsive),
+            adding={} if is_outage(quorum) else await adding_replicas(self._admin, topics, _TIMEOUT_MS),
         )
         self.snapshot = snapshot = Snapshot(
             time_ms=time_ms, health=health, high_watermarks=offsets.high_watermarks, log_ends=offsets.log_ends
@@ -159,37 +158,15 @@ class Monitor:
     async def _choose_source(self) -> QuorumDescription | KafkaError:
         """Describe the quorum, and prefer a broker that can do so, or else any that responds. Raises KafkaError."""
         if self.source is not None:
-            quorum = await _result_or_error(self._admin.describe_quorum(timeout_ms=_TIMEOUT_MS // 3))
+            quorum = await try_describe_quorum(self._admin, _TIMEOUT_MS // 3)
             if not is_outage(quorum):
                 return quorum
         known = self.snapshot.health.cluster if self.snapshot else None
         brokers = [broker.endpoint for broker in (*known.brokers, *known.fenced)] if known else []
-        probes = [asyncio.create_task(self._probe(each)) for each in {*brokers, *self._config.bootstrap_servers}]
-        results: list[tuple[Endpoint, QuorumDescription | KafkaError] | KafkaError] = []
-        try:
-            for probe in asyncio.as_completed(probes):
-                results.append(result := await probe)
-                if not isinstance(result, KafkaError) and not is_outage(result[1]):
-                    break
-        finally:
-            for task in probes:
-                task.cancel()
-            await asyncio.wait(probes)
-        for result in reversed(results):
-            if not isinstance(result, KafkaError):
-                self._cluster.preferred_broker = result[0]
-                return result[1]
-        assert isinstance(results[0], KafkaError), "every probe failed"
-        raise results[0]
-
-    async def _probe(self, endpoint: Endpoint) -> tuple[Endpoint, QuorumDescription | KafkaError] | KafkaError:
-        """Describe the quorum through one broker. Return only an error if that broker is unreachable."""
-        cluster = Cluster(self._config)
-        cluster.preferred_broker = endpoint
-        async with Admin(cluster=cluster) as admin:
-            if error := await _result_or_error(admin.open(_TIMEOUT_MS)):
-                return error
-            return endpoint, await _result_or_error(admin.describe_quorum(timeout_ms=_TIMEOUT_MS))
+        quorum = await self._admin.prefer_current_broker(brokers, timeout_ms=_TIMEOUT_MS)
+        # A sample must come from this broker alone.
+        self._cluster.falls_back = False
+        return quorum
 
     async def _sample_broker(self, node_id: int, topics: list[TopicMetadata], offsets: "_Offsets") -> None:
         """Look up the high watermarks of the partitions that a broker leads, and the log ends of all its replicas."""
@@ -265,7 +242,9 @@ class Monitor:
                     continue
                 committed = await self._admin.list_group_offsets(group.group_id, timeout_ms=timeout_ms)
                 lags += [max(0, high_watermarks.get(key, 0) - each.offset) for key, each in committed.items()]
-            self._group_lag = sum(lags) if lags else None
+            # While a partition has no leader, its end offset or the groups that it stores are missing from the sum.
+            is_whole = all(each.leader_id >= 0 for topic in topics for each in topic.partitions.values())
+            self._group_lag = sum(lags) if lags and is_whole else None
         except KafkaError:
             self._group_lag = None
 
@@ -307,10 +286,3 @@ class _Offsets:
             for partition, offset in self._earlier.items()
             if partition.topic not in self._internal
         )
-
-
-async def _result_or_error(call: Awaitable[T]) -> T | KafkaError:
-    try:
-        return await call
-    except KafkaError as error:
-        return error

@@ -28,6 +28,8 @@ class Source(StrEnum):
     ACTION = "action"
     #: Something that the clients of the test load experienced.
     CLIENT = "client"
+    #: A loss of records that the test load found.
+    LOSS = "loss"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -43,7 +43,7 @@ def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> 
     for member in group.members:
         revoking = member.assignment - member.target
         if group.type in RECONCILED_TYPES and revoking:
-            sentences.append(f"{_name(member)} has still to give up {format_partitions(revoking)}")
+            sentences.append(f"{_name(member)} has not yet revoked {format_partitions(revoking)}")
         incoming = member.target - member.assignment
         if group.type in RECONCILED_TYPES and incoming:
             sentences.append(f"{_name(member)} is about to get {format_partitions(incoming)}")
@@ -56,10 +56,10 @@ def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> 
         sentences.append(f"nobody reads {format_partitions(unread)}, where records are waiting")
     uncommitted = [each.partition for each in lags if each.committed is None]
     if uncommitted and group.members:
-        sentences.append(f"nothing is committed of {format_partitions(uncommitted)}")
+        sentences.append(f"no committed offset for {format_partitions(uncommitted)}")
     unknown_end = [each.partition for each in lags if each.end is None]
     if unknown_end:
-        sentences.append(f"{format_partitions(unknown_end)} did not tell where it ends: deleted, or without a leader")
+        sentences.append(f"the end offset of {format_partitions(unknown_end)} is unknown: deleted, or without a leader")
     return sentences
 
 
@@ -72,6 +72,7 @@ def group_json(group: GroupDescription, lags: Sequence[PartitionLag]) -> dict[st
         "assignor": group.assignor,
         "coordinator": group.coordinator,
         "total_lag": total_lag(lags),
+        "is_partial": is_partial(lags),
         "in_words": summary_sentences(group, lags),
         "why": [
             {"timestamp": each.timestamp, "generation": each.generation, "text": each.text} for each in group.history
@@ -95,6 +96,7 @@ def lag_json(view: LagView) -> dict[str, Any]:
         "group": view.group.group_id,
         "state": view.group.state,
         "total_lag": total_lag(view.lags),
+        "is_partial": is_partial(view.lags),
         "oldest_unread_ms": max(view.ages.values(), default=None),
         "partitions": [
             {
@@ -117,7 +119,9 @@ def share_group_json(group: GroupDescription, progress: Sequence[ShareProgress])
         for each in progress
     ]
     summary = {f"total_{name}": total for name, total in totals(progress).items()}
-    return group_json(group, ()) | summary | {"in_words": [], "partitions": partitions}
+    return (
+        group_json(group, ()) | summary | {"is_partial": is_partial(progress), "in_words": [], "partitions": partitions}
+    )
 
 
 def totals(progress: Sequence[ShareProgress]) -> dict[str, int | None]:
@@ -128,6 +132,11 @@ def totals(progress: Sequence[ShareProgress]) -> dict[str, int | None]:
 def _sum(numbers: Iterable[int | None]) -> int | None:
     known = [number for number in numbers if number is not None]
     return sum(known) if known else None
+
+
+def is_partial(lags: Iterable[PartitionLag | ShareProgress]) -> bool:
+    """Return whether the lag of a partition is unknown, so that the total is only a lower bound."""
+    return any(each.lag is None for each in lags)
 
 
 def total_lag(lags: Iterable[PartitionLag]) -> int:

@@ -1,11 +1,11 @@
 """Collects what is known about a topic: its metadata, its config, and the guarantee that follows from them."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
 from client.admin.admin import Admin, ConfigEntry, ConfigResource, ConfigSource, ResourceType
-from client.admin.health import try_describe_quorum
+from client.admin.health import is_outage, try_describe_quorum
 from client.admin.quorum import QuorumDescription
 from client.network.metadata import Broker, ClusterDescription, TopicMetadata
 from client.reports.guarantee import Controllers, Durability
@@ -30,6 +30,10 @@ class TopicView:
     #: The free space on the fullest disk that holds a replica, with the id of its broker; None if unknown.
     least_free: tuple[int, int] | None = None
     controllers: Controllers | None = None
+    #: The replicas that reassignments are adding, by partition number.
+    adding: Mapping[int, tuple[int, ...]] = field(default_factory=dict)
+    #: False while no controller is active, so that the leaders and ISRs may be dead.
+    is_current: bool = True
     #: False if the user may not read the topic's config, so `configs` has only the keys that the user set.
     is_config_complete: bool = True
 
@@ -71,7 +75,10 @@ async def describe_topic_view(admin: Admin, name: str) -> TopicView:
     if isinstance(topic, KafkaError):
         raise topic
     quorum = await try_describe_quorum(admin, OPTIONAL_TIMEOUT_MS)
-    return view_of(topic, await configs_of(admin, name), await admin.describe_cluster(), quorum)
+    configs = (await configs_of(admin, [name])).get(name, ())
+    if isinstance(configs, KafkaError):
+        raise configs
+    return view_of(topic, configs, await admin.describe_cluster(), quorum)
 
 
 def view_of(
@@ -85,12 +92,18 @@ def view_of(
     if isinstance(quorum, QuorumDescription):
         ids = tuple(voter.node_id for voter in quorum.voters)
         controllers = Controllers(ids=ids, combined=len(brokers.keys() & ids))
-    return TopicView(topic=topic, configs=configs, brokers=brokers, starts={}, ends={}, controllers=controllers)
+    return TopicView(
+        topic=topic,
+        configs=configs,
+        brokers=brokers,
+        starts={},
+        ends={},
+        controllers=controllers,
+        is_current=not is_outage(quorum),
+    )
 
 
-async def configs_of(admin: Admin, name: str) -> tuple[ConfigEntry, ...]:
-    resource = ConfigResource(ResourceType.TOPIC, name)
-    configs = (await admin.describe_configs([resource])).get(resource, ())
-    if isinstance(configs, KafkaError):
-        raise configs
-    return configs
+async def configs_of(admin: Admin, names: Iterable[str]) -> dict[str, tuple[ConfigEntry, ...] | KafkaError]:
+    """Return the config of each topic. Raises KafkaError."""
+    configs = await admin.describe_configs([ConfigResource(ResourceType.TOPIC, name) for name in names])
+    return {resource.name: entries for resource, entries in configs.items()}

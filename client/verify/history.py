@@ -148,13 +148,19 @@ def lost_values(anomalies: Iterable[Anomaly]) -> list[int]:
     return sorted({anomaly.value for anomaly in anomalies if anomaly.value is not None})
 
 
+def _place(value: int, partition: str, offset: int | None) -> str:
+    return f"record {value}, partition {partition}, offset {offset}"
+
+
 def _check_offsets(index: _Index) -> Iterator[Anomaly]:
     for (partition, offset), values in index.values.items():
         if len(values) > 1:
-            yield Anomaly("inconsistent-offsets", f"{partition}@{offset} holds {sorted(values)}")
+            yield Anomaly(
+                "inconsistent-offsets", f"partition {partition}, offset {offset} has records {sorted(values)}"
+            )
     for (partition, value), offsets in index.offsets.items():
         if len(offsets) > 1:
-            yield Anomaly("duplicate", f"{value} is in {partition} at {sorted(offsets)}")
+            yield Anomaly("duplicate", f"record {value} is in partition {partition} at offsets {sorted(offsets)}")
 
 
 def _check_reads(operations: Iterable[Operation], index: _Index) -> Iterator[Anomaly]:
@@ -165,7 +171,7 @@ def _check_reads(operations: Iterable[Operation], index: _Index) -> Iterator[Ano
         own = {(partition, value) for partition, value, _ in operation.sends}
         in_this_operation: set[str] = set()
         for partition, offset, value in operation.reads:
-            where = f"{value} at {partition}@{offset}, by {operation.process}"
+            where = f"{_place(value, partition, offset)}, by {operation.process}"
             writer = index.writers.get((partition, value))
             if writer is None:
                 yield Anomaly("phantom-read", where)
@@ -192,7 +198,7 @@ def _check_sends(operations: Iterable[Operation], index: _Index) -> Iterator[Ano
         for partition, value, offset in operation.sends:
             if offset is None:
                 continue
-            where = f"{value} at {partition}@{offset}, by {operation.process}"
+            where = f"{_place(value, partition, offset)}, by {operation.process}"
             before = last.get((operation.process, partition), -1)
             if offset <= before:
                 name = "int-nonmonotonic-send" if partition in in_this_operation else "nonmonotonic-send"
@@ -221,8 +227,8 @@ def _check_final_read(operations: Iterable[Operation], index: _Index, *, dense: 
                 if (partition, value) not in index.read:
                     highest = index.highest.get(partition, -1)
                     name = "unseen" if offset is None or offset > highest else "lost-write"
-                    text = f"{value} of {partition}@{offset}, acknowledged at {operation.completed_s:.3f} s"
-                    yield Anomaly(name, f"{text}; the log was read up to {highest}", value)
+                    text = f"{_place(value, partition, offset)}, acknowledged at {operation.completed_s:.3f} s"
+                    yield Anomaly(name, f"{text}; the log was read up to offset {highest}", value)
         if operation.final:
             for partition, offset, value in operation.reads:
                 final[partition][offset] = value
@@ -233,7 +239,8 @@ def _check_final_read(operations: Iterable[Operation], index: _Index, *, dense: 
         writer = index.writers.get((partition, value))
         was_read = writer is not None and writer.kind is Kind.OK and (partition, value) in index.read
         if was_read and not any(final[partition].get(offset) == value for offset in offsets):
-            yield Anomaly("lost-write", f"{value} of {partition} was acknowledged and read, then disappeared", value)
+            text = f"record {value} of partition {partition} was acknowledged and read, then disappeared"
+            yield Anomaly("lost-write", text, value)
 
 
 def _check_ack_order(operations: Iterable[Operation]) -> Iterator[Anomaly]:
@@ -252,8 +259,8 @@ def _check_ack_order(operations: Iterable[Operation]) -> Iterator[Anomaly]:
                 highest = max(highest, ended[done][2])
                 done += 1
             if offset < highest:
-                text = f"{value} at {partition}@{offset} began at {invoked_s:.3f} s, when {highest} was acknowledged"
-                yield Anomaly("ack-order", text)
+                text = f"{_place(value, partition, offset)} was sent at {invoked_s:.3f} s"
+                yield Anomaly("ack-order", f"{text}, after offset {highest} was acknowledged")
 
 
 def dump(operations: Iterable[Operation]) -> str:

@@ -1,12 +1,14 @@
 """Turns the writes and reads of a workload into a verdict, with the history checker. No I/O."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Any
 
+from client.network.metadata import Leader
 from client.verify.history import EXAMPLES_MAX, Anomaly, Kind, Operation, analyse, lost_values
+from client.wording import count, join_ids
 
 
 @dataclass(slots=True)
@@ -23,6 +25,8 @@ class Write:
     #: When the outcome became known, or None while the write is pending.
     ended_s: float | None = None
     offset: int | None = None
+    #: The partition's leader when the outcome became known.
+    leader: Leader | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +50,8 @@ class Report:
     violations: tuple[Anomaly, ...]
     #: Some of the lost writes.
     losses: tuple[Anomaly, ...]
+    #: Why the records were lost, if that is known.
+    explanation: str | None = None
 
     def summary(self) -> str:
         return f"lost {self.lost:,}   duplicated {self.duplicated:,}   out of order {self.reordered:,}"
@@ -62,18 +68,20 @@ class Report:
             "longest_stall_ms": self.longest_stall_ms,
             "latency_ms": self.latency_ms,
             "violations": dict(Counter(anomaly.name for anomaly in self.violations)),
+            "explanation": self.explanation,
             "examples": [str(anomaly) for anomaly in (*self.losses, *self.violations[:EXAMPLES_MAX])],
         }
 
 
 def history_of(writes: Sequence[Write], reads: Sequence[Operation]) -> list[Operation]:
-    """Return one operation per write, in the order of sending, followed by the reads."""
+    """Return one operation per write, in the order of sending, followed by the reads. Times count from the first."""
+    began_s = writes[0].sent_s if writes else 0.0
     sends = (
         Operation(
             process=f"producer-{write.producer}",
             kind=write.kind,
-            invoked_s=write.sent_s,
-            completed_s=write.ended_s or write.sent_s,
+            invoked_s=write.sent_s - began_s,
+            completed_s=(write.ended_s or write.sent_s) - began_s,
             sends=((str(write.partition), write.number, write.offset),),
         )
         for write in writes
@@ -81,14 +89,31 @@ def history_of(writes: Sequence[Write], reads: Sequence[Operation]) -> list[Oper
     return [*sends, *reads]
 
 
-def make_report(writes: Sequence[Write], reads: Sequence[Operation], *, idempotent: bool) -> Report:
-    """Evaluate a finished workload. `writes` is indexed by record number, and `reads` ends with a final read."""
+def make_report(
+    writes: Sequence[Write],
+    reads: Sequence[Operation],
+    *,
+    idempotent: bool,
+    acks: str = "all",
+    leaders: Mapping[int, Leader | None] | None = None,
+) -> Report:
+    """Evaluate a finished workload. `writes` is indexed by record number, and `reads` ends with a final read.
+
+    `leaders` are those from which the final read was served, by partition.
+    """
     anomalies = analyse(history_of(writes, reads), dense=False)
     final = [read for operation in reads if operation.final for read in operation.reads]
     stored = {number for _, _, number in final}
     # Without idempotence, a retry may write a record again, and behind later records.
     allowed = () if idempotent else ("duplicate", "nonmonotonic-send")
     losses = [anomaly for anomaly in anomalies if anomaly.value is not None]
+    lost = set(lost_values(losses))
+    dropped = [writes[number] for number in lost if acks == "1" and _has_new_leader(writes[number], leaders or {})]
+    if dropped:
+        # acks=1 does not promise that these keep their offsets, so later records there are no further violation.
+        numbers = {write.number for write in dropped}
+        others = [replace(write, kind=Kind.INFO) if write.number in numbers else write for write in writes]
+        anomalies = analyse(history_of(others, reads), dense=False)
     violations = [anomaly for anomaly in anomalies if anomaly.value is None and anomaly.name not in allowed]
     acknowledged = [write for write in writes if write.kind is Kind.OK]
     return Report(
@@ -96,13 +121,28 @@ def make_report(writes: Sequence[Write], reads: Sequence[Operation], *, idempote
         acknowledged=len(acknowledged),
         aborted=sum(write.kind is Kind.FAIL for write in writes),
         stored=len(stored),
-        lost=len(lost_values(losses)),
+        lost=len(lost),
         duplicated=len(final) - len(stored),
         reordered=_count_reordered(writes, final),
         longest_stall_ms=round(1000 * _longest_stall_s(writes), 1),
         latency_ms=percentiles_ms([(write.ended_s or 0.0) - write.sent_s for write in acknowledged]),
         violations=(*violations, *_partial_transactions(writes, stored)),
         losses=tuple(losses[:EXAMPLES_MAX]),
+        explanation=_explain(dropped) if dropped else None,
+    )
+
+
+def _has_new_leader(write: Write, leaders: Mapping[int, Leader | None]) -> bool:
+    leader = leaders.get(write.partition)
+    return write.leader is not None and leader is not None and leader.leader_epoch > write.leader.leader_epoch
+
+
+def _explain(dropped: Sequence[Write]) -> str:
+    brokers = sorted({write.leader.node_id for write in dropped if write.leader is not None})
+    return (
+        f"{'Brokers' if len(brokers) > 1 else 'Broker'} {join_ids(brokers)} acknowledged "
+        f"{count(len(dropped), 'record')} with acks=1, and lost the leadership before the next leader had a copy. "
+        "acks=all prevents this."
     )
 
 

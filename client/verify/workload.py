@@ -17,10 +17,14 @@ from functools import partial
 from typing import Final
 
 from client.admin.admin import Admin, NewTopic
-from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting
+from client.admin.topic_defaults import with_safe_min_isr
+from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, consumer_config, producer_config
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
-from client.errors import AbortableError, timed_out
+from client.errors import AbortableError, ClientError, timed_out
+from client.network.client import Cluster
+from client.network.current_leaders import confirm_leaders, describe_unconfirmed
+from client.network.metadata import Leader
 from client.offsets import LATEST
 from client.producer.producer import Producer, RecordMetadata
 from client.verify.history import Kind, Operation
@@ -38,6 +42,7 @@ _RECORDS_PER_TRANSACTION: Final = 10
 _ABORT_EVERY: Final = 5
 #: The final read waits this long for acknowledged records above the high watermark, as acks=1 can leave them.
 _GRACE_S: Final = 5.0
+_CHECK_STATUS: Final = "check the cluster's status"
 #: The clients retry quickly, so that a stall measures the cluster and not their backoff.
 _QUICK_RETRIES: Final = {"retry.backoff.ms": 20, "retry.backoff.max.ms": 100, "request.timeout.ms": 5000}
 
@@ -165,8 +170,12 @@ class Workload:
         for task in (*done, *self._readers):
             if not task.cancelled():
                 task.result()
-        self.reads.append(await self._final_read())
-        return await asyncio.to_thread(make_report, self.writes, self.reads, idempotent=self.settings.idempotent)
+        final_read, leaders = await self._final_read()
+        self.reads.append(final_read)
+        settings = self.settings
+        return await asyncio.to_thread(
+            make_report, self.writes, self.reads, idempotent=settings.idempotent, acks=settings.acks, leaders=leaders
+        )
 
     async def _cancel_tasks(self) -> None:
         for task in (*self._producers, *self._readers):
@@ -183,21 +192,19 @@ class Workload:
         if isinstance((await self._admin.describe_topics([name]))[name], KafkaError):
             cluster = await self._admin.describe_cluster()
             replicas = self.settings.replication_factor or min(3, len(cluster.brokers) + len(cluster.fenced))
-            configs = {"min.insync.replicas": "2" if replicas >= 3 else "1"}
-            await self._admin.create_topic(
-                NewTopic(name=name, partitions=self.settings.partitions, replication_factor=replicas, configs=configs)
-            )
+            topic = NewTopic(name=name, partitions=self.settings.partitions, replication_factor=replicas)
+            await self._admin.create_topic(await with_safe_min_isr(self._admin, topic))
             self.created_topic = True
         partitions = [TopicPartition(name, number) for number in (await self._admin.wait_for_topic(name)).partitions]
         self._pending = {each.partition: deque() for each in partitions}
         self._start_offsets = dict.fromkeys(partitions, 0)
         if not self.created_topic:
-            self._start_offsets = await self._high_watermarks()
+            self._start_offsets = await self._high_watermarks(self._admin)
 
-    async def _high_watermarks(self) -> dict[TopicPartition, int]:
+    async def _high_watermarks(self, admin: Admin) -> dict[TopicPartition, int]:
         latest = dict.fromkeys(self._start_offsets, LATEST)
         ends = {}
-        for partition, end in (await self._admin.list_offsets(latest, timeout_ms=self.settings.timeout_ms)).items():
+        for partition, end in (await admin.list_offsets(latest, timeout_ms=self.settings.timeout_ms)).items():
             if isinstance(end, KafkaError):
                 raise end
             ends[partition] = end.offset
@@ -215,7 +222,8 @@ class Workload:
         step_s = records_per_step * settings.producers / settings.records_per_second
         while self._has_work():
             try:
-                async with Producer(config) as producer:
+                cluster = Cluster(producer_config(config))
+                async with Producer(config, cluster=cluster) as producer:
                     await self._warm_up(producer)
                     due_s = time.monotonic()
                     for step in itertools.count(1):
@@ -224,7 +232,9 @@ class Workload:
                         if settings.transactional:
                             await self._write_transaction(producer, index, abort=step % _ABORT_EVERY == 0)
                         else:
-                            await self._send(producer, self._new_write(index, None), self._on_delivery)
+                            await self._send(
+                                producer, self._new_write(index, None), partial(self._on_delivery, cluster)
+                            )
                         # After a long wait, catch up by at most a second's worth of records.
                         due_s = max(due_s + step_s, time.monotonic() - 1.0)
                         await asyncio.sleep(max(0.0, due_s - time.monotonic()))
@@ -270,7 +280,10 @@ class Workload:
             self._end_write(write, Kind.INFO)
             raise
 
-    def _on_delivery(self, write: Write, metadata: RecordMetadata | None, error: KafkaError | None) -> None:
+    def _on_delivery(
+        self, cluster: Cluster, write: Write, metadata: RecordMetadata | None, error: KafkaError | None
+    ) -> None:
+        write.leader = cluster.metadata.leader(TopicPartition(self.settings.topic, write.partition))
         self._note_offset(write, metadata, error)
         # A failed write may still have been stored, and acks=0 promises nothing.
         self._end_write(write, Kind.OK if error is None and self.settings.acks != "0" else Kind.INFO)
@@ -321,14 +334,17 @@ class Workload:
 
     # Reading.
 
-    def _consumer(self) -> Consumer:
-        """Return a consumer at the start of the run. If the log is truncated below its position, it starts over."""
+    def _consumer_config(self) -> dict[str, Setting]:
         own: dict[str, Setting] = {
             "isolation.level": "read_committed",
             "auto.offset.reset": "earliest",
             "max.poll.records": 10_000,
         }
-        consumer = Consumer(self._settings_for(CONSUMER_KEYS) | own | {"group.id": "", "enable.auto.commit": False})
+        return self._settings_for(CONSUMER_KEYS) | own | {"group.id": "", "enable.auto.commit": False}
+
+    def _consumer(self, cluster: Cluster | None = None) -> Consumer:
+        """Return a consumer at the start of the run. If the log is truncated below its position, it starts over."""
+        consumer = Consumer(self._consumer_config(), cluster=cluster)
         consumer.assign(self._start_offsets)
         for partition, offset in self._start_offsets.items():
             consumer.seek(partition, offset)
@@ -362,22 +378,52 @@ class Workload:
                 # Reading in larger batches leaves the CPU to the cluster under test.
                 await asyncio.sleep(0.05)
 
-    async def _final_read(self) -> Operation:
+    async def _final_read(self) -> tuple[Operation, dict[int, Leader | None]]:
+        """Read the topic again. Return the records, and the leader of each partition.
+
+        A leader that is cut off lacks the newest records, so a record counts as missing only once the leaders are
+        confirmed after the read. Raises KafkaError if they cannot be.
+        """
+        topic, give_up_s = self.settings.topic, time.monotonic() + self.settings.timeout_ms / 1000
+        acknowledged = [write for write in self.writes if write.kind is Kind.OK]
+        while True:
+            cluster = Cluster(consumer_config(self._consumer_config()))
+            async with self._consumer(cluster) as consumer:
+                await confirm_leaders(cluster, [topic])
+                leaders = self._leaders(cluster)
+                reads = await self._read_to_end(consumer, Admin(cluster=cluster))
+                result = Operation(process="final-reader", kind=Kind.OK, reads=tuple(reads), final=True)
+                stored = {number for _, _, number in reads}
+                short = {write.partition for write in acknowledged if write.number not in stored}
+                if not short:
+                    return result, leaders
+                unconfirmed = await confirm_leaders(cluster, [topic])
+                unconfirmed = {key: silent for key, silent in unconfirmed.items() if key.partition in short}
+                if not unconfirmed and self._leaders(cluster) == leaders:
+                    return result, leaders
+            if time.monotonic() > give_up_s:
+                reason = describe_unconfirmed(unconfirmed) if unconfirmed else "the leaders keep changing"
+                raise ClientError(
+                    ErrorCode.LEADER_NOT_AVAILABLE, f"no verdict; {reason}", subject=topic, advice=_CHECK_STATUS
+                )
+
+    def _leaders(self, cluster: Cluster) -> dict[int, Leader | None]:
+        return {each.partition: cluster.metadata.leader(each) for each in self._start_offsets}
+
+    async def _read_to_end(self, consumer: Consumer, admin: Admin) -> list[tuple[str, int, int]]:
         """Read every partition up to its high watermark, and then wait briefly for missing acknowledged records."""
-        ends = await self._high_watermarks()
+        ends = await self._high_watermarks(admin)
         missing = {write.number for write in self.writes if write.kind is Kind.OK}
         reads: list[tuple[str, int, int]] = []
-        async with self._consumer() as consumer:
-            progress_s = time.monotonic()
-            while ends or (missing and time.monotonic() < progress_s + _GRACE_S):
-                records = await consumer.poll(100)
-                own = self._own_reads(records)
-                reads += own
-                missing.difference_update(number for _, _, number in own)
-                if own or (records and ends):
-                    progress_s = time.monotonic()
-                ends = {each: end for each, end in ends.items() if await consumer.position(each) < end}
-                if ends and time.monotonic() > progress_s + self.settings.timeout_ms / 1000:
-                    subject = ", ".join(map(str, ends))
-                    raise timed_out(subject, "the final read did not reach the end", "check the cluster's status")
-        return Operation(process="final-reader", kind=Kind.OK, reads=tuple(reads), final=True)
+        progress_s = time.monotonic()
+        while ends or (missing and time.monotonic() < progress_s + _GRACE_S):
+            records = await consumer.poll(100)
+            own = self._own_reads(records)
+            reads += own
+            missing.difference_update(number for _, _, number in own)
+            if own or (records and ends):
+                progress_s = time.monotonic()
+            ends = {each: end for each, end in ends.items() if await consumer.position(each) < end}
+            if ends and time.monotonic() > progress_s + self.settings.timeout_ms / 1000:
+                raise timed_out(", ".join(map(str, ends)), "the final read did not reach the end", _CHECK_STATUS)
+        return reads

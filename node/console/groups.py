@@ -8,14 +8,16 @@ from typing import Any, Final
 from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.admin.group_offsets import group_offsets, set_group_offsets
 from client.admin.groups import GroupListing
+from client.admin.health import PartitionState, offline_coordinators_warning
 from client.admin.transactions import OPEN_STATES
 from client.config import CONSUMER_KEYS
 from client.consumer.consumer import Consumer
 from client.offset_search import offsets_at
 from client.positions import Position, PositionError, parse_position
-from client.reports.groups import LagView, group_json, lag_json, share_group_json, totals
+from client.reports.groups import LagView, group_json, is_partial, lag_json, share_group_json, totals
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
+from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from node.console.arguments import Arguments, BadRequest
 from node.console.session import Session
 
@@ -24,33 +26,42 @@ _LISTED_MAX: Final = 100
 
 
 async def list_groups(session: Session, arguments: Arguments) -> dict[str, Any]:
-    admin, text = session.admin, arguments.text("filter", "").lower()
+    admin, text = await session.reachable_admin(), arguments.text("filter", "").lower()
     groups = [group for group in await admin.list_groups() if text in group.group_id.lower()]
-    snapshot = (await session.current_monitor()).snapshot
-    ends = snapshot.high_watermarks if snapshot else {}
+    snapshot = session.monitor.snapshot
+    ends = {
+        TopicPartition(row.topic, row.partition): row.high_watermark
+        for row in (snapshot.partitions if snapshot else ())
+        if row.high_watermark is not None and row.state is not PartitionState.OFFLINE
+    }
 
     async def share_row(group: GroupListing) -> dict[str, Any]:
-        try:
-            progress = await admin.list_share_group_offsets(group.group_id)
-        except KafkaError:
-            progress = []
-        return asdict(group) | totals(progress) | {"topics": sorted({each.partition.topic for each in progress})}
+        progress = await admin.list_share_group_offsets(group.group_id)
+        topics = sorted({each.partition.topic for each in progress})
+        return totals(progress) | {"is_partial": is_partial(progress), "topics": topics}
+
+    async def consumer_row(group: GroupListing) -> dict[str, Any]:
+        committed = await admin.list_group_offsets(group.group_id)
+        lags = [max(0, ends[key] - each.offset) for key, each in committed.items() if key in ends]
+        topics = sorted({key.topic for key in committed})
+        return {"lag": sum(lags) if lags else None, "is_partial": len(lags) < len(committed), "topics": topics}
 
     async def row(group: GroupListing) -> dict[str, Any]:
-        if group.type == "share":
-            return await share_row(group)
+        is_share = group.type == "share"
         try:
-            committed = await admin.list_group_offsets(group.group_id)
+            return asdict(group) | await (share_row if is_share else consumer_row)(group)
         except KafkaError:
-            committed = {}
-        lags = [max(0, ends[key] - each.offset) for key, each in committed.items() if key in ends]
-        return asdict(group) | {"lag": sum(lags) if lags else None, "topics": sorted({key.topic for key in committed})}
+            return asdict(group) | (totals([]) if is_share else {}) | {"lag": None, "is_partial": True, "topics": []}
 
-    return {"total": len(groups), "groups": await asyncio.gather(*map(row, groups[:_LISTED_MAX]))}
+    return {
+        "total": len(groups),
+        "groups": await asyncio.gather(*map(row, groups[:_LISTED_MAX])),
+        "warning": await offline_coordinators_warning(admin, CONSUMER_OFFSETS),
+    }
 
 
 async def describe_group(session: Session, arguments: Arguments) -> dict[str, Any]:
-    admin, name = session.admin, arguments.text("name")
+    admin, name = await session.reachable_admin(), arguments.text("name")
     group = (await admin.describe_groups([name]))[name]
     if isinstance(group, KafkaError):
         raise group
@@ -94,7 +105,7 @@ async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def open_transactions(session: Session, arguments: Arguments) -> dict[str, Any]:
-    admin = session.admin
+    admin = await session.reachable_admin()
     listed = await admin.list_transactions(states=OPEN_STATES)
     described = await admin.describe_transactions([each.transactional_id for each in listed[:_LISTED_MAX]])
     rows = [
@@ -102,7 +113,8 @@ async def open_transactions(session: Session, arguments: Arguments) -> dict[str,
         for each in described.values()
         if not isinstance(each, KafkaError) and each.state in OPEN_STATES
     ]
-    return {"total": len(listed), "transactions": rows}
+    warning = await offline_coordinators_warning(admin, TRANSACTION_STATE)
+    return {"total": len(listed), "transactions": rows, "warning": warning}
 
 
 def position_of(arguments: Arguments, name: str) -> Position:

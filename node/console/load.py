@@ -125,12 +125,11 @@ class LoadRunner:
             self._state, self._error = "failed", "an unexpected error; see the console's log"
         else:
             self._state = "done"
-            self._add_event(
-                f"test load checked: {count(report.acknowledged, 'record')} acknowledged, {report.lost:,} lost"
-            )
+            title = f"test load checked: {count(report.acknowledged, 'record')} acknowledged, {report.lost:,} lost"
+            self._add_event(title, Source.LOSS if report.lost else Source.CLIENT)
 
-    def _add_event(self, title: str) -> None:
-        self._monitor.timeline.add(_wall_ms(time.monotonic()), Source.CLIENT, title)
+    def _add_event(self, title: str, source: Source = Source.CLIENT) -> None:
+        self._monitor.timeline.add(_wall_ms(time.monotonic()), source, title)
 
     def _measure_latencies(self, workload: Workload) -> None:
         """Add a point for the writes that have ended since the last one, up to the oldest pending write."""

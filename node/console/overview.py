@@ -15,6 +15,8 @@ from node.local import faults
 from node.local.cluster import ClusterError, load
 
 PAGE_SIZE: Final = 50
+#: The state of a partition or topic while no broker responds.
+UNKNOWN: Final = "unknown"
 _EVENTS_SHOWN: Final = 60
 
 
@@ -22,12 +24,20 @@ async def status(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return the verdict that every page shows."""
     monitor = await session.current_monitor()
     view: dict[str, Any] = {"bootstrap_servers": session.bootstrap_servers, "problems": [], "unchecked": []}
+    view |= {"advice": None, "stops_writes": False, "is_current": False}
     if monitor.error is not None:
         return view | {"verdict": "unreachable", "problems": [session.format_error(monitor.error)]}
     if monitor.snapshot is None:
         return view | {"verdict": "connecting"}
     health = monitor.snapshot.health
-    return view | {"verdict": health.verdict(), "problems": health.problems(), "unchecked": health.unchecked()}
+    return view | {
+        "verdict": health.verdict(),
+        "problems": health.problems(),
+        "unchecked": health.unchecked(),
+        "advice": health.advice(),
+        "stops_writes": health.stops_writes,
+        "is_current": not health.has_no_controller,
+    }
 
 
 async def overview(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -42,7 +52,7 @@ async def overview(session: Session, arguments: Arguments) -> dict[str, Any]:
             nodes.get(node_id, {"id": node_id}) | {"process": processes.get(node_id)}
             for node_id in sorted({*nodes, *processes})
         ],
-        "partitions": snapshot and partition_page(snapshot, arguments),
+        "partitions": snapshot and partition_page(snapshot, arguments, is_stale=monitor.error is not None),
         "points": [asdict(point) for point in monitor.points if point.time_ms > arguments.number("since_ms", 0)],
         "events": [asdict(event) for event in reversed(monitor.timeline.events[-_EVENTS_SHOWN:])],
         "has_causes": monitor.has_history,
@@ -50,15 +60,18 @@ async def overview(session: Session, arguments: Arguments) -> dict[str, Any]:
     }
 
 
-def partition_page(snapshot: Snapshot, arguments: Arguments) -> dict[str, Any]:
-    """Return one page of the partitions that match the arguments, and their number by state."""
+def partition_page(snapshot: Snapshot, arguments: Arguments, *, is_stale: bool = False) -> dict[str, Any]:
+    """Return one page of the partitions that match the arguments, and their number by state.
+
+    With `is_stale`, no broker responds any more, and every state is unknown.
+    """
     if arguments.has("name"):
         rows = [row for row in snapshot.partitions if row.topic == arguments.text("name")]
     else:
         text, internal = arguments.text("filter", "").lower(), arguments.flag("internal")
         rows = [row for row in snapshot.partitions if (internal or not row.internal) and text in row.topic.lower()]
-    states = Counter(row.state for row in rows)
-    if arguments.flag("problems"):
+    states = Counter(UNKNOWN if is_stale else row.state for row in rows)
+    if arguments.flag("problems") and not is_stale:
         rows = [row for row in rows if row.state is not PartitionState.OK]
     page = min(arguments.number("page", 0), max(0, len(rows) - 1) // PAGE_SIZE)
     return {
@@ -66,7 +79,10 @@ def partition_page(snapshot: Snapshot, arguments: Arguments) -> dict[str, Any]:
         "total": len(rows),
         "page": page,
         "page_size": PAGE_SIZE,
-        "rows": [asdict(row) for row in rows[page * PAGE_SIZE : (page + 1) * PAGE_SIZE]],
+        "rows": [
+            asdict(row) | ({"state": UNKNOWN} if is_stale else {})
+            for row in rows[page * PAGE_SIZE : (page + 1) * PAGE_SIZE]
+        ],
     }
 
 

@@ -11,9 +11,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting
+from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, consumer_config
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
+from client.network.client import Cluster
+from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.offset_search import offsets_at
 from client.positions import AtOffset, Last
 from client.producer.producer import Producer
@@ -69,14 +71,19 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         "fetch.max.wait.ms": 100,
         "isolation.level": "read_uncommitted" if arguments.flag("uncommitted") else "read_committed",
     }
-    async with session.searches, Consumer(session.config_for(CONSUMER_KEYS) | settings) as consumer:
+    config = session.config_for(CONSUMER_KEYS) | settings
+    cluster = Cluster(consumer_config(config))
+    async with Consumer(config, cluster=cluster) as consumer, session.searches:
         numbers = list((await consumer.partitions_for(topic)).partitions)
         if arguments.has("partition"):
             numbers = [arguments.number("partition", high=len(numbers) - 1)]
+        unconfirmed = await confirm_leaders(cluster, [topic])
+        unconfirmed = {key: silent for key, silent in unconfirmed.items() if key.partition in numbers}
         ends = await consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
         is_newest = arguments.text("from", "newest") == "newest"
         starts = await _start_offsets(consumer, arguments, ends, is_filtered=wanted != RecordFilter())
-        return await _scan(consumer, starts, ends, wanted, keep_newest=is_newest)
+        page = await _scan(consumer, starts, ends, wanted, keep_newest=is_newest)
+    return page | {"warning": describe_unconfirmed(unconfirmed) if unconfirmed else None}
 
 
 async def _start_offsets(

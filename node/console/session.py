@@ -64,6 +64,13 @@ class Session:
             await asyncio.wait_for(self._is_current.wait(), _FIRST_SAMPLE_S)
         return self.monitor
 
+    async def reachable_admin(self) -> Admin:
+        """Return `admin`. Raises the monitor's KafkaError at once if no broker responds."""
+        if (error := (await self.current_monitor()).error) is not None:
+            # The error is kept, and would collect a traceback with every request.
+            raise error.with_traceback(None)
+        return self.admin
+
     @asynccontextmanager
     async def running(self) -> AsyncIterator["asyncio.Task[None]"]:
         """Run the monitor for a block, and close all clients afterwards. Yield the monitor's task."""

@@ -6,10 +6,11 @@ from typing import Any, Final
 
 from client.admin.admin import AlterOperation, ConfigChange, ConfigResource, ConfigSource, NewTopic, ResourceType
 from client.admin.health import PartitionState
+from client.admin.topic_defaults import with_safe_min_isr
 from client.reports.topics import describe_topic_view
 from cluster.errors import KafkaError
 from node.console.arguments import INT32_MAX, Arguments
-from node.console.overview import partition_page
+from node.console.overview import UNKNOWN, partition_page
 from node.console.session import Session
 
 _DECISIONS_SHOWN: Final = 50
@@ -24,14 +25,15 @@ async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
     for name, group in groupby(snapshot.partitions if snapshot else (), key=lambda row: row.topic):
         rows = list(group)
         sizes = [row.size_bytes for row in rows if row.size_bytes is not None]
+        state = max((row.state for row in rows), key=list(PartitionState).index)
         topics.append(
             {
                 "name": name,
                 "internal": rows[0].internal,
                 "partitions": len(rows),
                 "replicas": max(len(row.replicas) for row in rows),
-                "size_bytes": sum(sizes) if sizes else None,
-                "state": max((row.state for row in rows), key=list(PartitionState).index),
+                "size_bytes": sum(sizes) if len(sizes) == len(rows) else None,
+                "state": state if monitor.error is None else UNKNOWN,
             }
         )
     return {"topics": topics}
@@ -39,8 +41,9 @@ async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def partitions(session: Session, arguments: Arguments) -> dict[str, Any] | None:
     """Return a page of one topic's partitions, from the latest sample."""
-    snapshot = (await session.current_monitor()).snapshot
-    return partition_page(snapshot, arguments) if snapshot else None
+    monitor = await session.current_monitor()
+    snapshot = monitor.snapshot
+    return partition_page(snapshot, arguments, is_stale=monitor.error is not None) if snapshot else None
 
 
 async def describe_topic(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -68,13 +71,9 @@ async def history(session: Session, arguments: Arguments) -> dict[str, Any]:
 async def create(session: Session, arguments: Arguments) -> dict[str, Any]:
     name, replicas = arguments.text("name"), arguments.number("replicas", low=1, high=2**15 - 1)
     configs = {key: value or "" for key, value in arguments.texts("configs").items()}
-    if replicas >= 3:
-        # As `topic create` does: with Kafka's default of 1, an acknowledged record may exist only on the leader.
-        configs.setdefault("min.insync.replicas", "2")
     count = arguments.number("partitions", low=1, high=INT32_MAX)
-    await session.admin.create_topic(
-        NewTopic(name=name, partitions=count, replication_factor=replicas, configs=configs)
-    )
+    topic = NewTopic(name=name, partitions=count, replication_factor=replicas, configs=configs)
+    await session.admin.create_topic(await with_safe_min_isr(session.admin, topic))
     await session.admin.wait_for_topic(name)
     session.monitor.hurry()
     return {}

@@ -34,7 +34,7 @@ def test_a_topic_is_created_configured_and_listed_with_its_size(lab):
             each["name"]: each["value"] for each in console.get("topic", name="orders")["configs"] if each["overridden"]
         }
 
-    wait_for(lambda: overridden() == {"min.insync.replicas": "2", "segment.ms": "700000"} or None, "the new config")
+    wait_for(lambda: overridden() == {"segment.ms": "700000"} or None, "the new config")
     fill(cluster, "orders", [bytes(5000)])
 
     def size():

@@ -41,8 +41,29 @@ def test_verify_finds_the_records_that_an_isolated_leader_acknowledged_with_acks
         faults.rejoin(leader)
         cluster.wait_full_isr("risky")
     assert (result["code"], result["lost"] > 0) == (11, True), result
+    assert result["explanation"].startswith(f"Broker {leader.node_id} acknowledged {result['lost']:,} record")
+    assert result["violations"] == {}
     saved = load((tmp_path / "history").read_text().splitlines())
     assert len(lost_values(analyse(saved, dense=False))) == result["lost"]
+
+
+def test_nothing_is_lost_or_hidden_for_clients_that_know_only_a_leader_that_stays_cut_off(cluster):
+    cluster.create_topic("safe")
+    leader = cluster.node(cluster.leader("safe"))
+    only = ("-b", f"127.0.0.1:{leader.port}")
+    try:
+        with verifying(cluster, "-t", "safe") as (wait_for_line, result):
+            faults.cut_off(leader)
+            wait_for_line("acknowledged nothing")
+            wait_for_line("sent ")
+        printed = blumfeld("consume", "safe", "--from=beginning", "-e", *only).stdout
+        status = blumfeld("cluster", "status", *only, check=False).stdout
+    finally:
+        faults.rejoin(leader)
+    cluster.wait_full_isr("safe")
+    assert (result["code"], result["lost"]) == (0, 0), result
+    assert printed.count('"run"') == result["stored"]
+    assert f"broker {leader.node_id} is down" in status
 
 
 def test_transactions_lose_nothing_under_chaos(cluster):

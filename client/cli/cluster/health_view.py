@@ -18,6 +18,7 @@ def health_text(health: Health) -> str:
     lines = [
         one_line(f"{health.verdict()}  {', '.join(sizes)}  id={health.cluster.cluster_id}"),
         *(f"  {one_line(problem)}" for problem in problems),
+        *([f"  -> {advice}"] if (advice := health.advice()) else []),
         *(f"  warning: {warning}" for warning in health.warnings()),
         *(f"  not checked: {subject}" for subject in unchecked),
         table(("BROKER", "ADDRESS", "RACK", "LEADS", "HOLDS", "SIZE", "FREE"), _broker_rows(health)),
@@ -33,6 +34,7 @@ def health_json(health: Health) -> dict[str, Any]:
     return {
         "healthy": not problems,
         "problems": problems,
+        "advice": health.advice(),
         "warnings": health.warnings(),
         "unchecked": health.unchecked(),
         "cluster_id": health.cluster.cluster_id,

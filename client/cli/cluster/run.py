@@ -124,3 +124,19 @@ async def alter(target: Target, broker: int | None, changes: Mapping[str, str], 
         await admin.alter_configs(ConfigResource(ResourceType.BROKER, "" if broker is None else str(broker)), updates)
     summary = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
     echo(f"altered {'all brokers' if broker is None else f'broker {broker}'}  {' '.join(summary)}")
+    for key in (*changes, *removals):
+        if (warning := _unknown_key_warning(key)) is not None:
+            echo(f"warning: {warning}", err=True)
+
+
+def _unknown_key_warning(name: str) -> str | None:
+    """Brokers store any key, as Kafka's do, so a mistyped one would go unnoticed."""
+    from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
+    from cluster.config.values import did_you_mean
+
+    if name in BROKER_KEYS or name.startswith("listener.name."):
+        return None
+    hint = did_you_mean(name, BROKER_KEYS)
+    if name in TOPIC_KEYS and TOPIC_KEYS[name].broker_key:
+        hint = f"; the broker-level default is called {TOPIC_KEYS[name].broker_key}"
+    return f"{name} is not a broker key of Blumfeld, whose brokers ignore it{hint}"

@@ -30,13 +30,20 @@ def bootstrap_finding(probe: Probe, cluster_id: str | None) -> Finding:
     return Finding(Severity.OK, subject, f"cluster {cluster_id} with {count(len(result.brokers), 'broker')}")
 
 
-def broker_findings(bootstrap: Probe, cluster: ClusterDescription, probes: Sequence[Probe]) -> Iterator[Finding]:
-    """`probes` has the probe of each broker that `bootstrap` reported in `cluster`."""
+def broker_findings(
+    bootstrap: Probe, cluster: ClusterDescription, probes: Sequence[Probe], *, may_be_dead: bool = False
+) -> Iterator[Finding]:
+    """`probes` has the probe of each broker that `bootstrap` reported in `cluster`.
+
+    With `may_be_dead`, no controller is active that would remove a dead broker from `cluster`.
+    """
     for broker, probe in zip(cluster.brokers, probes, strict=True):
         subject = f"broker {broker.node_id} advertises {broker.endpoint}"
         problem = _broker_problem(broker, probe, bootstrap, cluster)
         if problem is None:
             yield Finding(Severity.OK, subject, f"reachable at {', '.join(probe.addresses)}")
+        elif may_be_dead and isinstance(probe.result, Failure) and probe.result.step in (Step.RESOLVE, Step.CONNECT):
+            yield Finding(Severity.PROBLEM, subject, probe.result.text, f"start broker {broker.node_id}")
         else:
             yield Finding(Severity.PROBLEM, subject, *problem)
 

@@ -15,10 +15,14 @@ _TOPICS_LISTED_MAX: Final = 20
 
 
 def health_findings(health: Health) -> Iterator[Finding]:
+    cure = health.advice() or "see blumfeld cluster status and blumfeld topic describe"
     for problem in health.problems():
-        yield Finding(Severity.PROBLEM, "cluster", problem, "see blumfeld cluster status and blumfeld topic describe")
+        yield Finding(Severity.PROBLEM, "cluster", problem, cure)
     for subject in health.unchecked():
         yield Finding(Severity.SKIPPED, "cluster", f"not checked: {subject}")
+    if health.has_no_controller:
+        yield Finding(Severity.SKIPPED, "topics", "their risks are checked once a controller is active")
+        return
     if len(health.cluster.brokers) + len(health.missing_brokers) == 1:
         text = "it has one broker, whose failure stops every topic"
         yield Finding(Severity.WARNING, "cluster", text, "run three brokers for anything but development")

@@ -4,7 +4,7 @@ import asyncio
 from dataclasses import asdict
 
 from client.admin.admin import Admin
-from client.admin.health import check_health
+from client.admin.health import check_health, is_outage, try_describe_quorum
 from client.cli.doctor.addresses import bootstrap_finding, broker_findings
 from client.cli.doctor.findings import Finding, Severity, format_findings
 from client.cli.doctor.probe import Failure, Probe, Step, probe
@@ -24,7 +24,8 @@ async def doctor(target: Target, style: str) -> None:
     reached = [(each, each.result) for each in probes if isinstance(each.result, ClusterDescription)]
     findings = [bootstrap_finding(each, reached[0][1].cluster_id if reached else None) for each in probes]
     if reached:
-        findings += await _examine_cluster(target, config, *reached[0])
+        first, rest = await _examine_cluster(target, config, *reached[0])
+        findings = [*first, *findings, *rest]
     is_healthy = all(finding.severity is not Severity.PROBLEM for finding in findings)
     if style == "json":
         echo(as_json({"healthy": is_healthy, "findings": [asdict(finding) for finding in findings]}))
@@ -48,13 +49,19 @@ async def _probe_bootstrap_servers(config: ClientConfig) -> list[Probe]:
 
 async def _examine_cluster(
     target: Target, config: ClientConfig, bootstrap: Probe, cluster: ClusterDescription
-) -> list[Finding]:
+) -> tuple[list[Finding], list[Finding]]:
+    """Return the findings that explain all others, and the rest."""
     probes = await asyncio.gather(*(probe(broker.endpoint, config) for broker in cluster.brokers))
     findings = list(broker_findings(bootstrap, cluster, probes))
-    if any(finding.severity is Severity.PROBLEM for finding in findings):
-        return [*findings, Finding(Severity.SKIPPED, "topics", "they are checked once every broker is reachable")]
     try:
         async with Admin(target.config() | {"bootstrap.servers": str(bootstrap.endpoint)}) as admin:
-            return [*findings, *health_findings(await check_health(admin, target.timeout_ms))]
+            has_problem = any(finding.severity is Severity.PROBLEM for finding in findings)
+            if has_problem and not is_outage(await try_describe_quorum(admin, target.timeout_ms // 3)):
+                skipped = Finding(Severity.SKIPPED, "topics", "they are checked once every broker is reachable")
+                return [], [*findings, skipped]
+            health = await check_health(admin, target.timeout_ms)
     except KafkaError as error:
-        return [*findings, Finding(Severity.PROBLEM, "cluster", format_error(error))]
+        return [], [*findings, Finding(Severity.PROBLEM, "cluster", format_error(error))]
+    if health.has_no_controller:
+        return list(health_findings(health)), list(broker_findings(bootstrap, cluster, probes, may_be_dead=True))
+    return [], [*findings, *health_findings(health)]

@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping, Sequence
 from client.admin.admin import Admin, AlterOperation, ConfigChange, ConfigResource, ResourceType
 from client.admin.group_offsets import group_offsets, set_group_offsets
 from client.admin.groups import GroupDescription, PartitionLag
+from client.admin.health import offline_coordinators_warning, use_current_broker
 from client.cli.failures import CommandFailed, exit_code_of, fail_on_errors
 from client.cli.group import view as group_view
 from client.cli.group.dead_letters import TOPIC_KEY, dead_letter_obstacle
@@ -16,10 +17,12 @@ from client.consumer.consumer import Consumer
 from client.errors import failure
 from client.offset_search import offsets_at
 from client.positions import Position
+from client.reports.topics import OPTIONAL_TIMEOUT_MS
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
 from cluster.printable import one_line
+from cluster.topic_names import CONSUMER_OFFSETS
 
 #: Timeout for fetching the oldest unread records to determine their age.
 _AGE_LOOKUP_TIMEOUT_MS: int = 2000
@@ -28,7 +31,11 @@ _AGE_LOOKUP_TIMEOUT_MS: int = 2000
 async def list_groups(target: Target, states: Collection[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
+        await use_current_broker(admin, min(target.timeout_ms, OPTIONAL_TIMEOUT_MS))
         groups = await admin.list_groups(states=states)
+        warning = await offline_coordinators_warning(admin, CONSUMER_OFFSETS)
+    if warning:
+        echo(f"warning: {warning}", err=True)
     if style == "json":
         echo(group_view.list_json(groups))
     elif style == "kafka":
@@ -36,13 +43,14 @@ async def list_groups(target: Target, states: Collection[str], style: str) -> No
             echo(one_line(each.group_id))
     elif groups:
         echo(group_view.format_list(groups))
-    else:
+    elif not warning:
         echo("no groups yet -> create one: blumfeld consume orders --group billing", err=True)
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
+        await use_current_broker(admin, min(target.timeout_ms, OPTIONAL_TIMEOUT_MS))
         descriptions, errors = await _describe_all(admin, names)
         views = [await _description_view(admin, each, style) for each in descriptions]
     _echo_views(views, style)
@@ -63,6 +71,7 @@ async def _description_view(admin: Admin, group: GroupDescription, style: str) -
 async def lag(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
+        await use_current_broker(admin, min(target.timeout_ms, OPTIONAL_TIMEOUT_MS))
         descriptions, errors = await _describe_all(admin, names)
         views = [await _lag_view(target, admin, each, style) for each in descriptions]
     _echo_views(views, style)

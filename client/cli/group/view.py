@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping, Sequence
 from client.admin.groups import GroupDescription, GroupListing, PartitionLag
 from client.cli.output import as_json, table
 from client.offsets import OffsetAndMetadata
-from client.reports.groups import RECONCILED_TYPES, format_partitions, summary_sentences, total_lag
+from client.reports.groups import RECONCILED_TYPES, format_partitions, is_partial, summary_sentences, total_lag
 from client.reports.groups import LagView as LagView
 from client.reports.groups import group_json as group_json
 from client.reports.groups import lag_json as lag_json
@@ -158,7 +158,7 @@ def _lag_row(each: PartitionLag, ages: Mapping[TopicPartition, int], *, wide: bo
 
 
 def _total(lags: Sequence[PartitionLag]) -> str:
-    return f"TOTAL-LAG {total_lag(lags):,}"
+    return f"TOTAL-LAG {total_lag(lags):,}{' (partial)' if is_partial(lags) else ''}"
 
 
 def _or_dash(number: int | None) -> str:

@@ -15,6 +15,7 @@ from client.config import CONSUMER_KEYS, consumer_config
 from client.consumer.consumer import Consumer
 from client.errors import failure
 from client.network.client import Cluster
+from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.offset_search import offsets_at
 from client.positions import Beginning, Position
 from cluster.errors import ErrorCode
@@ -63,6 +64,9 @@ async def consume(target: Target, wanted: ConsumeOptions, render: Render, *, qui
     cluster = await _connect(target, config)
     async with Consumer(config, cluster=cluster) as consumer:
         partitions = await _partitions(consumer, wanted)
+        unconfirmed = await confirm_leaders(cluster, wanted.topics)
+        if unconfirmed := {key: unconfirmed[key] for key in partitions if key in unconfirmed}:
+            echo(f"warning: {describe_unconfirmed(unconfirmed)}", err=True)
         ends = await consumer.end_offsets(partitions)
         if wanted.until is not None:
             ends = await offsets_at(consumer, wanted.until, ends)

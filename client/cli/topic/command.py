@@ -54,7 +54,7 @@ def create(
 ) -> None:
     """Create a topic and print its durability guarantee.
 
-    With three or more replicas, min.insync.replicas defaults to 2, so that acknowledged records survive the loss of a
+    With three or more replicas, min.insync.replicas is at least 2, so that acknowledged records survive the loss of a
     disk.
 
     \b

@@ -17,7 +17,15 @@ from client.admin.admin import (
     ResourceType,
 )
 from client.admin.cluster import ElectionType, LogDir
-from client.admin.health import is_full, is_outage, try_describe_quorum
+from client.admin.health import (
+    NO_RESPONSE,
+    adding_replicas,
+    is_full,
+    is_outage,
+    try_describe_quorum,
+    use_current_broker,
+)
+from client.admin.topic_defaults import with_safe_min_isr
 from client.cli.failures import fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json, count, join_ids, table
@@ -35,7 +43,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 
 _REPLICATION_FACTOR: Final = 3
-_MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
+_NO_CONTROLLER: Final = "no active controller responds: leaders and ISRs may be out of date -> blumfeld cluster status"
 
 
 async def create(
@@ -51,13 +59,9 @@ async def create(
         await admin.open(target.timeout_ms)
         cluster = await admin.describe_cluster()
         replica_count = replication_factor or _default_replication_factor(cluster)
-        note = ""
-        if replica_count >= _REPLICATION_FACTOR and _MIN_INSYNC_REPLICAS not in configs:
-            # With Kafka's default of 1, an acknowledged record may exist only on the leader.
-            configs = {**configs, _MIN_INSYNC_REPLICAS: "2"}
-            note = " (from rf)"
         topic = NewTopic(name=name, partitions=partitions, replication_factor=replica_count, configs=configs)
         try:
+            topic = await with_safe_min_isr(admin, topic)
             created = await admin.create_topic(topic)
         except KafkaError as error:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS or not if_not_exists:
@@ -66,13 +70,14 @@ async def create(
             return
         metadata = await admin.wait_for_topic(name)
         entries = created.configs or tuple(
-            ConfigEntry(key, value, ConfigSource.TOPIC) for key, value in configs.items()
+            ConfigEntry(key, value, ConfigSource.TOPIC) for key, value in topic.configs.items()
         )
         view = view_of(metadata, entries, cluster, await try_describe_quorum(admin, OPTIONAL_TIMEOUT_MS))
         view = replace(view, is_config_complete=bool(created.configs))
         if style == "json":
             echo(as_json(topic_view.topic_json(view)))
         else:
+            note = "" if topic.configs == configs else " (from rf)"
             echo(topic_view.format_created(view, wide=style == "wide", note=note))
 
 
@@ -85,6 +90,8 @@ def _default_replication_factor(cluster: ClusterDescription) -> int:
 async def list_topics(target: Target, internal: bool, style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
+        if is_outage(await use_current_broker(admin, OPTIONAL_TIMEOUT_MS)):
+            echo(_NO_CONTROLLER, err=True)
         topics = await admin.list_topics(internal=internal)
         full, unresponsive = await _broker_problems(admin) if topics and style == "table" else ([], [])
     if style == "json":
@@ -106,7 +113,7 @@ async def _broker_problems(admin: Admin) -> tuple[list[int], list[int]]:
         if not isinstance(dirs, KafkaError):
             if any(map(is_full, dirs)):
                 full.append(node_id)
-        elif dirs.code in (ErrorCode.NETWORK_EXCEPTION, ErrorCode.REQUEST_TIMED_OUT):
+        elif dirs.code in NO_RESPONSE:
             unresponsive.append(node_id)
     return full, unresponsive
 
@@ -119,7 +126,7 @@ async def full_disks(admin: Admin) -> list[int]:
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
-        quorum = await try_describe_quorum(admin, OPTIONAL_TIMEOUT_MS)
+        quorum = await use_current_broker(admin, OPTIONAL_TIMEOUT_MS)
         cluster = await admin.describe_cluster()
         errors: list[KafkaError] = []
         topics: list[TopicMetadata] = []
@@ -131,16 +138,23 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
                     topics.append(result)
         else:
             topics = await admin.list_topics()
-        views = [view_of(topic, await configs_of(admin, topic.name), cluster, quorum) for topic in topics]
+        configs = await configs_of(admin, (topic.name for topic in topics))
+        views = []
+        for topic in topics:
+            if not isinstance(entries := configs.get(topic.name, ()), KafkaError):
+                views.append(view_of(topic, entries, cluster, quorum))
+            elif names or entries.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                errors.append(entries)
         if style != "kafka":
             # Without a controller a dead leader is never replaced, so use a short timeout.
             views = await _with_offsets(admin, views, OPTIONAL_TIMEOUT_MS if is_outage(quorum) else None)
             log_dirs = await admin.describe_log_dirs(
                 [broker.node_id for broker in cluster.brokers], timeout_ms=OPTIONAL_TIMEOUT_MS
             )
-            views = [_with_sizes(view, log_dirs) for view in views]
+            adding = {} if is_outage(quorum) else await adding_replicas(admin, topics, OPTIONAL_TIMEOUT_MS)
+            views = [_with_moves(_with_sizes(view, log_dirs), adding) for view in views]
     if is_outage(quorum):
-        echo("no active controller responds: leaders and ISRs may be out of date -> blumfeld cluster status", err=True)
+        echo(_NO_CONTROLLER, err=True)
     if style == "json":
         echo(as_json([topic_view.topic_json(view) for view in views]))
     elif style == "kafka":
@@ -342,6 +356,11 @@ def _with_sizes(view: TopicView, log_dirs: Mapping[int, list[LogDir] | KafkaErro
                 if replica is not None and node_id == partition.leader_id and not replica.is_future:
                     sizes[partition.partition] = replica.size_bytes
     return replace(view, sizes=sizes, least_free=min(free, default=None))
+
+
+def _with_moves(view: TopicView, adding: Mapping[TopicPartition, tuple[int, ...]]) -> TopicView:
+    keys = (TopicPartition(view.topic.name, number) for number in view.topic.partitions)
+    return replace(view, adding={key.partition: adding[key] for key in keys if key in adding})
 
 
 def _with_spelling_hints(error: KafkaError, keys: Collection[str]) -> Exception:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
 from client.admin.admin import ConfigSource
+from client.admin.health import effective_min_isr
 from client.cli.output import as_json, format_size, join_ids, table
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from client.reports.topics import TopicView as TopicView
@@ -88,7 +89,7 @@ def topic_json(view: TopicView) -> dict[str, Any]:
                 "start_offset": view.starts.get(partition.partition),
                 "end_offset": view.ends.get(partition.partition),
                 "size_bytes": view.sizes.get(partition.partition),
-                "state": format_state(partition, view.durability.min_insync_replicas),
+                "state": _state(view, partition),
             }
             for partition in view.topic.partitions.values()
         ],
@@ -132,10 +133,16 @@ def format_kafka_description(view: TopicView) -> str:
     return "\n".join(lines)
 
 
-def format_state(partition: PartitionMetadata, min_insync_replicas: int) -> str:
+def _state(view: TopicView, partition: PartitionMetadata) -> str:
+    if not view.is_current and partition.leader_id >= 0:
+        return "unknown: no active controller"
+    return format_state(partition, view.durability.min_insync_replicas, view.adding.get(partition.partition, ()))
+
+
+def format_state(partition: PartitionMetadata, min_insync_replicas: int, adding: Collection[int] = ()) -> str:
     """Describe a partition's health in words, or return `ok`."""
     in_sync, copies = len(partition.isr), len(partition.replicas)
-    min_insync_replicas = min(min_insync_replicas, copies)
+    min_insync_replicas = effective_min_isr(partition, min_insync_replicas, adding)
     if partition.leader_id < 0:
         return "no leader: it can be neither read nor written; see blumfeld topic elect --help"
     if in_sync < min_insync_replicas:
@@ -203,7 +210,7 @@ def _partitions(view: TopicView, *, wide: bool) -> str:
                 join_ids(partition.offline_replicas),
                 _address(view, partition),
             ]
-        row.append(format_state(partition, view.durability.min_insync_replicas))
+        row.append(_state(view, partition))
         rows.append(row)
     return table(columns, rows)
 

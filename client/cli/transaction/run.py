@@ -4,6 +4,7 @@ import sys
 from collections.abc import Sequence
 
 from client.admin.admin import Admin
+from client.admin.health import offline_coordinators_warning
 from client.admin.transactions import OPEN_STATES, TransactionDescription
 from client.cli.failures import EXIT_UNHEALTHY, fail_on_errors
 from client.cli.options import Target
@@ -14,6 +15,7 @@ from cluster.errors import KafkaError
 from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
 from cluster.printable import one_line
+from cluster.topic_names import TRANSACTION_STATE
 
 
 async def list_transactions(
@@ -22,6 +24,9 @@ async def list_transactions(
     async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         transactions = await admin.list_transactions(states=states, min_duration_ms=open_ms, pattern=pattern)
+        warning = await offline_coordinators_warning(admin, TRANSACTION_STATE)
+    if warning:
+        echo(f"warning: {warning}", err=True)
     if style == "json":
         echo(view.list_json(transactions))
     elif style == "kafka":
@@ -29,7 +34,7 @@ async def list_transactions(
             echo(one_line(each.transactional_id))
     elif transactions:
         echo(view.format_list(transactions))
-    elif states or pattern is not None or open_ms is not None:
+    elif warning or states or pattern is not None or open_ms is not None:
         echo("no such transactions", err=True)
     else:
         echo(

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from client.admin.admin import Admin
+from client.admin.health import use_current_broker
 from client.cli.failures import EXIT_LOST, EXIT_VIOLATION, CommandFailed, format_error
 from client.cli.options import Target
 from client.cli.output import as_json, count
@@ -87,12 +88,14 @@ def _text(report: Report) -> str:
     if report.latency_ms:
         latencies = "   ".join(f"{name} {value:,.1f} ms" for name, value in report.latency_ms.items())
         lines.append(f"longest stall {report.longest_stall_ms:,.0f} ms   latency {latencies}")
-    return "\n".join([*lines, *(f"  {example}" for example in report.to_json()["examples"])])
+    lines += [f"  {example}" for example in report.to_json()["examples"]]
+    return "\n".join([*lines, report.explanation] if report.explanation else lines)
 
 
 async def _delete_topic(target: Target, name: str) -> None:
     try:
         async with Admin(target.config()) as admin:
+            await use_current_broker(admin, target.timeout_ms)
             error = (await admin.delete_topics([name]))[name]
     except KafkaError as failure:
         error = failure

@@ -20,6 +20,7 @@ _STATE_STYLES: Final = {
     PartitionState.OK: "green",
     PartitionState.UNDER_REPLICATED: "yellow",
     PartitionState.UNDER_MIN_ISR: "red",
+    PartitionState.WRITES_STOPPED: "red",
     PartitionState.OFFLINE: "bold red",
 }
 _CHANGES_MAX: Final = 3

@@ -9,6 +9,7 @@ import {
   checkbox,
   empty,
   notice,
+  outageNotice,
   pager,
   partitionTable,
   pill,
@@ -88,14 +89,14 @@ export function clusterPage({ show, showStatus, guard, signal }) {
   function render() {
     const { verdict, problems, unchecked } = view.status;
     const isStale = verdict === "unreachable";
-    const summary = isStale
-      ? notice("bad", ...problems)
-      : h(
-          "p.summary",
-          { class: toneOf(verdict), role: "status" },
-          [...problems, ...unchecked.map((each) => `not checked: ${each}`)].map(format.sentence).join(" · ") ||
-            (verdict === "connecting" ? "Connecting…" : "All nodes respond, and every replica is in sync."),
-        );
+    const summary =
+      outageNotice(view.status) ||
+      h(
+        "p.summary",
+        { class: toneOf(verdict), role: "status" },
+        [...problems, ...unchecked.map((each) => `not checked: ${each}`)].map(format.sentence).join(" · ") ||
+          (verdict === "connecting" ? "Connecting…" : "All nodes respond, and every replica is in sync."),
+      );
     show(
       h("h1.hidden", "Cluster"),
       summary,
@@ -197,7 +198,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
         stat("Read back", format.number(load.read_back)),
         load.error && !load.lost
           ? stat("Lost", "unknown", "warn")
-          : stat("Lost", format.number(load.lost), load.lost ? "bad" : "good"),
+          : stat(report ? "Lost" : "Lost so far", format.number(load.lost), load.lost ? "bad" : report && "good"),
         stat("Longest stall", format.duration(load.longest_stall_ms)),
       ),
       lanes(load),
@@ -206,6 +207,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
           "p.muted",
           `Everything was read again: ${format.number(report.lost)} lost, ${format.number(report.duplicated)} duplicated, ${format.number(report.reordered)} out of order.`,
         ),
+      report?.explanation && notice("warn", report.explanation),
       violations.length > 0 && notice("bad", `guarantees were broken: ${violations.join(", ")}`),
     );
   }

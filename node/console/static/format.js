@@ -4,6 +4,9 @@ const UNKNOWN = "–";
 
 export const number = (value) => (value == null ? UNKNOWN : value.toLocaleString("en-US"));
 
+/** A sum that lacks some of its parts is a lower bound. */
+export const sum = (value, isPartial) => (isPartial && value != null ? `at least ${number(value)}` : number(value));
+
 export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
 
 export function bytes(size) {

@@ -11,6 +11,7 @@ import {
   field,
   heading,
   link,
+  notice,
   pager,
   pill,
   search,
@@ -39,14 +40,14 @@ export function groupsPage({ show, guard, signal }) {
   let filter = "";
   const refresh = poll(signal, 3000, () =>
     guard(async () => {
-      const { groups, total } = await get("groups", { filter });
+      const { groups, total, warning } = await get("groups", { filter });
       const row = (group) => [
         group.group_id,
         link("groups", group.group_id),
         pill(group.state),
         group.type || "classic",
         group.topics.join(", ") || "–",
-        format.number(group.lag),
+        format.sum(group.lag, group.is_partial),
       ];
       const onchange = (text) => {
         filter = text;
@@ -57,6 +58,7 @@ export function groupsPage({ show, guard, signal }) {
         : ["Start one with ", h("code", "blumfeld consume orders --group billing")];
       show(
         heading("Groups"),
+        warning && notice("warn", warning),
         card(
           "All groups",
           search("Filter by name", onchange),
@@ -140,8 +142,8 @@ export function groupPage({ show, guard, signal }, name) {
             h(
               "dl.stats",
               group.total_waiting == null
-                ? stat("Lag", format.number(group.total_lag))
-                : stat("Waiting", format.number(group.total_waiting)),
+                ? stat("Lag", format.sum(group.total_lag, group.is_partial))
+                : stat("Waiting", format.sum(group.total_waiting, group.is_partial)),
               isShare && stat("Delayed", format.number(group.total_delayed)),
               isShare && stat("Held", format.number(group.total_held)),
               isShare && stat("Given up", format.number(group.total_given_up)),
@@ -208,12 +210,13 @@ export function transactionsPage({ show, guard, signal }) {
   ];
   poll(signal, 2000, () =>
     guard(async () => {
-      const { transactions, total } = await get("transactions");
+      const { transactions, total, warning } = await get("transactions");
       const content = transactions.length
         ? table(["Transactional id", "State", "#Open for", "#Timeout", "Producer", "Partitions"], transactions.map(row))
         : empty("No transaction is open", "An open transaction holds back read_committed consumers until it ends.");
       show(
         heading("Transactions"),
+        warning && notice("warn", warning),
         card(
           "Open transactions",
           null,

@@ -5,7 +5,7 @@ import { clusterPage } from "./cluster.js";
 import { h, update } from "./dom.js";
 import { groupPage, groupsPage, transactionsPage } from "./groups.js";
 import { topicPage, topicsPage } from "./topics.js";
-import { card, field, notice, pill, valuesOf } from "./widgets.js";
+import { card, field, notice, outageNotice, pill, valuesOf, verdictOf } from "./widgets.js";
 
 const THEME_KEY = "blumfeld.theme";
 /** Section -> its title, its page, and the page of one of its items. */
@@ -17,6 +17,7 @@ const SECTIONS = {
 };
 
 const main = document.getElementById("page");
+const outage = h("div.failure");
 let section = "cluster";
 let status = { verdict: "connecting", bootstrap_servers: "", problems: [] };
 let current = new AbortController();
@@ -28,7 +29,7 @@ function showHeader() {
     h("a.brand", { href: "#/cluster" }, h("img", { src: "logo.svg", alt: "" }), "Blumfeld"),
     h("nav", { "aria-label": "Sections" }, Object.entries(SECTIONS).map(tab)),
     h("span.address", status.bootstrap_servers),
-    h("a.verdict", { href: "#/cluster", title: status.problems.join("\n") }, pill(status.verdict)),
+    h("a.verdict", { href: "#/cluster", title: status.problems.join("\n") }, pill(verdictOf(status))),
     h("button.theme", { onclick: toggleTheme, "aria-label": "Switch between light and dark" }, "◐"),
   );
 }
@@ -36,6 +37,14 @@ function showHeader() {
 function showStatus(latest) {
   status = { ...status, ...latest };
   showHeader();
+  showOutage();
+}
+
+/** The cluster page has its own summary. */
+function showOutage() {
+  const isShown = section !== "cluster";
+  update(outage, isShown && outageNotice(status));
+  main.classList.toggle("outdated", isShown && status.verdict === "unreachable");
 }
 
 function applyTheme(theme) {
@@ -78,7 +87,8 @@ function askForToken() {
 function pageContext(signal) {
   const failure = h("div.failure");
   const content = h("div.stack");
-  main.replaceChildren(failure, content);
+  main.replaceChildren(outage, failure, content);
+  showOutage();
   /** Run a step that loads data. If it fails, show the error and dim the content, which is now out of date. */
   async function guard(step) {
     let error;
@@ -87,7 +97,7 @@ function pageContext(signal) {
     if (error?.status === 401) return askForToken();
     if (error?.status === 0) showStatus({ verdict: "disconnected" });
     if (error && error.status == null) reportError(error);
-    update(failure, error && notice("bad", error.message));
+    update(failure, error && !status.problems.includes(error.message) && notice("bad", error.message));
     content.classList.toggle("stale", Boolean(error));
   }
   return { signal, guard, showStatus, show: (...children) => update(content, children) };

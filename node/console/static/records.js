@@ -93,6 +93,7 @@ export function recordsTab({ show, signal }, topic) {
         tools,
         form,
         error && notice("bad", error),
+        response?.warning && notice("warn", response.warning),
         isEmpty &&
           (search.scanned
             ? empty("No record matches", "Change the filters, or search from the beginning.")

@@ -17,7 +17,7 @@ const TONES = {
     "NotReady",
     "unhealthy",
   ],
-  bad: ["unreachable", "offline", "under min ISR", "down", "stopped", "disconnected"],
+  bad: ["unreachable", "offline", "under min ISR", "writes stopped", "down", "stopped", "disconnected"],
 };
 
 export const toneOf = (state) => Object.keys(TONES).find((tone) => TONES[tone].includes(state)) ?? "plain";
@@ -48,6 +48,18 @@ export function notice(tone, ...messages) {
     lines.map(([problem, ...cure]) =>
       h("p", format.sentence(problem), cure.length > 0 && h("span.cure", format.sentence(cure.join(" -> ")))),
     ),
+  );
+}
+
+/** Return the cluster's verdict in a word or two. */
+export const verdictOf = (status) =>
+  status.verdict === "unhealthy" && status.stops_writes ? "writes stopped" : status.verdict;
+
+/** Return a notice if the cluster is unreachable, has no active controller, or refuses writes. */
+export function outageNotice({ verdict, problems, advice }) {
+  if (verdict === "unreachable") return notice("bad", ...problems, "this page shows the last known state");
+  return (
+    verdict === "unhealthy" && advice && notice("bad", `${problems.map(format.sentence).join(" · ")} -> ${advice}`)
   );
 }
 

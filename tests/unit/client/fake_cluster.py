@@ -198,6 +198,8 @@ class FakeCluster:
         #: Transaction state. Broker 1 is also the transaction coordinator.
         self.transactions = FakeTransactions()
         self.auto_create = False
+        #: The configs that CreateTopics reports for a topic that does not set them.
+        self.topic_defaults = {"min.insync.replicas": "1"}
         #: Brokers that DescribeCluster reports as fenced. Metadata still lists them, as in a real cluster.
         self.fenced: set[int] = set()
         #: Milliseconds since each controller last responded, by id. The first entry is the active controller.
@@ -598,7 +600,8 @@ def answer_create_topics(broker: FakeBroker, request: topics.CreateTopicsRequest
                 result.topic_id = topic.topic_id
             result.num_partitions, result.replication_factor = count, rf
             result.configs = [
-                topics.CreatableTopicConfigs(name=name, value=value, config_source=1) for name, value in given.items()
+                topics.CreatableTopicConfigs(name=name, value=value, config_source=1 if name in given else 3)
+                for name, value in (cluster.topic_defaults | given).items()
             ]
     return topics.CreateTopicsResponse(topics=results)
 

@@ -9,9 +9,10 @@ from client.admin.cluster import ClusterDescription, LogDir
 from client.admin.health import Health
 from client.admin.quorum import QuorumDescription, Voter
 from client.network.metadata import Broker, PartitionMetadata, TopicMetadata
-from cluster.errors import ErrorCode
-from cluster.ids import ZERO_UUID, Endpoint
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import ZERO_UUID, Endpoint, TopicPartition
 from cluster.wire.messages.cluster_admin import DESCRIBE_CLUSTER, UNREGISTER_BROKER
+from cluster.wire.messages.configs import INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsResponse
 from cluster.wire.messages.log_dirs import DESCRIBE_LOG_DIRS, DescribeLogDirsResponse
 from cluster.wire.messages.quorum import DESCRIBE_QUORUM, DescribeQuorumResponse
 from tests.unit.client.cli.conftest import Run
@@ -107,12 +108,12 @@ def test_a_leader_without_its_majority_is_the_first_problem(fake: FakeCluster, r
     fake.controllers = {6: 0, 7: 5000, 8: 5000}
     code, reported = status(run)
     assert (code, reported["problems"][1:]) == (10, ["controller 7 is down", "controller 8 is down"])
-    assert reported["problems"][0].startswith("1 of 3 controllers are no majority")
+    assert reported["problems"][0].startswith("no majority, with 1 of 3 controllers up")
 
 
 def test_a_cluster_without_an_active_controller_is_unhealthy(fake: FakeCluster, run: Run) -> None:
     refusal = DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT, error_message="only 8 is there")
-    fake.script(DESCRIBE_QUORUM, lambda *_: refusal)
+    fake.script(DESCRIBE_QUORUM, *[lambda *_: refusal] * 4)
     code, reported = status(run)
     assert (code, reported["controller"]) == (10, -1)
     assert "no active controller" in reported["problems"][0]
@@ -167,3 +168,36 @@ def test_a_broker_that_runs_or_holds_replicas_is_not_unregistered_by_mistake(fak
     assert "blumfeld topic reassign orders" in run("cluster", "unregister", "3").stderr
     assert not fake.requests_of(UNREGISTER_BROKER)
     assert run("cluster", "unregister", "3", "--force").exit_code == 0
+
+
+def test_a_replica_that_is_being_added_does_not_put_its_partition_under_min_isr():
+    moving = replace(health(isr=(1,), needed=2), adding={TopicPartition("t", 0): (2,)})
+    assert (moving.problems(), moving.stops_writes) == (["1 partition under-replicated"], False)
+
+
+@pytest.mark.parametrize(("dead", "words"), [(1, "without a leader"), (2, "writes have stopped")])
+def test_without_a_controller_a_dead_broker_stops_its_partitions_whatever_the_metadata_says(dead, words):
+    found = replace(health(), quorum=KafkaError(ErrorCode.REQUEST_TIMED_OUT), unresponsive=frozenset({dead}))
+    assert words in found.problems()[1]
+    assert found.stops_writes
+    assert found.advice().startswith(f"start or reconnect node {dead}")
+
+
+def test_status_uses_a_broker_that_reaches_the_active_controller(fake, run):
+    fake.script(DESCRIBE_QUORUM, lambda *_: DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT))
+    assert run("cluster", "status").exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("key", "hint"),
+    [
+        ("min.insync.replica", "did you mean min.insync.replicas?"),
+        ("retention.ms", "log.retention.ms"),
+        ("num.partitions", ""),
+    ],
+)
+def test_config_warns_of_a_key_that_brokers_do_not_know(fake, run, key, hint):
+    fake.script(INCREMENTAL_ALTER_CONFIGS, lambda *_: IncrementalAlterConfigsResponse())
+    result = run("cluster", "config", "--set", f"{key}=2")
+    assert (result.exit_code, "warning" in result.stderr) == (0, bool(hint))
+    assert hint in result.stderr

@@ -108,7 +108,7 @@ def test_the_states_of_a_streams_group_are_explained(run: Run, orders: FakeClust
     history = (RebalanceEvent(timestamp=0, generation=3, text="member m2 joined"),)
     moving = group("Reconciling", member("m1", A, B, target=(A,)), type="streams", history=history)
     reported = format_description(moving, [], 0)
-    assert "m1 has still to give up orders/1" in reported
+    assert "m1 has not yet revoked orders/1" in reported
     assert "EPOCH" in reported
 
 
@@ -231,7 +231,7 @@ def test_the_description_explains_which_member_waits_for_which() -> None:
     moving = group("Reconciling", member("m1", A, B, target=(A,)), member("m2", target=(B,)), type="consumer")
     assert summary_sentences(moving, []) == [
         "partitions are on their way from one member to another",
-        "m1 has still to give up orders/1",
+        "m1 has not yet revoked orders/1",
         "m2 is about to get orders/1",
     ]
     idle = summary_sentences(group("Stable", member("m1", A), member("m2")), [])
@@ -240,7 +240,7 @@ def test_the_description_explains_which_member_waits_for_which() -> None:
     silent = PartitionLag(partition=A, committed=None, end=5, member=member("m1", A))
     reported = format_description(group("Stable", member("m1", A)), [silent, unread], 0)
     assert "nobody reads orders/1, where records are waiting" in reported
-    assert "nothing is committed of orders/0" in reported
+    assert "no committed offset for orders/0" in reported
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from client.cli.topic.view import format_list
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from cluster.ids import ZERO_UUID, format_uuid
 from cluster.records.record import NewRecord, build_batch
+from cluster.wire.messages.configs import DESCRIBE_CONFIGS
 from cluster.wire.messages.list_offsets import LIST_OFFSETS
 from cluster.wire.messages.topics import DELETE_RECORDS
 from tests.unit.client.cli.conftest import Run
@@ -266,3 +267,21 @@ def test_all_records_are_deleted_without_asking_for_the_end_offset(fake, run):
     assert run("topic", "delete-records", "big", "--before", "end").exit_code == 0
     assert fake.requests_of(LIST_OFFSETS) == []
     assert [request.topics[0].partitions[0].offset for request in fake.requests_of(DELETE_RECORDS)] == [-1]
+
+
+@pytest.mark.parametrize("defaults", [{"min.insync.replicas": "3"}, {"min.insync.replicas": "2"}, {}])
+def test_create_never_overrides_a_min_isr_of_the_cluster_that_is_higher_or_unknown(fake, run, defaults):
+    fake.topic_defaults = defaults
+    result = run("topic", "create", "orders")
+    assert (result.exit_code, fake.topics["orders"].configs) == (0, {})
+    assert "(from rf)" not in result.stdout
+
+
+def test_describe_reads_many_topics_in_few_and_bounded_requests(fake, run):
+    for number in range(450):
+        fake.add_topic(f"t{number:03}").configs = {"retention.ms": str(number)}
+    described = json.loads(run("topic", "describe", "--format=json").stdout)
+    assert [topic["configs"]["retention.ms"] for topic in described] == [str(number) for number in range(450)]
+    assert {topic["partitions"][0]["end_offset"] for topic in described} == {0}
+    assert [len(request.resources) for request in fake.requests_of(DESCRIBE_CONFIGS)] == [200, 200, 50]
+    assert len(fake.requests) < 50

@@ -1,5 +1,8 @@
 """Tests the verdict on a workload's writes and reads."""
 
+import pytest
+
+from client.network.metadata import Leader
 from client.verify.history import Kind, Operation
 from client.verify.report import Write, make_report
 
@@ -65,3 +68,13 @@ def test_records_that_were_read_are_lost_if_their_whole_partition_is_empty_in_th
 def test_a_stall_that_no_acknowledgement_ends_counts_until_its_write_is_given_up():
     writes = [*acknowledged(1), Write(1, 0, 0, 1.0, ended_s=26.0)]
     assert make_report(writes, stored(0), idempotent=True).longest_stall_ms == 25_000
+
+
+@pytest.mark.parametrize(("acks", "final_epoch", "is_explained"), [("1", 5, True), ("1", 4, False), ("all", 5, False)])
+def test_a_loss_is_explained_only_by_acks_1_and_a_new_leader(acks, final_epoch, is_explained):
+    writes = acknowledged(3, leader=Leader(1, 4))
+    writes[2].offset = 1
+    report = make_report(writes, stored(0, 2), idempotent=False, acks=acks, leaders={0: Leader(2, final_epoch)})
+    assert str(report.losses[0]).startswith("lost-write: record 1, partition 0, offset 1, acknowledged at 1.010 s")
+    assert (report.explanation or "").startswith("Broker 1 acknowledged 1 record with acks=1") == is_explained
+    assert bool(report.violations) != is_explained
