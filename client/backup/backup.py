@@ -7,6 +7,7 @@ import errno
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from client.admin.admin import ConfigResource, ResourceType
@@ -15,6 +16,7 @@ from client.backup.cut import Cut, take_cut
 from client.backup.folder import Folder
 from client.backup.manifest import (
     BackupError,
+    GroupOffsets,
     Manifest,
     PartitionCopy,
     only_partitions,
@@ -22,11 +24,12 @@ from client.backup.manifest import (
     user_partitions,
     user_topics,
 )
-from client.backup.partition_copier import PartitionCopier
+from client.backup.partition_copier import TOPIC_GONE, PartitionCopier
 from client.backup.progress import Progress, work_through
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.storage import FULL
+from cluster.topic_names import INTERNAL_TOPICS
 
 _CUTS_MAX: Final = 10
 #: A copy of a compacted log below this size is not replaced just because it has grown.
@@ -36,10 +39,12 @@ _Copies = dict[TopicIdPartition, PartitionCopy]
 
 
 class DeletedTopics(NamedTuple):
-    """Topics of the previous backup that the cluster no longer has, and the folder that now holds them."""
+    """What the previous backup has and the cluster no longer has, and the folder that now holds it."""
 
     topics: set[str]
     path: Path
+    #: The partitions whose log was truncated, each with the first offset that it lost.
+    truncated: Mapping[TopicPartition, int] = MappingProxyType({})
 
 
 class BackupResult(NamedTuple):
@@ -49,8 +54,14 @@ class BackupResult(NamedTuple):
     deleted: DeletedTopics | None
 
 
-async def back_up(admin: BackupAdmin, folder: Folder, progress: Progress, *, full: bool = False) -> BackupResult:
-    """With `full`, no file of the previous backup is reused. Raises BackupError, KafkaError and OSError."""
+async def back_up(
+    admin: BackupAdmin, folder: Folder, progress: Progress, *, full: bool = False, skip_offline: bool = False
+) -> BackupResult:
+    """Raises BackupError, KafkaError and OSError.
+
+    With `full`, no file of the previous backup is reused. With `skip_offline`, partitions that cannot be read are no
+    error, and are listed in the manifest.
+    """
     fingerprint, metadata = await admin.export_metadata()
     await admin.check_releases()
     with folder.for_writing() as previous:
@@ -60,10 +71,12 @@ async def back_up(admin: BackupAdmin, folder: Folder, progress: Progress, *, ful
                 f"(this one has {metadata.cluster_id}) -> choose a new folder"
             )
         try:
-            manifest = await _copy(admin, folder, progress, None if full else previous)
+            manifest = await _copy(admin, folder, progress, previous, full=full, skip_offline=skip_offline)
             if manifest.fingerprint != fingerprint:
                 raise BackupError("the bootstrap servers belong to more than one cluster -> name only one with -b")
-            deleted = None if previous is None else _keep_deleted(folder, previous, manifest)
+            deleted = None
+            if previous is not None:
+                deleted = _keep_deleted(folder, previous, manifest, await _truncated_logs(admin, previous, manifest))
             folder.commit(manifest)
         except OSError as error:
             if error.errno not in (*FULL, errno.EFBIG):
@@ -77,26 +90,58 @@ async def back_up(admin: BackupAdmin, folder: Folder, progress: Progress, *, ful
     return BackupResult(manifest, sum(file.size_bytes for file in new), deleted)
 
 
-def _keep_deleted(folder: Folder, previous: Manifest, manifest: Manifest) -> DeletedTopics | None:
-    """The folder may hold the only copy of a topic that was deleted by mistake, so a run never removes one."""
+def _keep_deleted(
+    folder: Folder, previous: Manifest, manifest: Manifest, truncated: Mapping[TopicPartition, int]
+) -> DeletedTopics | None:
+    """The folder may hold the only copy of a deleted topic or of a truncated log, so a run never removes one."""
     names = {
         name.topic
         for key, name in user_partitions(previous.metadata)
         if key not in manifest.partitions and previous.partitions[key].files
     }
-    return DeletedTopics(names, folder.keep_deleted(only_topics(previous, names))) if names else None
+    kept = names.union(name.topic for name in truncated)
+    return DeletedTopics(names, folder.keep_deleted(only_topics(previous, kept)), truncated) if kept else None
 
 
-async def _copy(admin: BackupAdmin, folder: Folder, progress: Progress, previous: Manifest | None) -> Manifest:
-    progress.begin("reading the end offsets")
-    cut = await take_cut(admin)
-    copies = await _reusable_copies(admin, folder, cut, previous)
+async def _truncated_logs(admin: BackupAdmin, previous: Manifest, manifest: Manifest) -> dict[TopicPartition, int]:
+    """Return the first lost offset of each partition whose copy was replaced and whose log has lost copied records."""
+    truncated = {}
+
+    async def check(partition: tuple[TopicIdPartition, TopicPartition]) -> None:
+        key, name = partition
+        old, new = previous.partitions[key], manifest.partitions.get(key)
+        if new is None or not old.files or old.files[-1] in new.files or new.start_offset >= old.files[-1].end_offset:
+            return
+        last = old.files[-1]
+        try:
+            diverging = (
+                await admin.fetch_batches(name, key.topic_id, last.end_offset, last.leader_epoch)
+            ).diverging_epoch
+        except KafkaError as error:
+            if error.code not in (ErrorCode.OFFSET_OUT_OF_RANGE, *TOPIC_GONE):
+                raise
+            # The log cannot be compared with the copy any more, so the copy is kept to be safe.
+            truncated[name] = min(new.end_offset, last.end_offset)
+            return
+        if diverging is not None and diverging.end_offset >= 0:
+            truncated[name] = diverging.end_offset
+
+    await work_through((each for each in user_partitions(previous.metadata) if each[1] not in manifest.skipped), check)
+    return truncated
+
+
+async def _copy(
+    admin: BackupAdmin, folder: Folder, progress: Progress, previous: Manifest | None, *, full: bool, skip_offline: bool
+) -> Manifest:
+    progress.begin("reading the groups and end offsets")
+    cut = await take_cut(admin, skip_offline=skip_offline)
+    copies = await _reusable_copies(admin, folder, cut, None if full else previous)
     for _ in range(_CUTS_MAX):
         outdated = await _copy_to(admin, folder, progress, cut, copies)
         if not outdated:
-            return _manifest(cut, copies)
-        progress.begin("reading the end offsets again")
-        cut = await take_cut(admin)
+            return _manifest(folder, cut, copies, previous)
+        progress.begin("reading the groups and end offsets again")
+        cut = await take_cut(admin, skip_offline=skip_offline)
     key, reason = next(iter(outdated.items()))
     raise BackupError(
         f"the logs changed during each of {_CUTS_MAX} attempts, last {key.topic}/{key.partition}: {reason} -> try "
@@ -122,7 +167,9 @@ async def _reusable_copies(admin: BackupAdmin, folder: Folder, cut: Cut, previou
         if previous is not None and key in previous.partitions and folder.has_files_of(previous.partitions[key]):
             copy = previous.partitions[key]
             age_ms, retention_ms = cut.taken_ms - previous.taken_ms, int(config.get("delete.retention.ms", 0))
-            if (is_compacted or copy.is_compacted) and not can_extend_compacted(copy, age_ms, retention_ms):
+            # The age of a copy that the previous run skipped is unknown.
+            is_recent = name not in previous.skipped and can_extend_compacted(copy, age_ms, retention_ms)
+            if (is_compacted or copy.is_compacted) and not is_recent:
                 copy = PartitionCopy()
         copies[key] = replace(copy, is_compacted=is_compacted)
     return copies
@@ -143,7 +190,7 @@ async def _copy_to(
     admin: BackupAdmin, folder: Folder, progress: Progress, cut: Cut, copies: _Copies
 ) -> Mapping[TopicPartition, str]:
     """Extend `copies` to the cut. Return the partitions that need a later cut, each with the reason."""
-    partitions = list(user_partitions(cut.metadata))
+    partitions = [(key, name) for key, name in user_partitions(cut.metadata) if name not in cut.skipped]
     missing = 0
     for key, name in partitions:
         # Nothing is known about the policy of a topic that was created during this run.
@@ -164,12 +211,40 @@ async def _copy_to(
     return outdated
 
 
-def _manifest(cut: Cut, copies: _Copies) -> Manifest:
-    partitions = {
-        key: replace(copies[key], first_size_bytes=copies[key].first_size_bytes or copies[key].size_bytes)
-        for key, _ in user_partitions(cut.metadata)
-    }
-    groups = only_partitions(cut.groups, cut.ends)
+def _manifest(folder: Folder, cut: Cut, copies: _Copies, previous: Manifest | None) -> Manifest:
+    """A partition that was offline keeps its previous copy."""
+    partitions, ends = {}, {}
+    for key, name in user_partitions(cut.metadata):
+        if name in cut.skipped:
+            copy = previous.partitions.get(key) if previous else None
+            partitions[key] = copy if copy is not None and folder.has_files_of(copy) else PartitionCopy()
+            ends[name] = partitions[key].end_offset
+        else:
+            copy = copies[key]
+            partitions[key] = replace(copy, first_size_bytes=copy.first_size_bytes or copy.size_bytes)
+    groups = only_partitions(cut.groups, {*cut.ends, *ends})
+    if previous is not None and any(name.topic in INTERNAL_TOPICS for name in cut.skipped):
+        lasting = {name for key, name in user_partitions(previous.metadata) if key in partitions}
+        groups = _merged(only_partitions(previous.groups, lasting), groups)
     return Manifest(
-        fingerprint=cut.fingerprint, taken_ms=cut.taken_ms, metadata=cut.metadata, partitions=partitions, groups=groups
+        fingerprint=cut.fingerprint,
+        taken_ms=cut.taken_ms,
+        metadata=cut.metadata,
+        partitions=partitions,
+        groups={name: _not_past(group, ends) for name, group in groups.items()} if ends else groups,
+        skipped=cut.skipped,
     )
+
+
+def _merged(earlier: Mapping[str, GroupOffsets], later: Mapping[str, GroupOffsets]) -> dict[str, GroupOffsets]:
+    """Return the later offsets, and the earlier ones where an offline coordinator left a gap."""
+    groups = dict(earlier)
+    for name, group in later.items():
+        groups[name] = replace(group, offsets={**earlier.get(name, group).offsets, **group.offsets})
+    return groups
+
+
+def _not_past(group: GroupOffsets, ends: Mapping[TopicPartition, int]) -> GroupOffsets:
+    """Lower the offsets that are past the end of an older copy. The group would otherwise skip new records."""
+    offsets = {key: at._replace(offset=min(at.offset, ends.get(key, at.offset))) for key, at in group.offsets.items()}
+    return replace(group, offsets=offsets)

@@ -1,17 +1,18 @@
 """The requests of backup and restore that `Admin` does not have. All methods raise KafkaError."""
 
 import asyncio
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from client.admin.admin import Admin
-from client.admin.group_offsets import group_offsets
 from client.backup.folder import CHUNK_BYTES
 from client.backup.manifest import BackupError, GroupOffsets
 from client.errors import failure
+from client.group.coordinator import find_coordinators
 from client.network.client import Cluster
 from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Deadline
-from client.offsets import OffsetAndTimestamp
+from client.offsets import READ_UNCOMMITTED, OffsetAndMetadata, OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.commands import AlterScramCredentials, UserCredential
@@ -26,7 +27,11 @@ from cluster.wire.messages.backup import (
     RestoreMetadataRequest,
 )
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+from cluster.wire.messages.offsets import OffsetFetchRequest, OffsetFetchRequestGroup
+from cluster.wire.messages.share_groups import DescribeShareGroupOffsetsRequest, ShareOffsetsQuery
 
+GROUPS_PER_PAGE: Final = 500
+_LAST_FETCH_VERSION_WITH_NAMES: Final = 9
 _READ_RETRIABLE: Final = TRANSIENT | {ErrorCode.REQUEST_TIMED_OUT}
 #: Sending a restore request twice does no harm, so an unknown outcome is retried too.
 _WRITE_RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {
@@ -34,6 +39,9 @@ _WRITE_RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {
     ErrorCode.NOT_ENOUGH_REPLICAS,
     ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
 }
+
+#: Reads some groups from their coordinator.
+_ReadGroups = Callable[[int, list[str], Deadline], Awaitable[dict[str, GroupOffsets]]]
 
 
 class BackupAdmin(Admin):
@@ -79,10 +87,10 @@ class BackupAdmin(Admin):
 
     async def hold_commits(
         self, node_ids: Collection[int], hold_id: Uuid, duration_ms: int, timeout_ms: int
-    ) -> int | None:
+    ) -> dict[int, int]:
         """Begin a hold on these brokers, or end it if `duration_ms` is 0. All are asked even if one fails.
 
-        Return the broker with the newest metadata, which has every topic that a transaction has committed in.
+        Return the offset of each broker's metadata.
         """
         deadline, offsets = self._cluster.deadline(timeout_ms), dict[int, int]()
 
@@ -95,30 +103,93 @@ class BackupAdmin(Admin):
         for result in await asyncio.gather(*map(hold, node_ids), return_exceptions=True):
             if result is not None:
                 raise result
-        return max(offsets, key=offsets.__getitem__, default=None)
+        return offsets
 
     async def offsets_at(
-        self, partitions: Iterable[TopicPartition], timestamp: int
+        self, partitions: Iterable[TopicPartition], timestamp: int, isolation_level: int = READ_UNCOMMITTED
     ) -> dict[TopicPartition, OffsetAndTimestamp]:
         """Like `list_offsets`, but raise the first error."""
         found = {}
-        for key, result in (await self.list_offsets(dict.fromkeys(partitions, timestamp))).items():
+        wanted = dict.fromkeys(partitions, timestamp)
+        for key, result in (await self.list_offsets(wanted, isolation_level=isolation_level)).items():
             if isinstance(result, KafkaError):
                 raise result
             found[key] = result
         return found
 
-    async def all_group_offsets(self) -> Mapping[str, GroupOffsets]:
-        """Return the offsets of every group that has some."""
-        is_share = {group.group_id: group.type.lower() == "share" for group in await self.list_groups()}
-        results = await self._for_each(is_share, lambda name: group_offsets(self, name, share=is_share[name]))
+    async def all_group_offsets(self, *, skip_offline: bool = False) -> Mapping[str, GroupOffsets]:
+        """Return the offsets of every group that has some.
+
+        With `skip_offline`, the partitions of a share group whose start offset is unavailable are left out.
+        """
+        listed = await self.list_groups()
+        groups = await self.offsets_of_groups([each.group_id for each in listed if each.type.lower() != "share"])
+        share_ids = [each.group_id for each in listed if each.type.lower() == "share"]
+        groups |= await self._in_pages(share_ids, partial(self._start_offsets, skip_offline))
+        return {name: group for name, group in groups.items() if group.offsets}
+
+    async def offsets_of_groups(self, group_ids: Collection[str]) -> dict[str, GroupOffsets]:
+        """Return the committed offsets of these groups, none of which is a share group."""
+        return await self._in_pages(sorted(group_ids), self._committed_offsets)
+
+    async def _in_pages(self, group_ids: Sequence[str], read: _ReadGroups) -> dict[str, GroupOffsets]:
+        """Call `read` for the groups of each coordinator, a page at a time. Each page is retried by itself."""
+
+        async def attempt(page: Sequence[str], deadline: Deadline) -> dict[str, GroupOffsets]:
+            by_coordinator: dict[int, list[str]] = {}
+            for name, coordinator in (await find_coordinators(self._cluster, page, deadline)).items():
+                if isinstance(coordinator, KafkaError):
+                    raise coordinator
+                by_coordinator.setdefault(coordinator, []).append(name)
+            found: dict[str, GroupOffsets] = {}
+            calls = (read(node_id, names, deadline) for node_id, names in by_coordinator.items())
+            for result in await asyncio.gather(*calls, return_exceptions=True):
+                if isinstance(result, BaseException):
+                    raise result
+                found |= result
+            return found
+
+        groups: dict[str, GroupOffsets] = {}
+        for start in range(0, len(group_ids), GROUPS_PER_PAGE):
+            page, deadline = group_ids[start : start + GROUPS_PER_PAGE], self._cluster.deadline()
+            groups |= await self._retrying(partial(attempt, page, deadline), deadline)
+        return groups
+
+    async def _committed_offsets(self, node_id: int, names: list[str], deadline: Deadline) -> dict[str, GroupOffsets]:
+        request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=name, topics=None) for name in names])
+        connection = await self._cluster.connection(node_id)
+        response = await connection.call(
+            request, timeout_ms=self._request_timeout_ms(deadline), version_max=_LAST_FETCH_VERSION_WITH_NAMES
+        )
         groups = {}
-        for name, offsets in results.items():
-            if isinstance(offsets, KafkaError):
-                if offsets.code is not ErrorCode.GROUP_ID_NOT_FOUND:
-                    raise offsets
-            elif offsets:
-                groups[name] = GroupOffsets(is_share=is_share[name], offsets=offsets)
+        for group in response.groups:
+            _check_group(group.error_code, group.group_id)
+            offsets = {}
+            for topic in group.topics:
+                for item in topic.partitions:
+                    _check_group(item.error_code, group.group_id)
+                    if item.committed_offset >= 0:
+                        committed = OffsetAndMetadata(item.committed_offset, item.metadata or "")
+                        offsets[TopicPartition(topic.name, item.partition_index)] = committed
+            groups[group.group_id] = GroupOffsets(is_share=False, offsets=offsets)
+        return groups
+
+    async def _start_offsets(
+        self, skip_offline: bool, node_id: int, names: list[str], deadline: Deadline
+    ) -> dict[str, GroupOffsets]:
+        request = DescribeShareGroupOffsetsRequest(groups=[ShareOffsetsQuery(group_id=name) for name in names])
+        groups = {}
+        for group in (await self._call(node_id, request, deadline)).groups:
+            _check_group(group.error_code, group.group_id)
+            offsets = {}
+            for topic in group.topics:
+                for item in topic.partitions:
+                    if item.error_code in _READ_RETRIABLE and not skip_offline:
+                        raise failure(item.error_code, group.group_id)
+                    if item.start_offset >= 0 and not item.error_code:
+                        key = TopicPartition(topic.topic_name, item.partition_index)
+                        offsets[key] = OffsetAndMetadata(item.start_offset)
+            groups[group.group_id] = GroupOffsets(is_share=True, offsets=offsets)
         return groups
 
     async def fetch_batches(self, key: TopicPartition, topic_id: Uuid, offset: int, last_epoch: int) -> PartitionData:
@@ -180,3 +251,9 @@ class BackupAdmin(Admin):
                 raise failure(response.error_code, f"{key.topic}/{key.partition}", response.error_message)
 
         await self._cluster.retrying(attempt, deadline, _WRITE_RETRIABLE)
+
+
+def _check_group(code: int, group_id: str) -> None:
+    """Raise a coordinator's error, unless the group was deleted after it was listed."""
+    if code not in (ErrorCode.NONE, ErrorCode.GROUP_ID_NOT_FOUND):
+        raise failure(code, group_id)

@@ -2,13 +2,14 @@
 
     FOLDER/manifest         see `manifest`
     FOLDER/batches/*.log    record batches in Kafka's format
-    FOLDER/deleted/TIME/    a folder like this one, with the topics that were deleted after the run at TIME
+    FOLDER/deleted/TIME/    a folder like this one, with the topics that were deleted or truncated after the run at TIME
 
 A run adds batch files, syncs them, replaces the manifest, and only then removes the files that it no longer names. The
 manifest therefore always describes a complete backup.
 """
 
 import asyncio
+import errno
 import fcntl
 import hashlib
 import os
@@ -71,7 +72,7 @@ class BatchWriter:
         """Sync and close the file."""
         with self._file:
             self._file.flush()
-            await asyncio.to_thread(os.fsync, self._file.fileno())
+            await asyncio.to_thread(_sync, self._file.fileno())
         return BatchFile(
             name=self._name,
             size_bytes=self.size_bytes,
@@ -164,7 +165,7 @@ class Folder:
         with _create(self.path / _NEW_MANIFEST) as file:
             file.write(render_manifest(manifest))
             file.flush()
-            os.fsync(file.fileno())
+            _sync(file.fileno())
         (self.path / _NEW_MANIFEST).replace(self.path / _MANIFEST)
         self._remove_unused(manifest)
 
@@ -262,7 +263,7 @@ def _link_or_copy(source: Path, target: Path) -> None:
         with source.open("rb") as original, _create(target) as copy:
             shutil.copyfileobj(original, copy)
             copy.flush()
-            os.fsync(copy.fileno())
+            _sync(copy.fileno())
 
 
 def _make_directory(path: Path) -> None:
@@ -280,6 +281,21 @@ def _create(path: Path) -> BinaryIO:
 def _sync_directory(path: Path) -> None:
     descriptor = os.open(path, os.O_RDONLY)
     try:
-        os.fsync(descriptor)
+        _sync(descriptor)
     finally:
         os.close(descriptor)
+
+
+def _sync(descriptor: int) -> None:
+    """Make a file or directory durable. On macOS, fsync leaves the data in the drive's cache."""
+    full_sync: int | None = getattr(fcntl, "F_FULLFSYNC", None)
+    if full_sync is not None:
+        try:
+            fcntl.fcntl(descriptor, full_sync)
+        except OSError as error:
+            # Network file systems may not support it.
+            if error.errno not in (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY):
+                raise
+        else:
+            return
+    os.fsync(descriptor)

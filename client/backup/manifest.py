@@ -23,6 +23,8 @@ from cluster.topic_names import INTERNAL_TOPICS
 T = TypeVar("T")
 
 FORMAT: Final = 1
+#: The format of a backup that lacks partitions. Release 0.3 refuses it, because it would call it complete.
+PARTIAL_FORMAT: Final = 2
 MAGIC: Final = b"blumfeld-backup "
 BATCH_FILE_NAME: Final = re.compile(r"[0-9a-f]{24}\.log")
 _FIRST_LINE: Final = re.compile(MAGIC + rb"([0-9]{1,9}) ([0-9a-f]{64})\n")
@@ -79,6 +81,8 @@ class Manifest:
     #: One entry for each of `user_partitions(metadata)`.
     partitions: Mapping[TopicIdPartition, PartitionCopy]
     groups: Mapping[str, GroupOffsets]
+    #: The partitions that were offline, also of internal topics. Their records or groups are those of an earlier run.
+    skipped: frozenset[TopicPartition] = frozenset()
 
     @property
     def size_bytes(self) -> int:
@@ -115,6 +119,7 @@ def only_topics(manifest: Manifest, names: Collection[str]) -> Manifest:
         metadata=metadata,
         partitions={key: manifest.partitions[key] for key in partitions},
         groups=only_partitions(manifest.groups, set(partitions.values())),
+        skipped=frozenset(key for key in manifest.skipped if key.topic in names or key.topic in INTERNAL_TOPICS),
     )
 
 
@@ -144,9 +149,15 @@ def render_manifest(manifest: Manifest) -> bytes:
             }
             for group_id, group in manifest.groups.items()
         ],
+        "skipped": sorted(manifest.skipped),
     }
     body = json.dumps(content).encode() + b"\n"
-    return b"%s%d %s\n%s" % (MAGIC, FORMAT, hashlib.sha256(body).hexdigest().encode(), body)
+    return b"%s%d %s\n%s" % (
+        MAGIC,
+        PARTIAL_FORMAT if manifest.skipped else FORMAT,
+        hashlib.sha256(body).hexdigest().encode(),
+        body,
+    )
 
 
 def parse_manifest(file: BufferedIOBase) -> Manifest:
@@ -154,8 +165,8 @@ def parse_manifest(file: BufferedIOBase) -> Manifest:
     first_line = _FIRST_LINE.match(file.readline(_FIRST_LINE_BYTES_MAX))
     if first_line is None:
         raise ValueError("it does not begin like a manifest")
-    if int(first_line[1]) != FORMAT:
-        raise ValueError(f"it has format {int(first_line[1])}, and this release reads format {FORMAT}")
+    if int(first_line[1]) not in (FORMAT, PARTIAL_FORMAT):
+        raise ValueError(f"it has format {int(first_line[1])}, and this release reads up to format {PARTIAL_FORMAT}")
     digest = hashlib.sha256()
     while part := file.read(2**16):
         digest.update(part)
@@ -181,6 +192,9 @@ def _manifest(content: Any) -> Manifest:
             for item in content["partitions"]
         },
         groups={_typed(item["group_id"], str): _group(item) for item in content["groups"]},
+        skipped=frozenset(
+            TopicPartition(_typed(topic, str), _typed(number, int)) for topic, number in content.get("skipped", ())
+        ),
     )
 
 

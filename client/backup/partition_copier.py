@@ -16,7 +16,7 @@ from cluster.seams import Buffer
 
 #: A file is closed once it has this size. Deleted records leave the backup with their file.
 FILE_BYTES: Final = 128 * 2**20
-_TOPIC_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+TOPIC_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
 class _LogChanged(Exception):
@@ -66,7 +66,7 @@ class PartitionCopier:
             self.outdated = "its log was truncated"
             self._discard()
         except KafkaError as error:
-            if error.code not in _TOPIC_GONE:
+            if error.code not in TOPIC_GONE:
                 raise
             self.outdated = "its topic was deleted"
             self._discard()

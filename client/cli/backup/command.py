@@ -10,14 +10,16 @@ from client.cli.options import HELP_OPTIONS, Target, parse_assignments, target_o
 @click.command(context_settings=HELP_OPTIONS)
 @click.argument("folder", type=click.Path(path_type=Path, file_okay=False))
 @click.option("--full", is_flag=True, help="Copy everything again, which replaces damaged files.")
+@click.option("--skip-offline", is_flag=True, help="Save the other partitions if some have no leader.  [default: fail]")
 @click.option("--check", is_flag=True, help="Only read and verify the backup in FOLDER; no cluster is needed.")
 @target_options
-def backup(folder: Path, full: bool, check: bool, target: Target) -> None:
+def backup(folder: Path, full: bool, check: bool, target: Target, skip_offline: bool = False) -> None:
     """Copy a running cluster into FOLDER: topics, records, configs, group offsets, users, ACLs and quotas.
 
-    Another run copies only what is new. It drops deleted records, and moves deleted topics to FOLDER/deleted. The
-    previous backup stays usable until the new one is complete. Commits of transactions wait for a moment, while the end
-    offsets are read. FOLDER holds all records and the users' credentials, unencrypted; only you can read its files.
+    Another run copies only what is new. It drops deleted records, and keeps deleted topics and truncated logs in
+    FOLDER/deleted. The previous backup stays usable until the new one is complete. Commits of transactions wait for a
+    moment, while the end offsets are read. FOLDER holds all records and the users' credentials, unencrypted; only you
+    can read its files.
 
     \b
       blumfeld backup /mnt/backups/prod -b kafka-1:9092
@@ -28,7 +30,7 @@ def backup(folder: Path, full: bool, check: bool, target: Target) -> None:
 
     if full and check:
         raise click.UsageError("--full and --check cannot be combined")
-    failures.run(run.check(folder) if check else run.backup(target, folder, full=full))
+    failures.run(run.check(folder) if check else run.backup(target, folder, full=full, skip_offline=skip_offline))
 
 
 @click.command(context_settings=HELP_OPTIONS)

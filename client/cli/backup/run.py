@@ -12,10 +12,11 @@ from typing import Final
 from rich import progress as bars
 from rich.console import Console
 
+from client.admin.health import use_current_broker
 from client.backup.backup import back_up
 from client.backup.calls import BackupAdmin
 from client.backup.folder import Folder
-from client.backup.manifest import BackupError, Manifest, user_topics
+from client.backup.manifest import BackupError, Manifest, user_partitions, user_topics
 from client.backup.progress import Progress
 from client.backup.restore import Restore, RestoreOptions, some_of
 from client.backup.survey import survey_backup
@@ -23,24 +24,48 @@ from client.cli.failures import CommandFailed
 from client.cli.options import Target
 from client.cli.output import count, format_size
 from client.cli.terminal import echo
+from cluster.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 #: Unless --timeout is given, each step may take this long, which outlasts a failover or a restart.
 _STEP_TIMEOUT_MS: Final = 60_000
 _BAR_INTERVAL_S: Final = 0.2
 #: Without a terminal, progress is printed this often.
 _LINE_INTERVAL_S: Final = 5
+#: What offline partitions of each internal topic mean for a backup.
+_WITHOUT_COORDINATORS: Final = {
+    CONSUMER_OFFSETS: "some groups are missing or have the offsets of an earlier run",
+    SHARE_GROUP_STATE: "some start offsets of share groups are missing or those of an earlier run",
+    TRANSACTION_STATE: "a transaction may be committed in only some of its partitions",
+}
 
 
-async def backup(target: Target, path: Path, *, full: bool) -> None:
+async def backup(target: Target, path: Path, *, full: bool, skip_offline: bool = False) -> None:
     folder = Folder(path)
     async with _connected(target) as admin, _reporting() as progress:
-        manifest, copied_bytes, deleted = await back_up(admin, folder, progress, full=full)
+        await use_current_broker(admin, target.timeout_ms)
+        manifest, copied_bytes, deleted = await back_up(admin, folder, progress, full=full, skip_offline=skip_offline)
     echo(f"backed up {_describe(manifest)}")
     echo(f"copied {format_size(copied_bytes)} into {path}; it holds credentials and records, so keep it private")
-    if deleted is not None:
+    _echo_skipped(manifest)
+    if deleted is not None and deleted.topics:
         echo(f"the cluster has deleted {some_of(deleted.topics)}; the last copy is now the backup in {deleted.path}")
+    if deleted is not None and deleted.truncated:
+        logs = some_of({f"{key.topic}/{key.partition} from offset {at}" for key, at in deleted.truncated.items()})
+        echo(f"the cluster has lost the records of {logs}; their last copy is now the backup in {deleted.path}")
     if any(folder.deleted.glob("*")):
-        echo(f"{folder.deleted} keeps the records of deleted topics until you remove it")
+        echo(f"{folder.deleted} keeps the records of deleted topics and truncated logs until you remove it")
+
+
+def _echo_skipped(manifest: Manifest) -> None:
+    """Name what a backup lacks because partitions were offline."""
+    for key, name in user_partitions(manifest.metadata):
+        if name in manifest.skipped:
+            copy = manifest.partitions[key]
+            lack = f"the records from offset {copy.end_offset} on" if copy.files else "all its records"
+            echo(f"incomplete: {name.topic}/{name.partition} was offline, so the backup lacks {lack}")
+    for topic, consequence in _WITHOUT_COORDINATORS.items():
+        if offline := sum(name.topic == topic for name in manifest.skipped):
+            echo(f"incomplete: {topic} had {count(offline, 'offline partition')}, so {consequence}")
 
 
 async def check(path: Path) -> None:
@@ -48,7 +73,8 @@ async def check(path: Path) -> None:
     async with _reporting() as progress:
         with folder.for_reading() as manifest:
             await survey_backup(folder, manifest, progress)
-    echo(f"{path} is a complete and undamaged backup of {_describe(manifest)}")
+    echo(f"{path} is {'an' if manifest.skipped else 'a complete and'} undamaged backup of {_describe(manifest)}")
+    _echo_skipped(manifest)
 
 
 async def restore(target: Target, path: Path, options: RestoreOptions, *, dry_run: bool) -> None:
@@ -64,6 +90,7 @@ async def restore(target: Target, path: Path, options: RestoreOptions, *, dry_ru
                 echo("the restore is incomplete: discard this cluster, and restore into a new one", err=True)
                 raise
     echo(f"{'would restore' if dry_run else 'restored'} {_describe(manifest)}")
+    _echo_skipped(manifest)
     for note in work.notes:
         echo(note)
 

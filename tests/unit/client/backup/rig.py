@@ -102,7 +102,9 @@ class Rig(BackupAdmin):
     async def describe_configs(self, resources, names):
         return {key: [ConfigEntry(*item, ConfigSource.TOPIC) for item in self.config.items()] for key in resources}
 
-    async def list_offsets(self, wanted):
+    async def list_offsets(self, wanted, **options):
+        if not wanted:
+            return {}
         log = self.partition.log
         found = log.latest_offset(log.log_end_offset) if wanted[KEY] == LATEST else log.earliest_offset()
         return {KEY: OffsetAndTimestamp(found.offset, -1, found.leader_epoch)}

@@ -1,25 +1,26 @@
 """A restored log equals the original, whatever happened to that between the runs and during them."""
 
 import asyncio
+import fcntl
 import os
 import random
 import resource
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from client.backup import calls, cut, folder, partition_copier
 from client.backup.backup import can_extend_compacted
 from client.backup.manifest import BackupError, BatchFile, PartitionCopy
-from client.offsets import LATEST
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import Uuid
+from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import HEADER_SIZE, parse_header, stamp
 from cluster.records.compression import CompressionType
 from cluster.records.record import ControlType, EndTxnMarker, assemble, build_end_txn_marker
 from cluster.topic_names import CONSUMER_OFFSETS
 from tests.unit.broker.api.rig import partition_image
-from tests.unit.client.backup.rig import KEY, Rig, batch_at
+from tests.unit.client.backup.rig import Rig, batch_at
 
 
 @pytest.fixture(autouse=True)
@@ -143,6 +144,34 @@ def test_a_log_that_was_truncated_and_written_again_is_copied_again(tmp_path, en
     source.set_log(*numbered(0, 5), *numbered(5, end, epoch=1))
     source.back_up()
     assert source.restored().visible() == source.visible()
+
+
+@pytest.mark.parametrize("full", [False, True])
+@pytest.mark.parametrize("end", [5, 8, 10, 14])
+def test_the_records_that_a_truncated_log_has_lost_are_kept(tmp_path, end, full):
+    source = Rig(tmp_path, *numbered(0, 10))
+    source.back_up()
+    before = source.visible()
+    source.set_log(*numbered(0, 5), *numbered(5, end, epoch=1))
+    deleted = source.back_up(full=full).deleted
+    assert (deleted.topics, deleted.truncated) == (set(), {TopicPartition("t", 0): 5})
+    assert source.restored(deleted.path).visible() == before
+
+
+def test_a_log_that_only_grew_under_a_new_leader_is_not_kept_twice(tmp_path):
+    source = Rig(tmp_path, *numbered(0, 10))
+    source.back_up()
+    source.set_log(*numbered(0, 10), *numbered(10, 12, epoch=1))
+    assert source.back_up(full=True).deleted is None
+
+
+def test_on_macos_files_and_directories_are_flushed_to_the_drive(tmp_path, monkeypatch):
+    source, flushed = Rig(tmp_path, *numbered(0, 2)), set()
+    monkeypatch.setattr(fcntl, "F_FULLFSYNC", 51, raising=False)
+    monkeypatch.setattr(fcntl, "fcntl", lambda descriptor, _: flushed.add(os.fstat(descriptor).st_ino))
+    source.back_up()
+    folder = tmp_path / "backup"
+    assert {path.stat().st_ino for path in (folder, *folder.rglob("*"))} <= flushed
 
 
 def test_a_key_is_not_lost_if_compaction_replaces_it_by_a_record_after_the_cut(tmp_path):
@@ -272,8 +301,9 @@ def test_no_cut_is_taken_while_the_offsets_of_some_groups_have_no_coordinator(tm
     source = Rig(tmp_path)
     source.other_topics = {CONSUMER_OFFSETS: [partition_image(-1)]}
     source.set_log()
+    source.cluster.config = replace(source.cluster.config, default_api_timeout_ms=1)
     with pytest.raises(KafkaError, match=CONSUMER_OFFSETS):
-        asyncio.run(cut._read_during_hold(source, [1], 1000))
+        asyncio.run(cut.take_cut(source))
 
 
 def test_the_metadata_of_a_cut_is_not_that_of_a_broker_that_lags(tmp_path):
@@ -281,10 +311,12 @@ def test_the_metadata_of_a_cut_is_not_that_of_a_broker_that_lags(tmp_path):
 
     class TwoBrokers(Rig):
         async def _call(self, node_id, request, deadline):
-            return await (lagging if node_id == 1 else self).call(request)
+            return await (self if node_id == 2 else lagging).call(request)
+
+        async def describe_cluster(self):
+            return SimpleNamespace(brokers=[SimpleNamespace(node_id=1), SimpleNamespace(node_id=2)])
 
     lagging, source = Rig(tmp_path), TwoBrokers(tmp_path)
     lagging.broker.controller.image = replace(lagging.broker.controller.image, topics={}, topic_ids={}, offset=-1)
     source.broker.controller.image = replace(source.broker.controller.image, offset=7)
-    source.list_offsets = lambda wanted: Rig.list_offsets(source, {KEY: LATEST})
-    assert "t" in asyncio.run(cut._read_during_hold(source, [1, 2], 1000)).metadata.topic_ids
+    assert "t" in asyncio.run(cut.take_cut(source)).metadata.topic_ids

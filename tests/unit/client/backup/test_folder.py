@@ -103,8 +103,8 @@ def test_a_malformed_manifest_with_a_right_checksum_causes_nothing_but_a_refusal
 def test_a_manifest_survives_a_round_trip_and_a_later_format_is_named(path):
     data = (path / "manifest").read_bytes()
     assert render_manifest(parse_manifest(BytesIO(data))) == data
-    with pytest.raises(ValueError, match="format 2"):
-        parse_manifest(BytesIO(data.replace(b"backup 1", b"backup 2")))
+    with pytest.raises(ValueError, match="format 3"):
+        parse_manifest(BytesIO(data.replace(b"backup 1", b"backup 3")))
 
 
 def test_a_folder_in_use_or_with_other_files_is_refused(path, tmp_path):
