@@ -19,8 +19,9 @@ from cluster.steps import Budget, Steps
 from cluster.value_class import value_class
 
 #: The next slice starts when the previous one has its response, or after this time. Otherwise the timeouts of all
-#: slices would add up while the controller or a follower is away.
-PATIENCE_MS: Final = 500
+#: slices would add up while the controller or a follower is away. It exceeds the controller's wait for the brokers to
+#: apply a command, so that slow brokers slow the slices down.
+PATIENCE_MS: Final = 1500
 #: The fields that identify a topic or a group in a response.
 _IDENTIFIERS: Final = ("name", "topic", "topic_name", "topic_id", "group_id", "producer_id")
 
