@@ -296,15 +296,16 @@ async def try_describe_quorum(admin: Admin, timeout_ms: int) -> QuorumDescriptio
 
 
 async def use_current_broker(admin: Admin, timeout_ms: int) -> QuorumDescription | KafkaError:
-    """Describe the quorum. If the broker that is asked reaches no active controller, switch to one that does.
-
-    Raises KafkaError if no broker is reachable.
-    """
+    """Describe the quorum. If the broker that is asked reaches no active controller, switch to one that does."""
     quorum = await try_describe_quorum(admin, min(timeout_ms, _QUORUM_TIMEOUT_MS))
     if not is_outage(quorum):
         return quorum
-    brokers = (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers
-    return await admin.prefer_current_broker((each.endpoint for each in brokers), timeout_ms=timeout_ms)
+    try:
+        brokers = (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers
+        return await admin.prefer_current_broker((each.endpoint for each in brokers), timeout_ms=timeout_ms)
+    except KafkaError:
+        # The caller's own requests have a longer timeout, and may still succeed.
+        return quorum
 
 
 async def min_insync_replicas(admin: Admin, topics: Sequence[TopicMetadata], timeout_ms: int) -> dict[str, int]:
