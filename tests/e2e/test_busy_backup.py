@@ -29,7 +29,8 @@ class InterruptedAdmin(BackupAdmin):
 
     async def work(self):
         written = await self.plain.send_and_wait(PLAIN.topic, b"x")
-        await self.alter_group_offsets("follower", {PLAIN: OffsetAndMetadata(written.offset + 1)})
+        for group in ("follower", "copier"):
+            await self.alter_group_offsets(group, {PLAIN: OffsetAndMetadata(written.offset + 1)})
         if self.is_held:
             return
         if self.is_open:
@@ -37,7 +38,7 @@ class InterruptedAdmin(BackupAdmin):
             self.commits += 1
         await self.transactional.begin()
         await self.transactional.send_and_wait(OUTPUT.topic, b"x")
-        await self.transactional.send_offsets({PLAIN: OffsetAndMetadata(0, str(self.commits + 1))}, Identity("copier"))
+        await self.transactional.send_offsets({OUTPUT: OffsetAndMetadata(0, str(self.commits + 1))}, Identity("copier"))
         self.is_open = True
 
     async def offsets_at(self, *arguments):
@@ -78,8 +79,8 @@ def test_a_cut_has_all_pages_of_groups_and_is_consistent_whatever_happens_betwee
     admin, cut = asyncio.run(main())
     offsets = {name: group.offsets[PLAIN] for name, group in cut.groups.items()}
     assert [offsets[f"idle-{number}"].metadata for number in range(20)] == [str(number) for number in range(20)]
-    assert 0 < offsets["follower"].offset <= cut.ends[PLAIN].offset
-    assert offsets["copier"].metadata == str(admin.commits_before_hold)
+    assert 0 < offsets["follower"].offset <= offsets["copier"].offset <= cut.ends[PLAIN].offset
+    assert cut.groups["copier"].offsets[OUTPUT].metadata == str(admin.commits_before_hold)
     assert admin.reads_during_hold == 1
 
 
