@@ -1,12 +1,13 @@
-"""Compares the Python clients on one cluster with the same workload: Blumfeld's, aiokafka and kafka-python.
+"""Compares Python clients on one cluster: Blumfeld's, on asyncio and blocking, confluent-kafka, aiokafka, kafka-python.
 
     python bench/clients.py                                 start a node of this checkout, measure, stop it
     python bench/clients.py --bootstrap 127.0.0.1:9092      measure on a running cluster
 
 The clients run one after another, each in its own process. Records have no key and are spread round-robin over the
 partitions, with acks=all, idempotence, batches of 128 KiB and a linger of 5 ms. Consumers read records written by
-librdkafka from the beginning, without a group. Connecting is included in the time, because some clients connect when
-they are created and others on the first read. Each figure is the median of the runs.
+librdkafka from the beginning, without a group: many in each call (consume), or one (iterate). Connecting is included
+in their time, because some clients connect when they are created and others on the first read.
+Each figure is the median of the runs.
 """
 
 import argparse
@@ -17,6 +18,8 @@ import time
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
+from itertools import chain, islice
 from statistics import median
 
 import load
@@ -28,7 +31,6 @@ PORT = 22410
 PARTITIONS = 3
 BATCH_SIZE = 128 * 1024
 LINGER_MS = 5
-CLIENTS = ("blumfeld", "aiokafka", "kafka-python")
 
 
 def produce_blumfeld(bootstrap: str, topic: str, count: int, size: int) -> float:
@@ -47,6 +49,37 @@ def produce_blumfeld(bootstrap: str, topic: str, count: int, size: int) -> float
             return time.perf_counter() - started
 
     return asyncio.run(run())
+
+
+def produce_blocking(bootstrap: str, topic: str, count: int, size: int) -> float:
+    from client.sync import Producer
+
+    with Producer(bootstrap_servers=bootstrap, batch_size=BATCH_SIZE, linger_ms=LINGER_MS) as producer:
+        value = bytes(size)
+        producer.send_and_wait(topic, value, partition=0)
+        started = time.perf_counter()
+        for number in range(count):
+            producer.send(topic, value, partition=number % PARTITIONS)
+        producer.flush()
+        assert producer.counters.acknowledged == count + 1, producer.counters
+        return time.perf_counter() - started
+
+
+def produce_confluent(bootstrap: str, topic: str, count: int, size: int) -> float:
+    import confluent_kafka
+
+    settings = {"enable.idempotence": True, "batch.size": BATCH_SIZE, "linger.ms": LINGER_MS}
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": bootstrap, "queue.buffering.max.messages": count, **settings}
+    )
+    value = bytes(size)
+    producer.produce(topic, value, partition=0)
+    producer.flush()
+    started = time.perf_counter()
+    for number in range(count):
+        producer.produce(topic, value, partition=number % PARTITIONS)
+    assert not producer.flush(60)
+    return time.perf_counter() - started
 
 
 def produce_aiokafka(bootstrap: str, topic: str, count: int, size: int) -> float:
@@ -135,31 +168,103 @@ def consume_aiokafka(bootstrap: str, topic: str, count: int, size: int) -> float
     return asyncio.run(run())
 
 
-def consume_kafka_python(bootstrap: str, topic: str, count: int, size: int) -> float:
+def consume_kafka_python(bootstrap: str, topic: str, count: int, size: int, *, iterates: bool = False) -> float:
     import kafka
 
     started = time.perf_counter()
     consumer = kafka.KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest", enable_auto_commit=False)
     consumer.assign([kafka.TopicPartition(topic, number) for number in range(PARTITIONS)])
-    seen = size_bytes = 0
-    while seen < count:
-        for records in consumer.poll(timeout_ms=1000, max_records=5000).values():
-            for record in records:
-                seen += 1
-                size_bytes += len(record.value)
-    assert size_bytes >= count * size
+    polls = iter(lambda: consumer.poll(timeout_ms=1000, max_records=5000).values(), None)
+    records = consumer if iterates else chain.from_iterable(chain.from_iterable(polls))
+    assert sum(len(record.value) for record in islice(records, count)) >= count * size
     seconds = time.perf_counter() - started
     consumer.close()
     return seconds
 
 
+def consume_blocking(bootstrap: str, topic: str, count: int, size: int, *, iterates: bool = False) -> float:
+    from client import TopicPartition
+    from client.sync import Consumer
+
+    started = time.perf_counter()
+    with Consumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest", max_poll_records=5000) as consumer:
+        consumer.assign([TopicPartition(topic, number) for number in range(PARTITIONS)])
+        records = consumer if iterates else chain.from_iterable(iter(lambda: consumer.poll(1000), None))
+        assert sum(len(record.value or b"") for record in islice(records, count)) >= count * size
+        return time.perf_counter() - started
+
+
+def consume_confluent(bootstrap: str, topic: str, count: int, size: int, *, iterates: bool = False) -> float:
+    import confluent_kafka
+
+    started = time.perf_counter()
+    # Its default of a second would make it pause whenever its queue has been full.
+    settings = {"bootstrap.servers": bootstrap, "fetch.queue.backoff.ms": 10}
+    consumer = confluent_kafka.Consumer({**settings, "group.id": "unused", "enable.auto.commit": False})
+    consumer.assign([confluent_kafka.TopicPartition(topic, number, 0) for number in range(PARTITIONS)])
+    if iterates:
+        records = iter(consumer.poll, None)
+    else:
+        records = chain.from_iterable(consumer.consume(min(5000, count - at)) for at in range(0, count, 5000))
+    assert sum(len(record.value()) for record in islice(records, count)) >= count * size
+    seconds = time.perf_counter() - started
+    consumer.close()
+    return seconds
+
+
+def iterate_blumfeld(bootstrap: str, topic: str, count: int, size: int) -> float:
+    from client import Consumer, TopicPartition
+
+    async def run() -> float:
+        started = time.perf_counter()
+        async with Consumer(
+            bootstrap_servers=bootstrap, auto_offset_reset="earliest", max_poll_records=5000
+        ) as consumer:
+            consumer.assign([TopicPartition(topic, number) for number in range(PARTITIONS)])
+            size_bytes = 0
+            for _ in range(count):
+                size_bytes += len((await anext(consumer)).value or b"")
+            assert size_bytes >= count * size
+            return time.perf_counter() - started
+
+    return asyncio.run(run())
+
+
+def iterate_aiokafka(bootstrap: str, topic: str, count: int, size: int) -> float:
+    import aiokafka
+
+    async def run() -> float:
+        started = time.perf_counter()
+        consumer = aiokafka.AIOKafkaConsumer(
+            bootstrap_servers=bootstrap, auto_offset_reset="earliest", enable_auto_commit=False
+        )
+        async with consumer:
+            consumer.assign([aiokafka.TopicPartition(topic, number) for number in range(PARTITIONS)])
+            size_bytes = 0
+            for _ in range(count):
+                size_bytes += len((await anext(consumer)).value)
+            assert size_bytes >= count * size
+            return time.perf_counter() - started
+
+    return asyncio.run(run())
+
+
 WORK: dict[str, Callable[[str, str, int, int], float]] = {
     "produce blumfeld": produce_blumfeld,
+    "produce blumfeld.sync": produce_blocking,
+    "produce confluent-kafka": produce_confluent,
     "produce aiokafka": produce_aiokafka,
     "produce kafka-python": produce_kafka_python,
     "consume blumfeld": consume_blumfeld,
+    "consume blumfeld.sync": consume_blocking,
+    "consume confluent-kafka": consume_confluent,
     "consume aiokafka": consume_aiokafka,
     "consume kafka-python": consume_kafka_python,
+    "iterate blumfeld": iterate_blumfeld,
+    "iterate blumfeld.sync": partial(consume_blocking, iterates=True),
+    "iterate confluent-kafka": partial(consume_confluent, iterates=True),
+    "iterate aiokafka": iterate_aiokafka,
+    "iterate kafka-python": partial(consume_kafka_python, iterates=True),
 }
 
 
@@ -186,19 +291,19 @@ def measure(bootstrap: str, work: str, topic: str, count: int, size: int) -> tup
 
 def compare(bootstrap: str, count: int, size: int, runs: int) -> None:
     print(f"{count:,} records of {size} bytes, {PARTITIONS} partitions, medians of {runs}")
-    print(f"  {'':<23} {'records/s':>12} {'client us/record':>18}")
-    for action in ("produce", "consume"):
-        taken: dict[str, list[tuple[float, float]]] = {client: [] for client in CLIENTS}
+    print(f"  {'':<28} {'records/s':>12} {'client us/record':>18}")
+    for action in ("produce", "consume", "iterate"):
+        taken: dict[str, list[tuple[float, float]]] = {work: [] for work in WORK if work.startswith(action)}
         with fresh_topic(bootstrap) as name:
-            if action == "consume":
+            if action != "produce":
                 load.produce(bootstrap, name, PARTITIONS, load.Records(count, size), {"linger.ms": LINGER_MS})
             for _ in range(runs):
-                for client in CLIENTS:
-                    taken[client].append(measure(bootstrap, f"{action} {client}", name, count, size))
-        for client in CLIENTS:
-            rate = count / median(seconds for seconds, _ in taken[client])
-            cost_us = median(cpu_s for _, cpu_s in taken[client]) / count * 1e6
-            print(f"  {action:<8} {client:<14} {rate:>12,.0f} {cost_us:>18.1f}")
+                for work, results in taken.items():
+                    results.append(measure(bootstrap, work, name, count, size))
+        for work, results in taken.items():
+            rate = count / median(seconds for seconds, _ in results)
+            cost_us = median(cpu_s for _, cpu_s in results) / count * 1e6
+            print(f"  {work:<28} {rate:>12,.0f} {cost_us:>18.1f}", flush=True)
 
 
 def main() -> None:

@@ -1,6 +1,7 @@
 """A fast single-pass decoder from a record batch to `ConsumerRecord`s. This is the consumer's hot path.
 
-If the data looks malformed, `cluster.records` decodes it again and raises a descriptive error. No I/O.
+It is in C if that could be compiled. If the data looks malformed, `cluster.records` decodes it again and raises a
+descriptive error. No I/O.
 """
 
 from typing import Final, Generic, NamedTuple
@@ -9,9 +10,12 @@ from client.serializers import KeyT, ValueT
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.batch import BatchHeader, TimestampType
-from cluster.records.record import DECOMPRESSED_SIZE_MAX, Headers, decode_records, records_payload
+from cluster.records.record import DECOMPRESSED_SIZE_MAX, HAS_C_CODEC, Headers, decode_records, records_payload
 from cluster.records.varint import decode_varint
 from cluster.seams import Buffer
+
+if HAS_C_CODEC:
+    from cluster.records._codec import read_payload
 
 #: The varint of -1, which stands for null.
 _NULL: Final = 1
@@ -41,9 +45,9 @@ def read_records(partition: TopicPartition, buffer: Buffer, header: BatchHeader,
 
     Raises the same KafkaError as `decode_records`.
     """
-    payload = bytes(records_payload(buffer, header, position, DECOMPRESSED_SIZE_MAX))
+    payload = records_payload(buffer, header, position, DECOMPRESSED_SIZE_MAX)
     try:
-        records = _read(partition, payload, header)
+        records = (read_in_c if HAS_C_CODEC else read_in_python)(partition, payload, header)
     except (IndexError, KafkaError):
         records = None
     if records is None:
@@ -51,11 +55,22 @@ def read_records(partition: TopicPartition, buffer: Buffer, header: BatchHeader,
     return records
 
 
-def _read(partition: TopicPartition, payload: bytes, header: BatchHeader) -> list[ConsumerRecord] | None:
+def read_in_c(partition: TopicPartition, payload: Buffer, header: BatchHeader) -> list[ConsumerRecord] | None:
+    """Decode a payload, or return None if it is malformed. Needs `HAS_C_CODEC`."""
+    kind = header.timestamp_type
+    template = ConsumerRecord(*partition, 0, header.max_timestamp, kind, b"", b"", (), header.leader_epoch)
+    has_append_time = kind is TimestampType.LOG_APPEND_TIME
+    return read_payload(
+        payload, header.record_count, template, header.base_offset, header.base_timestamp, has_append_time
+    )
+
+
+def read_in_python(partition: TopicPartition, buffer: Buffer, header: BatchHeader) -> list[ConsumerRecord] | None:
     """Decode a payload. If it is malformed, return None or raise IndexError or KafkaError.
 
     Most varints have one or two bytes. These are decoded inline, because a function call would dominate the cost.
     """
+    payload = bytes(buffer)
     topic, number = partition
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
     timestamp_type, epoch = header.timestamp_type, header.leader_epoch

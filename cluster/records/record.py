@@ -16,6 +16,13 @@ from cluster.records.compression import CompressionType, compress, decompress
 from cluster.records.varint import decode_varint, encode_varint
 from cluster.seams import Buffer
 
+try:
+    from cluster.records._codec import append_record as append_in_c
+
+    HAS_C_CODEC = True
+except ImportError:
+    HAS_C_CODEC = False
+
 #: The default limit on the decompressed size of one batch.
 DECOMPRESSED_SIZE_MAX: Final = 128 * 1024 * 1024
 #: Length, attributes, two deltas, two lengths and the header count, each in one byte.
@@ -241,21 +248,12 @@ class BatchBuilder:
         """Append a record. Its offset delta is its index in the batch."""
         key, value, timestamp, headers = record
         index = self.record_count
-        if index == 0:
-            self._base_timestamp = timestamp
+        base = self._base_timestamp if index else timestamp
+        if not (HAS_C_CODEC and append_in_c(self._payload, timestamp - base, index, key, value, headers)):
+            append_in_python(self._payload, timestamp - base, index, key, value, headers)
+        self._base_timestamp = base
         if timestamp > self._max_timestamp:
             self._max_timestamp = timestamp
-        # The first byte holds the record's attributes, which are unused.
-        head = b"\0" + encode_varint(timestamp - self._base_timestamp) + encode_varint(index)
-        head += _NULL if key is None else encode_varint(len(key)) + key
-        head += _NULL if value is None else encode_varint(len(value))
-        tail = _encode_headers(headers) if headers else _NO_HEADERS
-        # The value may be large, so copy it only once.
-        value = value or b""
-        payload = self._payload
-        payload += encode_varint(len(head) + len(value) + len(tail)) + head
-        payload += value
-        payload += tail
         self.record_count = index + 1
 
     def build(self, base_offset: int = 0, leader_epoch: int = batch.NO_LEADER_EPOCH) -> bytearray:
@@ -279,6 +277,27 @@ class BatchBuilder:
             ),
             compress(self._compression, self._payload),
         )
+
+
+def append_in_python(
+    payload: bytearray,
+    timestamp_delta: int,
+    offset_delta: int,
+    key: bytes | None,
+    value: bytes | None,
+    headers: Headers,
+) -> None:
+    """Append one record to the payload of a batch. This is the reference for `_codec.c`."""
+    # The first byte holds the record's attributes, which are unused.
+    head = b"\0" + encode_varint(timestamp_delta) + encode_varint(offset_delta)
+    head += _NULL if key is None else encode_varint(len(key)) + key
+    head += _NULL if value is None else encode_varint(len(value))
+    tail = _encode_headers(headers) if headers else _NO_HEADERS
+    # The value may be large, so copy it only once.
+    value = value or b""
+    payload += encode_varint(len(head) + len(value) + len(tail)) + head
+    payload += value
+    payload += tail
 
 
 def _encode_headers(headers: Headers) -> bytearray:

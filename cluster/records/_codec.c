@@ -1,0 +1,263 @@
+/* Writing and reading single records in C. record.py is the reference, and test_codec.py checks that both agree.
+ *
+ * Both functions decline what is unusual or malformed. The reference then handles it, or produces the error message.
+ * The bytes come from brokers: every read is checked against the end of the record first.
+ */
+#define Py_LIMITED_API 0x030B0000
+#include <Python.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+
+/* Writing. Each record is written twice: first without a buffer, to check its types and to measure it. */
+
+typedef struct {
+    char *buffer;
+    Py_ssize_t size;
+} Writer;
+
+static inline void write_varint(Writer *writer, int64_t value)
+{
+    uint64_t zigzag = ((uint64_t)value << 1) ^ (value < 0 ? UINT64_MAX : 0);
+    do {
+        if (writer->buffer)
+            writer->buffer[writer->size] = (char)((zigzag & 0x7F) | (zigzag >= 0x80 ? 0x80 : 0));
+        writer->size++;
+    } while (zigzag >>= 7);
+}
+
+static inline void write_data(Writer *writer, const char *data, Py_ssize_t size)
+{
+    write_varint(writer, size);
+    if (writer->buffer)
+        memcpy(writer->buffer + writer->size, data, (size_t)size);
+    writer->size += size;
+}
+
+/* Only immutable types are taken, so that the second pass writes exactly what the first has measured. */
+static inline bool write_field(Writer *writer, PyObject *field)
+{
+    if (field == Py_None)
+        write_varint(writer, -1);
+    else if (PyBytes_CheckExact(field))
+        write_data(writer, PyBytes_AsString(field), PyBytes_Size(field));
+    else
+        return false;
+    return true;
+}
+
+static bool write_header(Writer *writer, PyObject *header)
+{
+    if (!PyTuple_CheckExact(header) || PyTuple_Size(header) != 2 || !PyUnicode_CheckExact(PyTuple_GetItem(header, 0)))
+        return false;
+    Py_ssize_t size;
+    const char *name = PyUnicode_AsUTF8AndSize(PyTuple_GetItem(header, 0), &size);
+    if (!name)
+        return false;
+    write_data(writer, name, size);
+    return write_field(writer, PyTuple_GetItem(header, 1));
+}
+
+static bool write_body(Writer *writer, int64_t timestamp_delta, int64_t offset_delta, PyObject *const *fields)
+{
+    PyObject *key = fields[0], *value = fields[1], *headers = fields[2];
+    write_varint(writer, 0); /* attributes */
+    write_varint(writer, timestamp_delta);
+    write_varint(writer, offset_delta);
+    if (!write_field(writer, key) || !write_field(writer, value) || !PyTuple_CheckExact(headers))
+        return false;
+    Py_ssize_t count = PyTuple_Size(headers);
+    write_varint(writer, count);
+    for (Py_ssize_t index = 0; index < count; index++)
+        if (!write_header(writer, PyTuple_GetItem(headers, index)))
+            return false;
+    return true;
+}
+
+static PyObject *append_record(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+{
+    if (count != 6 || !PyByteArray_CheckExact(arguments[0]))
+        return PyErr_Format(PyExc_TypeError, "append_record() takes a bytearray, two deltas, key, value and headers");
+    int64_t deltas[2];
+    for (int index = 0; index < 2; index++)
+        if ((deltas[index] = PyLong_AsLongLong(arguments[1 + index])) == -1 && PyErr_Occurred())
+            goto decline;
+    Writer body = {NULL, 0}, prefix = {NULL, 0};
+    if (!write_body(&body, deltas[0], deltas[1], arguments + 3))
+        goto decline;
+    write_varint(&prefix, body.size);
+    Py_ssize_t start = PyByteArray_Size(arguments[0]);
+    if (PyByteArray_Resize(arguments[0], start + prefix.size + body.size) < 0)
+        return NULL;
+    Writer out = {PyByteArray_AsString(arguments[0]), start};
+    write_varint(&out, body.size);
+    write_body(&out, deltas[0], deltas[1], arguments + 3);
+    return PyBool_FromLong(true);
+decline:
+    PyErr_Clear();
+    return PyBool_FromLong(false);
+}
+
+/* Reading. A function that returns NULL without an exception has found malformed input. */
+
+typedef struct {
+    const uint8_t *at, *end;
+} Reader;
+
+/* What the records of a batch share. `template` is a record whose other fields every result copies. */
+typedef struct {
+    PyObject *template;
+    int64_t base_offset, base_timestamp;
+    int has_append_time;
+} Batch;
+
+/* The fields of ConsumerRecord that differ between the records of a batch. */
+enum { OFFSET = 2, TIMESTAMP = 3, KEY = 5, VALUE = 6, HEADERS = 7, FIELD_COUNT = 9 };
+
+static inline bool read_varint(Reader *reader, int64_t *value)
+{
+    uint64_t zigzag = 0;
+    for (int shift = 0; shift < 64 && reader->at < reader->end; shift += 7) {
+        uint64_t byte = *reader->at++;
+        zigzag |= (byte & 0x7F) << shift;
+        if (byte < 0x80) {
+            *value = (int64_t)(zigzag >> 1) ^ -(int64_t)(zigzag & 1);
+            return shift < 63 || byte <= 1;
+        }
+    }
+    return false;
+}
+
+/* Read a length and go past that many bytes. A negative length means null. */
+static inline bool read_span(Reader *reader, const char **data, int64_t *size)
+{
+    if (!read_varint(reader, size) || *size > reader->end - reader->at)
+        return false;
+    *data = (const char *)reader->at;
+    reader->at += *size > 0 ? *size : 0;
+    return true;
+}
+
+static inline PyObject *read_field(Reader *reader)
+{
+    const char *data;
+    int64_t size;
+    if (!read_span(reader, &data, &size))
+        return NULL;
+    return size < 0 ? Py_NewRef(Py_None) : PyBytes_FromStringAndSize(data, (Py_ssize_t)size);
+}
+
+static inline PyObject *read_delta(Reader *reader, int64_t base)
+{
+    int64_t delta;
+    if (!read_varint(reader, &delta) || (delta > 0 ? base > INT64_MAX - delta : base < INT64_MIN - delta))
+        return NULL;
+    return PyLong_FromLongLong(base + delta);
+}
+
+/* Move `item`, which may be NULL, into a new tuple. */
+static inline bool put(PyObject *tuple, Py_ssize_t index, PyObject *item)
+{
+    return item && PyTuple_SetItem(tuple, index, item) == 0;
+}
+
+static PyObject *read_header(Reader *reader)
+{
+    const char *name;
+    int64_t size;
+    if (!read_span(reader, &name, &size) || size < 0)
+        return NULL;
+    PyObject *header = PyTuple_New(2);
+    if (header && put(header, 0, PyUnicode_DecodeUTF8(name, (Py_ssize_t)size, "replace"))
+        && put(header, 1, read_field(reader)))
+        return header;
+    Py_XDECREF(header);
+    return NULL;
+}
+
+static PyObject *read_headers(Reader *reader)
+{
+    int64_t count;
+    /* A header takes at least two bytes. */
+    if (!read_varint(reader, &count) || count < 0 || count > (reader->end - reader->at) / 2)
+        return NULL;
+    PyObject *headers = PyTuple_New((Py_ssize_t)count);
+    for (Py_ssize_t index = 0; headers && index < count; index++)
+        if (!put(headers, index, read_header(reader)))
+            Py_CLEAR(headers);
+    return headers;
+}
+
+static bool read_fields(Reader record, const Batch *batch, PyObject *fields)
+{
+    record.at++; /* attributes */
+    if (!put(fields, TIMESTAMP, read_delta(&record, batch->base_timestamp))
+        || !put(fields, OFFSET, read_delta(&record, batch->base_offset)) || !put(fields, KEY, read_field(&record))
+        || !put(fields, VALUE, read_field(&record)) || !put(fields, HEADERS, read_headers(&record)))
+        return false;
+    if (batch->has_append_time && !put(fields, TIMESTAMP, Py_NewRef(PyTuple_GetItem(batch->template, TIMESTAMP))))
+        return false;
+    return record.at == record.end;
+}
+
+/* Fill `records`. One tuple of fields serves them all, as the constructor of tuples copies it for a subclass. */
+static bool read_all(Reader payload, const Batch *batch, PyObject *records)
+{
+    newfunc new_tuple = (newfunc)PyType_GetSlot(&PyTuple_Type, Py_tp_new);
+    PyObject *arguments = PyTuple_New(1), *fields = PyTuple_New(FIELD_COUNT);
+    bool is_valid = arguments && put(arguments, 0, fields);
+    if (!arguments)
+        Py_XDECREF(fields);
+    for (Py_ssize_t index = 0; is_valid && index < FIELD_COUNT; index++)
+        is_valid = put(fields, index, Py_NewRef(PyTuple_GetItem(batch->template, index)));
+    for (Py_ssize_t index = 0, count = PyList_Size(records); is_valid && index < count; index++) {
+        const char *body;
+        int64_t size;
+        PyObject *record;
+        is_valid = read_span(&payload, &body, &size) && size > 0
+            && read_fields((Reader){(const uint8_t *)body, payload.at}, batch, fields)
+            && (record = new_tuple(Py_TYPE(batch->template), arguments, NULL))
+            && PyList_SetItem(records, index, record) == 0;
+    }
+    Py_XDECREF(arguments);
+    return is_valid && payload.at == payload.end;
+}
+
+static PyObject *read_payload(PyObject *module, PyObject *arguments)
+{
+    PyObject *source;
+    Py_ssize_t count;
+    long long base_offset, base_timestamp;
+    Batch batch;
+    if (!PyArg_ParseTuple(arguments, "OnO!LLp", &source, &count, &PyTuple_Type, &batch.template, &base_offset,
+                          &base_timestamp, &batch.has_append_time))
+        return NULL;
+    if (PyTuple_CheckExact(batch.template) || PyTuple_Size(batch.template) != FIELD_COUNT)
+        return PyErr_Format(PyExc_TypeError, "the template must be a ConsumerRecord");
+    batch.base_offset = base_offset;
+    batch.base_timestamp = base_timestamp;
+    Py_buffer payload;
+    if (PyObject_GetBuffer(source, &payload, PyBUF_SIMPLE) < 0)
+        return NULL;
+    /* A record takes at least seven bytes. */
+    PyObject *records = count > 0 && count <= payload.len / 7 ? PyList_New(count) : NULL;
+    const uint8_t *start = payload.buf;
+    if (records && !read_all((Reader){start, start + payload.len}, &batch, records))
+        Py_CLEAR(records);
+    PyBuffer_Release(&payload);
+    return records || PyErr_Occurred() ? records : Py_NewRef(Py_None);
+}
+
+static PyMethodDef functions[] = {
+    {"append_record", (PyCFunction)(void (*)(void))append_record, METH_FASTCALL,
+     "Append a record to a payload. Return False, changing nothing, if a field has an unusual type."},
+    {"read_payload", read_payload, METH_VARARGS, "The records of a payload; None if it is empty or malformed."},
+    {NULL, NULL, 0, NULL},
+};
+
+static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "_codec", .m_methods = functions};
+
+PyMODINIT_FUNC PyInit__codec(void)
+{
+    return PyModuleDef_Init(&definition);
+}

@@ -1,0 +1,12 @@
+from typing import TypeVar
+
+from cluster.seams import Buffer
+
+RecordT = TypeVar("RecordT", bound=tuple[object, ...])
+
+def append_record(
+    payload: bytearray, timestamp_delta: int, offset_delta: int, key: object, value: object, headers: object, /
+) -> bool: ...
+def read_payload(
+    payload: Buffer, count: int, template: RecordT, base_offset: int, base_timestamp: int, has_append_time: bool, /
+) -> list[RecordT] | None: ...

@@ -1,0 +1,78 @@
+"""The C module writes and reads the same records as the Python reference, also from corrupt input."""
+
+import sys
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from client.consumer.record_reader import read_in_c, read_in_python
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+from cluster.records import batch, record
+from cluster.records.record import NewRecord, append_in_python, build_batch, decode_records
+
+pytestmark = pytest.mark.skipif(not record.HAS_C_CODEC, reason="the C module is not compiled")
+
+PARTITION = TopicPartition("orders", 3)
+int64 = st.integers(-100, 100) | st.integers(-(2**63), 2**63 - 1) | st.sampled_from([-(2**63), 2**63 - 1])
+data = st.none() | st.binary(max_size=5) | st.sampled_from([b"x" * 63, b"x" * 64, b"x" * 9000])
+headers = st.lists(st.tuples(st.text(max_size=3), data), max_size=3).map(tuple)
+records = st.lists(st.builds(NewRecord, data, data, st.integers(-1, 2**41), headers), min_size=1, max_size=6)
+
+
+@given(int64, int64, data, data, headers)
+def test_both_append_the_same_bytes(timestamp_delta, offset_delta, key, value, pairs):
+    in_c, in_python = bytearray(b"before"), bytearray(b"before")
+    assert record.append_in_c(in_c, timestamp_delta, offset_delta, key, value, pairs)
+    append_in_python(in_python, timestamp_delta, offset_delta, key, value, pairs)
+    assert in_c == in_python
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        (2**63, 0, None, None, ()),
+        (0, 0, bytearray(1), None, ()),
+        (0, 0, None, "text", ()),
+        (0, 0, None, None, [("a", b"")]),
+        (0, 0, None, None, (("a",),)),
+        (0, 0, None, None, (("\udc80", b""),)),
+    ],
+)
+def test_c_declines_unusual_fields_and_changes_nothing(arguments):
+    payload = bytearray()
+    assert (record.append_in_c(payload, *arguments), payload) == (False, b"")
+
+
+@given(records, int64, st.booleans(), st.lists(st.tuples(st.integers(0, 200), st.integers(0, 255)), max_size=3))
+def test_the_readers_agree_with_the_reference_or_decline(new_records, base_offset, has_append_time, damage):
+    built = build_batch(new_records)
+    header = batch.parse_header(built)._replace(base_offset=base_offset, attributes=0x08 * has_append_time)
+    for position, byte in damage:
+        built[batch.HEADER_SIZE + position % (len(built) - batch.HEADER_SIZE)] = byte
+    try:
+        expected = [
+            (*PARTITION, each.offset, each.timestamp, header.timestamp_type, *each[2:], header.leader_epoch)
+            for each in decode_records(built, header)
+        ]
+    except KafkaError:
+        expected = None
+    for read in (read_in_c, read_in_python):
+        try:
+            found = read(PARTITION, built[batch.HEADER_SIZE :], header)
+        except (IndexError, KafkaError):
+            found = None
+        may_decline = damage or base_offset + len(new_records) > 2**63
+        assert found == expected or (found is None and may_decline)
+
+
+@pytest.mark.parametrize("cut", [0, 1, 20])
+def test_reading_leaks_no_objects(cut):
+    built = build_batch([NewRecord(b"key", b"value", 2**40, (("name", b"header"),))] * 10, base_offset=10**6)
+    header, payload = batch.parse_header(built), bytes(built[batch.HEADER_SIZE : len(built) - cut])
+    blocks, references = sys.getallocatedblocks(), sys.getrefcount(PARTITION.topic)
+    for _ in range(2000):
+        assert (read_in_c(PARTITION, payload, header) is None) == bool(cut)
+    assert sys.getallocatedblocks() - blocks < 1000
+    assert abs(sys.getrefcount(PARTITION.topic) - references) < 1000
