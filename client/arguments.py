@@ -1,6 +1,7 @@
 """Checks of the arguments that programs pass to the clients. Each raises a TypeError or ValueError that names one."""
 
 from collections.abc import Iterable, Mapping
+from numbers import Real
 from operator import index
 from typing import Any, Final, TypeVar
 
@@ -27,6 +28,11 @@ def check_integer(argument: str, value: Any, lowest: int, highest: int = INT64_M
     if not lowest <= number <= highest:
         raise ValueError(f"{argument} must be from {lowest} to {highest}, not {number}")
     return number
+
+
+def check_timeout(timeout_ms: object) -> None:
+    if timeout_ms is not None and not isinstance(timeout_ms, int | Real):
+        raise wrong_type("timeout_ms", "a number of milliseconds", timeout_ms)
 
 
 def check_text(argument: str, value: object) -> bytes:

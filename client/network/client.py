@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable,
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from client.arguments import wrong_type
+from client.arguments import check_timeout
 from client.config import ClientConfig
 from client.errors import (
     BROKER_UNREACHABLE_ADVICE,
@@ -132,8 +132,7 @@ class Cluster:
 
     def deadline(self, timeout_ms: int | None = None) -> Deadline:
         """Return a deadline `timeout_ms` from now (default: default.api.timeout.ms). Raises TypeError."""
-        if timeout_ms is not None and not isinstance(timeout_ms, int | float):
-            raise wrong_type("timeout_ms", "a number of milliseconds", timeout_ms)
+        check_timeout(timeout_ms)
         return Deadline(self.clock, self.config.default_api_timeout_ms if timeout_ms is None else timeout_ms)
 
     def backoff(self) -> Backoff:

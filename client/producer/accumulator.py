@@ -77,6 +77,7 @@ class Batch:
         "last_error",
         "number",
         "partition",
+        "record_count",
         "retry_at_ms",
         "size_bytes",
     )
@@ -97,6 +98,7 @@ class Batch:
         self.attempts = 0
         self.in_flight = False
         self.retry_at_ms = 0
+        self.record_count = 0
         #: The error of the latest failed attempt.
         self.last_error: KafkaError | None = None
         #: Upper bound on the memory used by the records.
@@ -108,10 +110,6 @@ class Batch:
         self._stamped: tuple[ProducerId, int] | None = None
 
     @property
-    def record_count(self) -> int:
-        return self._builder.record_count
-
-    @property
     def encoded(self) -> bytearray:
         """The batch in wire format. No record can be appended after the first access."""
         if self._buffer is None:
@@ -121,11 +119,10 @@ class Batch:
     def append(self, record: NewRecord, size_bytes: int) -> int:
         """Append a record and return its zero-based index in the batch."""
         assert self._buffer is None, "the batch was sent"
-        builder = self._builder
-        builder.append(record)
-        self.builder_size_bytes = builder.size_bytes
+        self.builder_size_bytes = self._builder.append(record)
         self.size_bytes += size_bytes
-        return builder.record_count - 1
+        self.record_count += 1
+        return self.record_count - 1
 
     def set_sequence(self, producer: ProducerId, base_sequence: int) -> None:
         """Write the producer id, epoch and base sequence into the header and update the checksum."""
@@ -232,6 +229,18 @@ class Accumulator:
         self._used_bytes += size_bytes
         is_full = len(state.queue) > 1 or batch.builder_size_bytes >= self._settings.batch_size
         return Appended(batch, record_index, is_new, is_full)
+
+    def append_quietly(self, partition: TopicPartition, record: NewRecord, size_bytes: int) -> Batch | None:
+        """Append a record that neither starts nor fills a batch, as most do, and return the batch. Else do nothing."""
+        state = self._partitions.get(partition)
+        if state is None or not state.queue:
+            return None
+        batch = state.queue[-1]
+        if batch.builder_size_bytes + size_bytes >= self._settings.batch_size:
+            return None
+        batch.append(record, size_bytes)
+        self._used_bytes += size_bytes
+        return batch
 
     def ready(self, now_ms: int) -> list[TopicPartition]:
         """Return the partitions that have a batch ready to send, oldest batch first."""
@@ -443,13 +452,10 @@ class Accumulator:
 
 def record_size(record: NewRecord) -> int:
     """Return an upper bound on the bytes that a record takes in a batch."""
-    size = _RECORD_OVERHEAD_MAX
-    if record.key is not None:
-        size += len(record.key)
-    if record.value is not None:
-        size += len(record.value)
-    for name, value in record.headers:
-        size += _HEADER_OVERHEAD_MAX + len(name.encode()) + (len(value) if value is not None else 0)
+    key, value, _, headers = record
+    size = _RECORD_OVERHEAD_MAX + (len(key) if key else 0) + (len(value) if value else 0)
+    for name, data in headers:
+        size += _HEADER_OVERHEAD_MAX + len(name.encode()) + (len(data) if data else 0)
     return size
 
 

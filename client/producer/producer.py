@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 from types import TracebackType
 from typing import Final, Generic, Self
 
-from client.arguments import check_callback, wrong_type
+from client.arguments import check_callback, check_timeout, wrong_type
 from client.config import Setting, producer_config
 from client.errors import AbortableError, ClientError, closed_error
 from client.group.membership import Identity
@@ -158,7 +158,8 @@ class Producer(Generic[SentKeyT, SentValueT]):
 
         Raises ClientError(REQUEST_TIMED_OUT) after `timeout_ms`. Without it, delivery.timeout.ms limits the wait.
         """
-        await self._sender.flush(None if timeout_ms is None else self._cluster.deadline(timeout_ms).timeout_ms)
+        check_timeout(timeout_ms)
+        await self._sender.flush(timeout_ms)
 
     # Transactions, for producers with transactional.id.
 

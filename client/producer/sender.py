@@ -82,16 +82,16 @@ class Sender:
 
     def append(self, partition: TopicPartition, record: NewRecord, size_bytes: int) -> tuple[Delivery, bool]:
         """Queue a record for which there is room. Also return whether it has started or filled a batch."""
-        batch, record_index, is_new, is_full = self._accumulator.append(
-            partition, record, self._clock.now_ms(), size_bytes
-        )
-        self.counters.pending += 1
-        if is_new:
-            self._outcomes[batch.number] = asyncio.get_running_loop().create_future()
-        if is_new or is_full:
+        batch = self._accumulator.append_quietly(partition, record, size_bytes)
+        is_boundary = batch is None
+        if batch is None:
+            batch, _, is_new, _ = self._accumulator.append(partition, record, self._clock.now_ms(), size_bytes)
+            if is_new:
+                self._outcomes[batch.number] = asyncio.get_running_loop().create_future()
             self._start()
             self._wake.set()
-        return Delivery(self._outcomes[batch.number], partition, record_index, record.timestamp), is_new or is_full
+        self.counters.pending += 1
+        return Delivery(self._outcomes[batch.number], partition, batch.record_count - 1, record.timestamp), is_boundary
 
     async def flush(self, timeout_ms: int | None) -> None:
         """Wait until the records queued so far are acknowledged or have failed. Raises REQUEST_TIMED_OUT."""
@@ -124,16 +124,18 @@ class Sender:
         tasks = [task for task in (*self._connecting.values(), self._task, self._producer_id_task) if task is not None]
         for task in tasks:
             task.cancel()
+        # This comes first, because a second interrupt may end the waiting.
+        self._drop_all("the producer was closed")
         await asyncio.gather(*tasks, return_exceptions=True)
         if self.session is not None:
             await self.session.stop()
-        self._drop_all("the producer was closed")
 
     def report_unsent(self, reason: str) -> None:
         """Log the number of pending records, which are lost for `reason`. No rate limit applies."""
         if self.counters.pending:
             cause = "" if self.trouble is None else f": {self.trouble}"
-            log.warning("%s before %d records were acknowledged%s", reason, self.counters.pending, cause)
+            records = "1 record was" if self.counters.pending == 1 else f"{self.counters.pending} records were"
+            log.warning("%s before %s acknowledged%s", reason, records, cause)
 
     def count_refused(self, cause: Exception) -> KafkaError:
         """Count and log a record that could not be appended though its `send` has returned. Return its error."""
@@ -147,6 +149,8 @@ class Sender:
         self.report_unsent(reason)
         error = timed_out("producer", f"{reason} before the broker acknowledged the record")
         for batch in self._accumulator.drop_all():
+            # Otherwise a commit that waits for the last record would now go ahead.
+            self.on_records_failed(error, were_sent=batch.attempts > 0)
             self._fail(batch, error)
 
     # Transactions.

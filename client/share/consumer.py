@@ -112,6 +112,11 @@ class ShareConsumer(Generic[KeyT, ValueT]):
             with suppress(RuntimeError):
                 self._heartbeats.get_loop().call_soon_threadsafe(self._notify)
 
+    @property
+    def is_stopped(self) -> bool:
+        """Whether `stop` or `close` was called. It ends a loop around `poll`."""
+        return self._is_stopped
+
     def stop_on(self, *signals: signal.Signals) -> None:
         """Call `stop` at the first of these signals (default: SIGTERM). Only the main thread may call this.
 

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Generic
 
-from client.arguments import check_partitions
+from client.arguments import check_partitions, check_timeout
 from client.config import Setting
 from client.consumer import consumer
 from client.consumer.record_reader import ConsumerRecord
@@ -72,6 +72,7 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
 
     def close(self, *, timeout_ms: int = 30_000) -> None:
         """See `blumfeld.Consumer.close`."""
+        check_timeout(timeout_ms)
         self._check_not_in_listener("close")
         self._close(lambda inner: inner.close(timeout_ms=timeout_ms))
 

@@ -1,6 +1,7 @@
 """The background thread in which a blocking client runs its event loop, and the calls from other threads into it."""
 
 import asyncio
+import os
 import socket
 import sys
 import threading
@@ -51,6 +52,7 @@ class LoopThread:
 
     def __init__(self, client: str) -> None:
         self._client = client
+        self._process_id = os.getpid()
         self._is_shared = _threads_are_greenlets()
         self.loop, self._thread = _start_shared() if self._is_shared else _start(f"{client} client")
         self._calls: set[Future[Any]] = set()
@@ -62,6 +64,9 @@ class LoopThread:
         return self._thread.ident == threading.get_ident()
 
     def check_may_block(self, call: str) -> None:
+        """Raise RuntimeError if the caller would wait for ever."""
+        if os.getpid() != self._process_id:
+            raise RuntimeError(f"{call} was inherited through a fork: only the parent process can wait for it")
         if self.is_current:
             raise RuntimeError(
                 f"{call} cannot wait inside a callback, which runs in the thread that does the {self._client}'s work: "
@@ -91,7 +96,8 @@ class LoopThread:
     ) -> "Future[ResultT]":
         if self.is_stopped or self.is_current:
             work.close()
-            self.check_may_block("a blocking call")
+            if not self.is_stopped:
+                self.check_may_block("a blocking call")
             raise closed_error(self._client)
         # The task gets a copy of this thread's context.
         token = _mailbox.set(mailbox)

@@ -12,7 +12,7 @@ from functools import partial, wraps
 from types import TracebackType
 from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar
 
-from client.arguments import check_callback
+from client.arguments import check_callback, check_timeout
 from client.config import Setting
 from client.errors import closed_error
 from client.producer import producer
@@ -79,6 +79,7 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
         self._handoff = Handoff[_Routed](self._thread.loop, self._append)
         #: An estimate, as threads change it without a lock.
         self._handed_over_bytes = 0
+        self._handed_over_bytes_max = min(_HANDED_OVER_BYTES_MAX, self._client._config.buffer_memory)
         #: The sends of callbacks that wait for metadata or room.
         self._deferred: set[asyncio.Task[None]] = set()
 
@@ -89,12 +90,17 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
 
     def close(self, *, timeout_ms: int | None = None) -> None:
         """See `blumfeld.Producer.close`."""
+        check_timeout(timeout_ms)
 
         async def close(inner: producer.Producer[SentKeyT, SentValueT]) -> None:
             self._handoff.drain()
             deadline = inner._cluster.deadline(inner._config.delivery_timeout_ms if timeout_ms is None else timeout_ms)
-            if inner._transactions is None:
-                await self._flush_with_callbacks(deadline.remaining_ms())
+            try:
+                if inner._transactions is None:
+                    await self._flush_with_callbacks(deadline.remaining_ms())
+            except asyncio.CancelledError:
+                await inner.close(timeout_ms=0)
+                raise
             is_limited = timeout_ms is not None or not deadline.remaining_ms()
             await inner.close(timeout_ms=deadline.remaining_ms() if is_limited else None)
             self._handoff.drain()
@@ -152,7 +158,7 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
             check_callback("on_delivery", on_delivery)
         record = inner._encoder.encode(topic, key, value, timestamp_ms, headers)
         size_bytes, future = record_size(record), DeliveryFuture(thread)
-        if self._handed_over_bytes < _HANDED_OVER_BYTES_MAX and not self._deferred:
+        if self._handed_over_bytes < self._handed_over_bytes_max and not self._deferred:
             target = intake.route(topic, partition, record.key, size_bytes, self._handed_over_bytes)
             if target is not None:
                 self._handed_over_bytes += size_bytes

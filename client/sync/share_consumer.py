@@ -6,6 +6,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Generic
 
+from client.arguments import check_timeout
 from client.config import Setting
 from client.serializers import AnyDeserializer, KeyT, ValueT
 from client.share import consumer
@@ -36,6 +37,7 @@ class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, 
 
     def close(self, *, timeout_ms: int = 30_000) -> None:
         """See `blumfeld.ShareConsumer.close`."""
+        check_timeout(timeout_ms)
         try:
             self._close(lambda inner: inner.close(timeout_ms=timeout_ms))
         finally:
@@ -55,6 +57,11 @@ class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, 
     def stop(self) -> None:
         """See `blumfeld.ShareConsumer.stop`."""
         self._inner.stop()
+
+    @property
+    def is_stopped(self) -> bool:
+        """See `blumfeld.ShareConsumer.is_stopped`."""
+        return self._inner.is_stopped
 
     def stop_on(self, *signals: signal.Signals) -> None:
         """See `blumfeld.ShareConsumer.stop_on`."""

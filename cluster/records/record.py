@@ -244,8 +244,8 @@ class BatchBuilder:
         """The current uncompressed size of the batch."""
         return batch.HEADER_SIZE + len(self._payload)
 
-    def append(self, record: NewRecord) -> None:
-        """Append a record. Its offset delta is its index in the batch."""
+    def append(self, record: NewRecord) -> int:
+        """Append a record, and return the new `size_bytes`. Its offset delta is its index in the batch."""
         key, value, timestamp, headers = record
         index = self.record_count
         base = self._base_timestamp if index else timestamp
@@ -255,6 +255,7 @@ class BatchBuilder:
         if timestamp > self._max_timestamp:
             self._max_timestamp = timestamp
         self.record_count = index + 1
+        return batch.HEADER_SIZE + len(self._payload)
 
     def build(self, base_offset: int = 0, leader_epoch: int = batch.NO_LEADER_EPOCH) -> bytearray:
         """Return the finished batch with its checksum. At least one record must have been appended."""

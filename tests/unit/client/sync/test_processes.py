@@ -72,18 +72,36 @@ def test_a_program_that_ends_says_how_many_records_it_could_not_send(fake, endin
     assert "ended before 10 records were acknowledged" in run(fake, ENDINGS[ending], shorter).stderr
 
 
+def test_an_interrupt_of_close_says_how_many_records_are_dropped(fake):
+    fake.script(PRODUCE, InjectedFault.SILENCE)
+    program = """
+        import signal
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        producer = sync.Producer(settings)
+        future = producer.send("orders", b"x")
+        try:
+            signal.setitimer(signal.ITIMER_REAL, 0.3)
+            producer.close()
+        except KeyboardInterrupt:
+            print(future.exception(0).code.name)
+    """
+    done = run(fake, program)
+    assert (done.stdout, "before 1 record was" in done.stderr) == ("REQUEST_TIMED_OUT\n", True)
+
+
 def test_a_forked_child_gets_its_own_producer_and_is_told_why_it_cannot_use_a_consumer(fake):
     program = """
         producer = sync.Producer(settings)
         consumer = sync.Consumer(bootstrap_servers=sys.argv[1], auto_offset_reset="earliest")
         consumer.assign([("orders", 0)])
-        producer.send("orders", b"parent")
+        future = producer.send("orders", b"parent")
         if not os.fork():
             producer.send("orders", b"child")
-            try:
-                consumer.poll()
-            except RuntimeError as error:
-                print(error)
+            for call in (consumer.poll, future.result):
+                try:
+                    call()
+                except RuntimeError as error:
+                    print(error)
             consumer.close()
             sys.exit(0)
         os.wait()
@@ -91,7 +109,7 @@ def test_a_forked_child_gets_its_own_producer_and_is_told_why_it_cannot_use_a_co
         print(next(consumer).value, next(consumer).value)
     """
     done = run(fake, program)
-    assert "inherited through a fork" in done.stdout
+    assert done.stdout.count("inherited through a fork") == 2
     assert done.stdout.endswith("b'child' b'parent'\n")
     assert (stored(fake), done.stderr) == ([b"child", b"parent"], "")
 
