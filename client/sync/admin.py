@@ -69,3 +69,4 @@ class Admin(Facade[admin.Admin]):
     list_broker_offsets = blocking(check_arguments(admin.Admin.list_broker_offsets))
     open = blocking(check_arguments(admin.Admin.open))
     remove_voter = blocking(check_arguments(admin.Admin.remove_voter))
+    prefer_current_broker = blocking(check_arguments(admin.Admin.prefer_current_broker))
