@@ -3,6 +3,9 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any
+from unittest.mock import patch
+
+from cluster.host.jobs import Threads, run_now
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
@@ -25,11 +28,15 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
 
 def run(scenario: Callable[[], Awaitable[None]], limit_s: float = 600) -> None:
-    """Run `scenario` in virtual time, and fail if it takes longer than `limit_s` virtual seconds."""
+    """Run `scenario` in virtual time, and fail if it takes longer than `limit_s` virtual seconds.
+
+    The jobs of a real disk run at once, because virtual time would race ahead of their threads.
+    """
 
     async def main() -> None:
         async with asyncio.timeout(limit_s):
             await scenario()
 
-    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+    at_once = patch.object(Threads, "start", lambda _threads, work: run_now(work))
+    with at_once, asyncio.Runner(loop_factory=VirtualLoop) as runner:
         runner.run(main())

@@ -3,18 +3,19 @@
 It gives only the guarantees of a real file system. A write is visible at once and durable after a sync; a name is
 visible at once and durable after `fsync_dir` on its directory. A process exit loses nothing. A power cut keeps an
 arbitrary subset of each file's unsynced sectors, and a prefix of each directory's changes. Blocking syncs take no
-virtual time; asynchronous ones do, unless nothing has changed.
+virtual time; asynchronous ones do, unless nothing has changed. A job does all its work at once, after a delay.
 """
 
 import asyncio
 import errno
 import random
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Final
+from typing import Any, Final
 
-from cluster.seams import Buffer, Unreadable
+from cluster.seams import Buffer, Unreadable, WouldBlock
 from tests.sim.loop import Process, ProcessExit
 
 SECTOR: Final = 512
@@ -37,6 +38,8 @@ class Inode:
         self.rot: dict[int, int] = {}
         #: Space that the file occupies without content.
         self.allocated = 0
+        #: Whether the content is in the page cache.
+        self.is_cached = True
         self.changes = 0
         self.lock: Process | None = None
         self.is_locked = False
@@ -225,6 +228,8 @@ class Health:
     #: The probability that a sync is fifty times as slow.
     hiccup: float = 0.003
     slowness: float = 1.0
+    #: What every job, load and asynchronous sync takes at least.
+    delay_s: float = 0.0
     #: Others have taken all space, and take all that is freed.
     full: bool = False
     #: The size of a disk that only its own files can fill; None for a disk that is large enough.
@@ -242,6 +247,8 @@ class Medium:
         self.root = Folder()
         self.health = Health()
         self.syncs = 0
+        #: How often the event loop made a call that would have waited for the device, by the name of the call.
+        self.blocking_calls: Counter[str] = Counter()
         self._random = random.Random(seed)
 
     def lose_power(self) -> None:
@@ -253,7 +260,12 @@ class Medium:
         """
         health = self.health
         hiccup = 50 if self._random.random() < health.hiccup else 1
-        return self._random.uniform(*health.sync_s) * max(health.slowness, hiccup)
+        return max(self._random.uniform(*health.sync_s) * max(health.slowness, hiccup), health.delay_s)
+
+    def evict(self) -> None:
+        """Empty the page cache, except for files with unsynced changes."""
+        for inode in self.files().values():
+            inode.is_cached = bool(inode.pending)
 
     def files(self) -> dict[str, Inode]:
         """Every file, by path."""
@@ -323,6 +335,75 @@ class Medium:
         return all(data is not None and offset + len(data) <= size for _, offset, data in node.pending)
 
 
+class SimJob:
+    """Work that is done at once when its delay has passed, or when it is waited for by blocking.
+
+    `earlier` holds the unfinished jobs that must be done first.
+    """
+
+    def __init__(self, disk: "SimDisk", work: Callable[[], Any], earlier: "deque[SimJob]") -> None:
+        self._disk = disk
+        self._work: Callable[[], Any] | None = work
+        self._earlier = earlier
+        self._callbacks: list[Callable[[], None]] = []
+        self._result: Any = None
+        self._error: OSError | None = None
+        self._loop = asyncio._get_running_loop()
+        earlier.append(self)
+        if self._loop is None:
+            self._run()
+        else:
+            disk.jobs_started_s[self] = self._loop.time()
+            self._loop.call_later(disk.medium.sync_delay_s(), self._run_if_alive)
+
+    def _run_if_alive(self) -> None:
+        if self._disk.process is None or self._disk.process.alive:
+            self._run()
+
+    def _run(self) -> None:
+        while not self.done():
+            self._earlier.popleft()._run_alone()
+
+    def _run_alone(self) -> None:
+        disk, work, self._work = self._disk, self._work, None
+        assert work is not None
+        disk.jobs_started_s.pop(self, None)
+        before = disk.is_in_job, disk.reads_may_block
+        disk.is_in_job = disk.reads_may_block = True
+        try:
+            self._result = work()
+        except OSError as error:
+            self._error = error
+        finally:
+            disk.is_in_job, disk.reads_may_block = before
+        for callback in self._callbacks:
+            self.on_done(callback)
+
+    def done(self) -> bool:
+        return self._work is None
+
+    def finish(self) -> Any:
+        if not self.done():
+            self._disk.on_blocking_call("finish")
+            self._run()
+        if self._error is not None:
+            raise self._error
+        return self._result
+
+    def on_done(self, callback: Callable[[], None]) -> None:
+        if self.done():
+            asyncio.get_running_loop().call_soon(callback)
+        else:
+            self._callbacks.append(callback)
+
+    async def wait(self) -> Any:
+        if not self.done():
+            is_done = asyncio.Event()
+            self.on_done(is_done.set)
+            await is_done.wait()
+        return self.finish()
+
+
 class SimFile:
     """An open file of one process."""
 
@@ -337,7 +418,19 @@ class SimFile:
         return len(self._used().content)
 
     def pread(self, length: int, offset: int) -> bytes:
-        return self._used().read(self.path, offset, length)
+        inode = self._used()
+        if not inode.is_cached:
+            if not self._disk.reads_may_block:
+                raise WouldBlock(self._load())
+            self._disk.on_blocking_call("pread")
+            inode.is_cached = True
+        return inode.read(self.path, offset, length)
+
+    def load(self, length: int, offset: int) -> SimJob | None:
+        return None if self._used().is_cached else self._load()
+
+    def _load(self) -> SimJob:
+        return self._disk.start(lambda: setattr(self._inode, "is_cached", True))
 
     def file_range(self, length: int, offset: int) -> bytes:
         return self.pread(length, offset)
@@ -365,6 +458,7 @@ class SimFile:
     def sync(self) -> None:
         inode = self._used()
         self._disk.on_change()
+        self._disk.on_blocking_call("sync")
         self._sync(inode, inode.changes)
 
     def sync_and_drop_cache(self, start: int = 0) -> None:
@@ -375,8 +469,13 @@ class SimFile:
         inode = self._used()
         self._disk.on_change()
         up_to = inode.changes
-        await asyncio.sleep(self._disk.medium.sync_delay_s() if inode.pending else 0)
+        await self._disk.wait_for_device(self._disk.medium.sync_delay_s() if inode.pending else 0)
         self._sync(inode, up_to)
+
+    async def write_back(self, length: int, offset: int) -> None:
+        """Only take time: data that is written back may or may not survive a power cut."""
+        self._used()
+        await self._disk.wait_for_device(self._disk.medium.sync_delay_s())
 
     def close(self) -> None:
         self._is_open = False
@@ -415,6 +514,22 @@ class SimDisk:
         self.process = process
         #: The number of changes until `on_countdown` is called, which may end the process. None disables it.
         self.countdown: int | None = None
+        self.reads_may_block = True
+        self.is_in_job = False
+        self.jobs_started_s: dict[object, float] = {}
+        self._ordered_jobs: deque[SimJob] = deque()
+
+    def on_blocking_call(self, name: str) -> None:
+        if not self.is_in_job:
+            self.medium.blocking_calls[name] += 1
+
+    async def wait_for_device(self, delay_s: float) -> None:
+        token = object()
+        self.jobs_started_s[token] = asyncio.get_running_loop().time()
+        try:
+            await asyncio.sleep(delay_s)
+        finally:
+            del self.jobs_started_s[token]
 
     def check_alive(self) -> None:
         if self.process is not None and not self.process.alive:
@@ -481,6 +596,7 @@ class SimDisk:
         if node is None:
             raise FileNotFoundError(errno.ENOENT, "no such file", source)
         self.on_change()
+        self.on_blocking_call("rename")
         if directory is target_folder:
             directory.change({name: None, target_name: node})
         else:
@@ -492,6 +608,7 @@ class SimDisk:
         if not isinstance(directory.entries.get(name), Inode):
             raise FileNotFoundError(errno.ENOENT, "no such file", path)
         self.on_change()
+        self.on_blocking_call("unlink")
         directory.change({name: None})
 
     def rmdir(self, path: str) -> None:
@@ -504,7 +621,27 @@ class SimDisk:
     def fsync_dir(self, path: str) -> None:
         directory = self._folder(path)
         self.on_change()
+        self.on_blocking_call("fsync_dir")
         directory.sync(directory.made)
+
+    def read_uncached(self, path: str, length: int, offset: int) -> bytes:
+        self.on_blocking_call("read_uncached")
+        return self.open(path)._inode.read(path, offset, length)
+
+    def start(self, work: Callable[[], Any]) -> SimJob:
+        self.check_alive()
+        return SimJob(self, work, deque())
+
+    def start_in_order(self, work: Callable[[], None]) -> SimJob:
+        self.check_alive()
+        return SimJob(self, work, self._ordered_jobs)
+
+    def longest_job_ms(self) -> int:
+        now_s = asyncio.get_running_loop().time()
+        return int(1000 * (now_s - min(self.jobs_started_s.values(), default=now_s)))
+
+    def page_cache_bytes(self) -> int:
+        return 1 << 32
 
     async def run_concurrently(self, work: Sequence[Callable[[], None]]) -> None:
         for each in work:
@@ -519,7 +656,7 @@ class SimDisk:
         directory = self._folder(path)
         self.on_change()
         up_to = directory.made
-        await asyncio.sleep(self.medium.sync_delay_s())
+        await self.wait_for_device(self.medium.sync_delay_s())
         self.check_alive()
         directory.sync(up_to)
 

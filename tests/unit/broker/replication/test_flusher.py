@@ -32,7 +32,7 @@ class UnsyncableFile(HostFile):
 class UnsyncableDisk(HostDisk):
     def open(self, path: str, *, create: bool = False) -> HostFile:
         file = super().open(path, create=create)
-        return UnsyncableFile(path, file._descriptor, file._threads)
+        return UnsyncableFile(path, file._descriptor, self)
 
 
 def log_dir(disk: HostDisk) -> LogDir:
@@ -109,7 +109,7 @@ class FullableDisk(HostDisk):
 
     def open(self, path: str, *, create: bool = False) -> HostFile:
         plain = super().open(path, create=create)
-        file = FullableFile(path, plain._descriptor, plain._threads)
+        file = FullableFile(path, plain._descriptor, self)
         file.disk = self
         return file
 

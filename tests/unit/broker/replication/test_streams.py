@@ -214,7 +214,7 @@ class StuckDisk(HostDisk):
 
     def open(self, path: str, *, create: bool = False) -> HostFile:
         plain = super().open(path, create=create)
-        return StuckFile(path, plain._descriptor, plain._threads)
+        return StuckFile(path, plain._descriptor, self)
 
 
 def test_a_slow_disk_delays_acks_only_for_topics_that_require_a_sync(tmp_path: Path) -> None:

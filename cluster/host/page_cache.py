@@ -1,0 +1,102 @@
+"""What the operating system tells, and lets a process decide, about its page cache.
+
+Only Linux has all of it. Elsewhere every byte counts as cached, and writing back is a sync.
+"""
+
+import ctypes
+import errno
+import fcntl
+import mmap
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cache
+from typing import Final
+
+#: A range is probed at this distance. The cache is filled and emptied in longer runs.
+_PROBE_STRIDE: Final = 256 * 1024
+#: How much is read ahead of a range that was not cached.
+_READ_AHEAD_BYTES: Final = 4 * 2**20
+#: Direct reads must be aligned to the device's blocks, which are at most this large.
+_ALIGNMENT: Final = 4096
+#: SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER
+_WRITE_AND_WAIT: Final = 7
+_MEMORY_LIMIT_FILES: Final = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
+_NO_WAIT: Final[int | None] = getattr(os, "RWF_NOWAIT", None)
+_PROBE: Final = (bytearray(1),)
+
+
+def is_cached(descriptor: int, length: int, offset: int) -> bool:
+    """Return False if reading the range would wait for the disk, as far as the system can tell."""
+    if _NO_WAIT is None or length <= 0:
+        return True
+    try:
+        for position in range(offset, offset + length - 1, _PROBE_STRIDE):
+            os.preadv(descriptor, _PROBE, position, _NO_WAIT)
+        os.preadv(descriptor, _PROBE, offset + length - 1, _NO_WAIT)
+    except OSError as error:
+        # Any other error means that the file system cannot tell, or is for the read itself to report.
+        return error.errno != errno.EAGAIN
+    return True
+
+
+def load(descriptor: int, length: int, offset: int) -> None:
+    """Read a range into the cache, and start reading what follows it. Blocks."""
+    if hasattr(os, "posix_fadvise"):
+        os.posix_fadvise(descriptor, offset, length + _READ_AHEAD_BYTES, os.POSIX_FADV_WILLNEED)
+    for position in range(offset, offset + length, _PROBE_STRIDE):
+        os.pread(descriptor, min(_PROBE_STRIDE, offset + length - position), position)
+
+
+def read_past(path: str, length: int, offset: int) -> bytes:
+    """Read from the device, and leave the cache as it is. A file system that cannot do that reads as usual. Blocks."""
+    start = offset - offset % _ALIGNMENT
+    # An anonymous mapping is aligned to a page.
+    with mmap.mmap(-1, offset - start + length + -(offset + length) % _ALIGNMENT or _ALIGNMENT) as buffer:
+        try:
+            size = _read_into(path, buffer, start, getattr(os, "O_DIRECT", 0))
+        except OSError as error:
+            if error.errno != errno.EINVAL:
+                raise
+            size = _read_into(path, buffer, start, 0)
+        return buffer[offset - start : min(offset - start + length, size)]
+
+
+def _read_into(path: str, buffer: mmap.mmap, offset: int, flags: int) -> int:
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | flags)
+    try:
+        if (no_cache := getattr(fcntl, "F_NOCACHE", None)) is not None:
+            fcntl.fcntl(descriptor, no_cache, 1)
+        return os.preadv(descriptor, [buffer], offset)
+    finally:
+        os.close(descriptor)
+
+
+def write_back(descriptor: int, length: int, offset: int) -> bool:
+    """Write a range to the device and wait for that. Return False if the system has no call for it. Blocks."""
+    sync_file_range = _sync_file_range()
+    if sync_file_range is None:
+        return False
+    if sync_file_range(descriptor, offset, length, _WRITE_AND_WAIT) == 0:
+        return True
+    code = ctypes.get_errno()
+    if code in (errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL):
+        return False
+    raise OSError(code, os.strerror(code))
+
+
+@cache
+def _sync_file_range() -> Callable[[int, int, int, int], int] | None:
+    function = getattr(ctypes.CDLL(None, use_errno=True), "sync_file_range", None)
+    if function is not None:
+        function.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
+    return function
+
+
+def size_bytes() -> int:
+    """Return the most that the cache can hold: the machine's memory, or the limit of this process's container."""
+    size = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    for path in _MEMORY_LIMIT_FILES:
+        with suppress(OSError, ValueError), open(path, "rb") as file:
+            size = min(size, int(file.read()))
+    return size
