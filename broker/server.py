@@ -7,7 +7,7 @@ then write the clean-shutdown marker.
 
 import errno
 import logging
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from broker.api.admin.store_renewals import StoreReader
@@ -17,6 +17,8 @@ from broker.api.discovery.redirects import Redirects
 from broker.api.guards.access import access_control_of
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
+from broker.maintenance.checkpointer import Checkpointer
+from broker.maintenance.disk_watchdog import is_hung, wait_until_hung
 from broker.maintenance.log_maintenance import LogMaintenance
 from broker.maintenance.repair import LogRepair
 from broker.maintenance.scrubber import Scrubber
@@ -32,6 +34,7 @@ from broker.metrics.offset_reports import OffsetReports
 from broker.network.connection import ConnectionLimits
 from broker.network.listener import ClientListener, Connections, ListenerLimits, SecurePort
 from broker.network.sasl_setup import SaslSetup
+from broker.quotas.backpressure import Backpressure
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.connection_quotas import ConnectionQuotas
 from broker.quotas.token_bucket import TokenBucket
@@ -64,8 +67,8 @@ CONTROLLED_SHUTDOWN_MS = 10_000
 CONNECTIONS_GRACE_MS = 2000
 #: How long a broker that must restart, or has a full disk, waits for its leaderships to move.
 HAND_OVER_MS = 2000
-#: How often a broker with a full disk checks for free space.
-FULL_DISK_RETRY_MS = 200
+#: How often a broker with a full or hung disk checks whether it can resume.
+DISK_RETRY_MS = 200
 #: How often the broker checks that the supervisor has not released the disk reserve for the controller.
 RESERVE_CHECK_MS = 500
 #: File descriptors that are reserved for logs and for connections to other nodes.
@@ -128,6 +131,7 @@ class BrokerServer:
         self._throttles = Throttles(config.node_id)
         self._move_throttles = MoveThrottles(config.properties)
         self._client_quotas = ClientQuotas()
+        self._backpressure = Backpressure(disk.page_cache_bytes())
         #: None when no authorizer is configured.
         self._access = access_control_of(self._properties, clock)
         connection_limits = ConnectionLimits(
@@ -159,6 +163,7 @@ class BrokerServer:
                 clock=clock,
                 spawner=spawner,
                 client_quotas=self._client_quotas,
+                backpressure=self._backpressure,
                 secure_port=None if secure_port is None else secure_port(listener),
                 authenticator=self._sasl.authenticator(listener),
                 latencies=latencies,
@@ -269,13 +274,13 @@ class BrokerServer:
             names = [listener.advertised.name for listener in self._listeners]
             yield from network_metrics({name: self._connections.count_on(name) for name in names}, self._latencies)
 
-    async def cluster_metrics(self) -> list[Metric]:
+    async def cluster_metrics(self) -> Iterable[Metric]:
         """Return the metrics of the whole cluster, or none if this broker's metadata may be out of date."""
         link = self._link
         if link is None or self._offset_reports is None or link.is_fenced or link.controller_id is None:
             return []
         image = link.image
-        return list(cluster_metrics(image, await self._offset_reports.collect(image)))
+        return cluster_metrics(image, await self._offset_reports.collect(image))
 
     async def _bind(self, listener: ClientListener) -> Listener:
         """Bind the listener and return the address to advertise."""
@@ -294,6 +299,7 @@ class BrokerServer:
     def _assemble(self, logs: LogDir, identity: BrokerIdentity) -> None:
         config, clock = self._config, self._clock
         flusher = Flusher(self._disk)
+        checkpointer = Checkpointer(logs, flusher)
         group_commit = GroupCommit(flusher, clock, self._on_storage_error)
         followers = FollowerStreams(
             net=self._net,
@@ -304,6 +310,7 @@ class BrokerServer:
             broker_epoch=lambda: replicas.broker_epoch,
             endpoint_of=lambda broker_id: _endpoint_of(link.image, broker_id),
             on_storage_error=self._on_storage_error,
+            backpressure=self._backpressure,
         )
         self._replicas = replicas = ReplicaManager(
             broker_id=config.node_id,
@@ -324,6 +331,7 @@ class BrokerServer:
             replicas=replicas,
             net=self._net,
             flusher=flusher,
+            checkpointer=checkpointer,
             clock=clock,
             restart=self._begin_restart,
         )
@@ -403,16 +411,23 @@ class BrokerServer:
         )
         isr_updater = IsrUpdater(broker_id=config.node_id, replicas=replicas, controller=link, clock=clock)
         self._maintenance = maintenance = LogMaintenance(
-            logs=logs, replicas=replicas, flusher=flusher, clock=clock, properties=self._live
+            logs=logs,
+            replicas=replicas,
+            flusher=flusher,
+            checkpointer=checkpointer,
+            backpressure=self._backpressure,
+            clock=clock,
+            properties=self._live,
         )
         for name, task in (
             ("group-commit", group_commit.run()),
             ("isr", isr_updater.run()),
             ("deadlines", isr_updater.run_timers()),
             ("redirects", redirects.run()),
-            ("repair", repair.run()),
+            *repair.tasks(),
             ("scrubber", scrubber.run()),
             ("disk-reserve", self._watch_reserve()),
+            ("disk-watchdog", self._watch_disk()),
             *maintenance.tasks(),
         ):
             self._spawner.spawn(task, name)
@@ -496,12 +511,27 @@ class BrokerServer:
         Partitions that no other broker can lead stay readable here. A controlled shutdown cannot be cancelled, so the
         broker can only come back as a new process.
         """
+        await self._stand_by_until(self._reserve.has_space_to_resume)
+        await self._hand_over_and_restart("the disk has free space again")
+
+    async def _watch_disk(self) -> None:
+        """Leave the service while the disk hangs, as with a full disk."""
+        timeout_ms = self._properties.integer("blumfeld.disk.timeout.ms")
+        await wait_until_hung(self._disk, self._clock, timeout_ms)
+        log.error(
+            "the disk of the log directory has not completed an operation in %d s (blumfeld.disk.timeout.ms): this "
+            "broker hands over its leaderships, and restarts when the disk responds",
+            timeout_ms // 1000,
+        )
+        await self._stand_by_until(lambda: not is_hung(self._disk, timeout_ms))
+        await self._hand_over_and_restart("the disk responds again")
+
+    async def _stand_by_until(self, can_resume: Callable[[], bool]) -> None:
         link = self._images()
-        while not self._reserve.has_space_to_resume():
+        while not can_resume():
             if not link.is_fenced:
                 await link.shut_down(HAND_OVER_MS)
-            await self._clock.sleep_ms(FULL_DISK_RETRY_MS)
-        await self._hand_over_and_restart("the disk has free space again")
+            await self._clock.sleep_ms(DISK_RETRY_MS)
 
     def _begin_restart(self, reason: str) -> None:
         if not self._is_restarting:

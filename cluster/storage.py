@@ -40,7 +40,9 @@ def replace_file(disk: Disk, path: str, content: Buffer, *, durable: bool = True
     temporary = path + TEMPORARY_SUFFIX
     file = disk.open(temporary, create=True)
     try:
-        file.truncate(0)
+        # On ext4, closing a file that was ever truncated to nothing starts to write it.
+        if file.size():
+            file.truncate(0)
         file.pwrite([content], 0)
         if durable:
             file.sync()
@@ -49,6 +51,14 @@ def replace_file(disk: Disk, path: str, content: Buffer, *, durable: bool = True
     disk.rename(temporary, path)
     if durable:
         disk.fsync_dir(path.rpartition("/")[0])
+
+
+def remove_directory(disk: Disk, directory: str) -> None:
+    """Unlink a directory and the files in it, if it exists. Blocks."""
+    if disk.exists(directory):
+        for name in disk.listdir(directory):
+            disk.unlink(f"{directory}/{name}")
+        disk.rmdir(directory)
 
 
 def free_files(disk: Disk, directory: str, paths: Iterable[str]) -> None:

@@ -40,6 +40,9 @@ class StoredLog:
     is_loaded: bool
     #: Changes when the log is truncated.
     generation: int = 0
+    #: The leader epochs of missing segments are known below this offset. None if they are known up to the log's end,
+    #: and the log is known to end at `end_offset`.
+    epochs_known_until: int | None = None
 
     def end_of(self, segment: Segment) -> int:
         return self.segments.end_of(segment, self.end_offset)
@@ -79,6 +82,8 @@ class Copy(NamedTuple):
 
 def check_batches(log: StoredLog, segment: Segment, position: int, offset: int) -> Checked:
     """Verify some batches from the batch boundary `position` on, where `offset` is expected. Stops after damage."""
+    if segment.is_missing:
+        return Checked([], segment.damage[0], 0, segment.damage[0].next_offset, True)
     batches: list[tuple[int, BatchHeader]] = []
     stop = position + STEP_BYTES
     for header in _sound_batches(log, segment, position, offset):
@@ -86,10 +91,36 @@ def check_batches(log: StoredLog, segment: Segment, position: int, offset: int) 
         position, offset = position + header.size, header.next_offset
         if position < segment.size and (position >= stop or len(batches) == STEP_BATCHES):
             return Checked(batches, None, position, offset, False)
-    if position >= segment.size and (not segment.dense or offset >= log.end_of(segment)):
+    may_end_early = not segment.dense and (log.is_loaded or segment is not log.segments.active)
+    if position >= segment.size and (may_end_early or offset >= log.end_of(segment)):
         return Checked(batches, None, position, offset, True)
     end, next_offset = _next_sound_batch(log, segment, position, offset)
     return Checked(batches, Damage(position, end, offset, next_offset), end, next_offset, end >= segment.size)
+
+
+def check_bytes(log: StoredLog, segment: Segment, data: bytes, position: int, offset: int) -> Checked | None:
+    """Like `check_batches` for `data`, which was read at `position`. Return None unless it starts with a sound batch.
+
+    The result has no damage, and ends before the first batch that `data` does not prove to be sound.
+    """
+    batches: list[tuple[int, BatchHeader]] = []
+    at, expected, follows_gap = 0, offset, False
+    while at + HEADER_SIZE <= len(data) and len(batches) < STEP_BATCHES:
+        header = BatchHeader._make(HEADER.unpack_from(data, at))
+        is_sound = not batch_error(header, len(data) - at, expected, segment.dense, -1)
+        if not (is_sound and _belongs(log, segment, header, expected) and checksum_matches(data, header, at)):
+            break
+        batches.append((position + at, header))
+        at, expected, follows_gap = at + header.size, header.next_offset, header.base_offset > expected
+    # Only the batch after it can confirm a gap.
+    if follows_gap and position + at < segment.size:
+        batches.pop()
+    if not batches:
+        return None
+    last_position, last = batches[-1]
+    end = last_position + last.size
+    is_at_end = end >= segment.size and (not segment.dense or last.next_offset >= log.end_of(segment))
+    return Checked(batches, None, end, last.next_offset, is_at_end)
 
 
 def _sound_batches(log: StoredLog, segment: Segment, position: int, offset: int) -> Iterator[BatchHeader]:
@@ -228,7 +259,8 @@ def usable_part(log: StoredLog, segment: Segment, damage: Damage, copy: Copy) ->
         for position, header in iterate_batches(copy.batches):
             epoch = log.epochs.epoch_of(header.last_offset)
             is_same_append = (
-                _differing_bits(segment, damage.start + position, copy.batches[position : position + header.size])
+                not segment.is_missing
+                and _differing_bits(segment, damage.start + position, copy.batches[position : position + header.size])
                 <= _SAME_BATCH_BITS_MAX
                 if epoch == UNDEFINED_EPOCH
                 else epoch == header.leader_epoch

@@ -1,12 +1,15 @@
-"""A bounded LRU cache of the open files of sealed segments.
+"""Access to the files of a log directory: a bounded cache of open files, and changes that happen beside the loop.
 
-It never holds the file that is being written, and never syncs.
+The cache never holds the file that is being written, and never syncs. A deferred change is already made in memory, so
+any use of one of its paths waits for it: with WouldBlock if the caller can try again later, and else by blocking.
 """
 
 from collections import OrderedDict
-from typing import Final
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import Final, NamedTuple
 
-from cluster.seams import Disk, File
+from cluster.seams import Disk, File, Job, ResultT, WouldBlock
 
 #: Per log directory. A lookup in a sealed segment needs up to three files at a time.
 OPEN_FILES_MAX: Final = 256
@@ -14,6 +17,11 @@ OPEN_FILES_MAX: Final = 256
 
 class SyncFailed(OSError):
     """A sync failed. The state of the disk is then unknown, even if the errno is only ENOSPC."""
+
+
+class _Change(NamedTuple):
+    paths: frozenset[str]
+    job: Job[None]
 
 
 class FileCache:
@@ -24,6 +32,12 @@ class FileCache:
         self.disk = disk
         self._capacity = capacity
         self._files: OrderedDict[str, File] = OrderedDict()
+        #: For each directory, the deferred changes whose outcome has not been seen yet, oldest first.
+        self._changes: dict[str, list[_Change]] = {}
+        #: The number of the latest removal of a segment. See `removal`.
+        self.removals = 0
+        #: The bytes appended to all logs, for the policy of writing them back.
+        self.appended_bytes = 0
 
     def __len__(self) -> int:
         return len(self._files)
@@ -34,27 +48,106 @@ class FileCache:
         if file is not None:
             self._files.move_to_end(path)
             return file
+        self.settle_path(path)
         file = self.disk.open(path)
         self._files[path] = file
         if len(self._files) > self._capacity:
             self._files.popitem(last=False)[1].close()
         return file
 
+    def is_open(self, path: str) -> bool:
+        return path in self._files
+
     def take(self, path: str) -> File | None:
         """Remove the file from the cache and return it, if it is open. The caller must close it."""
+        self.settle_path(path)
         return self._files.pop(path, None)
 
     def discard(self, path: str) -> None:
         """Close the file. Call this before its path is renamed, replaced or deleted."""
+        self.settle_path(path)
+        self._close(path)
+
+    def discard_directory(self, directory: str) -> None:
+        """Close every file in `directory`. Call this before the directory is renamed or deleted."""
+        prefix = f"{directory}/"
+        for path in [path for path in self._files if path.startswith(prefix)]:
+            self._close(path)
+
+    def _close(self, path: str) -> None:
         file = self._files.pop(path, None)
         if file is not None:
             file.close()
 
-    def discard_directory(self, directory: str) -> None:
-        """Close every file in `directory`. Call this before the directory is renamed or deleted."""
-        for path in [path for path in self._files if path.startswith(f"{directory}/")]:
-            self.discard(path)
-
     def close(self) -> None:
         while self._files:
             self._files.popitem()[1].close()
+
+    def without_blocking(self, read: Callable[[], ResultT]) -> ResultT:
+        """Return the result of `read`, or raise WouldBlock where it would wait for the disk.
+
+        `read` must be safe to repeat after that exception.
+        """
+        disk = self.disk
+        before, disk.reads_may_block = disk.reads_may_block, False
+        try:
+            return read()
+        finally:
+            disk.reads_may_block = before
+
+    # --- Deferred changes
+
+    def defer(self, directory: str, paths: Iterable[str], work: Callable[[], None]) -> Job[None]:
+        """Have `work` change `paths` in `directory` beside the loop, after all changes that were deferred earlier.
+
+        An error of `work` is raised here if it is known at once, and else by whatever first waits for the change.
+        """
+        touched = frozenset(paths)
+        for path in touched:
+            self._close(path)
+        job = self.disk.start_in_order(work)
+        if job.done():
+            job.finish()
+        else:
+            self._changes.setdefault(directory, []).append(_Change(touched, job))
+        return job
+
+    def deferred(self, directory: str) -> tuple[Job[None], ...]:
+        """Return the changes in `directory` that must be done before it is synced."""
+        return tuple(change.job for change in self._changes.get(directory, ()))
+
+    def settle_path(self, path: str) -> None:
+        """Wait for the deferred changes of `path`. Raises OSError and WouldBlock."""
+        if self._changes:
+            directory = path.rpartition("/")[0]
+            touching = [change for change in self._changes.get(directory, ()) if path in change.paths]
+            if touching:
+                self._settle_until(directory, touching[-1])
+
+    def settle(self, directory: str) -> None:
+        """Wait for all deferred changes in `directory`. Raises OSError and WouldBlock."""
+        if directory in self._changes:
+            self._settle_until(directory, self._changes[directory][-1])
+
+    def settle_all(self) -> None:
+        """Wait for all deferred changes. Those in a directory that has vanished do not count as failed."""
+        while self._changes:
+            with suppress(FileNotFoundError):
+                self.settle(next(iter(self._changes)))
+
+    def check_deferred(self, directory: str | None = None) -> None:
+        """Forget the deferred changes that are done, in `directory` or in all. Raises the OSError of a failed one."""
+        for each in tuple(self._changes) if directory is None else (directory,):
+            done = [change for change in self._changes.get(each, ()) if change.job.done()]
+            if done:
+                self._settle_until(each, done[-1])
+
+    def _settle_until(self, directory: str, last: _Change) -> None:
+        if not (last.job.done() or self.disk.reads_may_block):
+            raise WouldBlock(last.job)
+        changes = self._changes[directory]
+        for _ in range(changes.index(last) + 1):
+            change = changes.pop(0)
+            if not changes:
+                del self._changes[directory]
+            change.job.finish()

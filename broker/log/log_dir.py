@@ -1,13 +1,17 @@
 """One log directory: the logs of many partitions, and the files that describe them all.
 
-This module handles the lock, meta.properties, the clean shutdown marker, the checkpoints, and creating and deleting
-partition directories. The replica manager decides which partitions belong here. Calls block, and are meant for startup,
-shutdown and small files. Source: KIP-112 (directories), KIP-858 (directory ids), KIP-966 (broker epoch in the clean
-shutdown file).
+This module handles the lock, meta.properties, the clean shutdown marker, the checkpoints and the manifest, and creating
+and deleting partition directories. The replica manager decides which partitions belong here. Calls that return no job
+may block, and are meant for startup, shutdown and rare events. Source: KIP-112 (directories), KIP-858 (directory ids),
+KIP-966 (broker epoch in the clean shutdown file).
 """
 
-from collections.abc import Callable, Iterable, Mapping
+import errno
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
+from itertools import count
 from typing import Final
 
 from broker.log import names
@@ -24,29 +28,41 @@ from broker.log.checkpoints import (
 from broker.log.config import LogConfig
 from broker.log.damage import StoredLog
 from broker.log.files import FileCache
+from broker.log.manifest import Manifest, parse_manifest, relist, render_manifest
 from broker.log.partition_log import FlushPlan, PartitionLog
-from broker.log.recovery import LoadContext, create_log, load_log, load_topic_id, open_unloaded
-from broker.log.scan import LogCorrupt
+from broker.log.recovery import (
+    LoadContext,
+    create_directory,
+    create_files,
+    empty_log,
+    load_log,
+    load_topic_id,
+    open_unloaded,
+)
+from broker.log.replaced_logs import ReplacedLogs
+from broker.log.scan import FileMissing, LogCorrupt
+from broker.log.segments import SegmentList
+from broker.log.state_file import StateFile, ValueT
 from broker.log.summaries import LogSummary, parse_summaries, render_summaries
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
-from cluster.seams import Disk, File
+from cluster.seams import Disk, File, Job
 from cluster.storage import (
     FULL,
     OUT_OF_DESCRIPTORS,
     TEMPORARY_SUFFIX,
     read_file,
     read_optional_file,
+    remove_directory,
     replace_file,
     restore_file,
 )
 
 _SMALL_FILE_MAX: Final = 64 * 1024
-_OFFSET_CHECKPOINTS: Final = (
-    names.RECOVERY_POINT_CHECKPOINT,
-    names.HIGH_WATERMARK_CHECKPOINT,
-    names.LOG_START_CHECKPOINT,
-    names.CLEANER_CHECKPOINT,
-)
+#: The errors of a log whose files somebody has deleted. At a shutdown, the manifest leaves that to the next start.
+VANISHED: Final = (FileNotFoundError, FileMissing)
+
+Offsets = Mapping[TopicPartition, int]
+OffsetCheckpoint = StateFile[Offsets]
 
 
 class WrongDirectory(Exception):
@@ -64,8 +80,10 @@ class LogDir:
         self.logs: dict[TopicPartition, PartitionLog] = {}
         #: Partitions that could not be loaded, until they are repaired or deleted.
         self.corrupt: dict[TopicPartition, LogCorrupt] = {}
-        #: The segments of those among them that have any.
+        #: Their segments.
         self._unloaded: dict[TopicPartition, StoredLog] = {}
+        #: The corrupt logs to load although segments are missing, because no replica has those.
+        self._accepts_missing: set[TopicPartition] = set()
         #: Called when a checkpoint cannot be written because the disk is full. It may free space for a second attempt.
         self.on_disk_full: Callable[[OSError], None] = lambda error: None
         found = disk.listdir("")
@@ -79,18 +97,27 @@ class LogDir:
         }
         self._lock = lock
         self.files = FileCache(disk)
-        #: The contents of the offset checkpoints on disk, by file name.
-        self._checkpoints = {name: _read_offsets(disk, name) for name in _OFFSET_CHECKPOINTS}
-        #: Whether partition directories were renamed since the log directory was last synced.
-        self._has_unsynced_renames = False
+        self.replaced = ReplacedLogs(self.files, found)
+        empty = Manifest(0, {})
+        self.manifest = StateFile(disk, names.MANIFEST, empty, parse_manifest, render_manifest, self._with_reserves)
+        #: The entries for the next manifest.
+        self._listed = dict(self.manifest.stored.logs)
+        self.files.removals = self.manifest.stored.removals
+        self.recovery_points = self._open_checkpoint(names.RECOVERY_POINT_CHECKPOINT)
+        #: These may name deleted partitions, and offsets past the log end.
+        self.high_watermarks = self._open_checkpoint(names.HIGH_WATERMARK_CHECKPOINT)
+        self.log_starts = self._open_checkpoint(names.LOG_START_CHECKPOINT)
+        #: Where compaction resumes in each log. This also records which logs may have offset gaps.
+        self.clean_ends = self._open_checkpoint(names.CLEANER_CHECKPOINT)
+        self._checkpoints = (self.recovery_points, self.high_watermarks, self.log_starts, self.clean_ends)
+        #: For each new log whose files a job creates, its topic id and that job, which returns the logs it has made.
+        self._prepared: dict[TopicPartition, tuple[Uuid, Job[set[TopicPartition]]]] = {}
         #: A spare descriptor, closed when the process has run out of them: see `_with_reserves`.
         self._spare = disk.open(names.META_PROPERTIES)
         self._closed = False
 
-    @property
-    def high_watermarks(self) -> Mapping[TopicPartition, int]:
-        """The checkpointed high watermarks. They may name deleted partitions, and offsets past the log end."""
-        return self._checkpoints[names.HIGH_WATERMARK_CHECKPOINT]
+    def _open_checkpoint(self, name: str) -> OffsetCheckpoint:
+        return StateFile(self.disk, name, {}, parse_offsets, render_offsets, self._with_reserves)
 
     def load(self, config_for: Callable[[TopicPartition], LogConfig]) -> None:
         """Load every partition directory into `logs`, or into `corrupt` if it is damaged.
@@ -104,11 +131,20 @@ class LogDir:
             if partition is None or not self.disk.is_dir(name):
                 continue
             self._load(partition, config_for(partition), clean=clean, summary=summaries.get(partition))
-        for partition, recovery_point in self._checkpoints[names.RECOVERY_POINT_CHECKPOINT].items():
-            if recovery_point > 0 and partition not in self.logs and partition not in self.corrupt:
+        flushed = (partition for partition, offset in self.recovery_points.stored.items() if offset > 0)
+        deleted_stems = set(map(names.deleted_directory_stem, self._deleted))
+        for partition in sorted({*flushed, *self.manifest.stored.logs} - self.logs.keys() - self.corrupt.keys()):
+            if not self._was_removed(partition, deleted_stems):
                 # Do not create an empty log here: it would be mistaken for the complete one.
-                directory = names.partition_directory(partition)
-                self.corrupt[partition] = LogCorrupt(directory, 0, recovery_point, "the directory is missing")
+                self._load(partition, config_for(partition), clean=False)
+
+    def _was_removed(self, partition: TopicPartition, deleted_stems: set[str]) -> bool:
+        """Return whether the directory of a log is absent on purpose, although the files here still name the log."""
+        listed = self.manifest.stored.logs.get(partition)
+        if listed is None:
+            return names.deleted_directory_stem(names.deleted_directory(partition, ZERO_UUID)) in deleted_stems
+        is_stray = (partition.partition, listed.topic_id) in self.strays
+        return is_stray or names.deleted_directory(partition, listed.topic_id) in self._deleted
 
     def _load(
         self,
@@ -119,91 +155,131 @@ class LogDir:
         summary: LogSummary | None = None,
         may_have_gaps: bool = False,
     ) -> None:
+        directory, manifest = names.partition_directory(partition), self.manifest.stored
+        listed = manifest.logs.get(partition)
+        if listed is not None:
+            topic_id = load_topic_id(self.disk, directory) if summary is None else summary.topic_id
+            listed = listed if topic_id in (listed.topic_id, ZERO_UUID) else None
         context = LoadContext(
             config=config,
             clean=clean,
-            recovery_point=self._checkpoints[names.RECOVERY_POINT_CHECKPOINT].get(partition, 0),
-            log_start_offset=self._checkpoints[names.LOG_START_CHECKPOINT].get(partition, 0),
-            clean_end_offset=self._checkpoints[names.CLEANER_CHECKPOINT].get(partition, 0 if may_have_gaps else None),
+            recovery_point=self.recovery_points.stored.get(partition, 0),
+            log_start_offset=self.log_starts.stored.get(partition, 0),
+            clean_end_offset=self.clean_ends.stored.get(partition, 0 if may_have_gaps else None),
             summary=summary,
-            on_recovery_point_lowered=self._on_recovery_point_lowered,
+            listed=listed,
+            removals=manifest.removals,
+            high_watermark=self.high_watermarks.stored.get(partition, 0),
+            accepts_missing=partition in self._accepts_missing,
+            on_recovery_point_lowered=lambda log: self.lower_recovery_point(log.partition, log.recovery_point),
             before_gaps=self._on_gaps,
         )
         try:
+            if summary is None and not self.disk.is_dir(directory):
+                raise FileMissing(directory)
             log = load_log(self.files, partition, context)
         except LogCorrupt as error:
             self.corrupt[partition] = error
-            unloaded = open_unloaded(self.files, partition, context)
-            if unloaded is not None:
-                self._unloaded[partition] = unloaded
+            self._unloaded[partition] = open_unloaded(self.files, directory, context.expected, error)
             return
+        self._accepts_missing.discard(partition)
         if log.topic_id == ZERO_UUID and log.log_end_offset == 0:
             # Power was lost before its topic id was written. The log is created again when it is needed.
             log.close()
             self.files.discard_directory(log.directory)
-            self._unlink_all(log.directory)
+            remove_directory(self.disk, log.directory)
             return
         self.logs[partition] = log
         log.close_idle_file()
 
-    def reload(self, partition: TopicPartition, config: LogConfig) -> None:
-        """Try again to load a corrupt log, after some of its damage was repaired."""
-        del self.corrupt[partition]
-        self._unloaded.pop(partition, None)
-        self._load(partition, config, clean=False)
-
-    def stored(self, partition: TopicPartition) -> StoredLog | None:
-        """Return the segments of a log, whether it is loaded or corrupt, or None if there are none."""
-        log = self.logs.get(partition)
-        return self._unloaded.get(partition) if log is None else log.stored()
-
-    def recovery_point_of(self, partition: TopicPartition) -> int:
-        """Return the checkpointed recovery point, or 0."""
-        return self._checkpoints[names.RECOVERY_POINT_CHECKPOINT].get(partition, 0)
-
-    def allow_gaps(self, partition: TopicPartition) -> None:
-        """Durably allow offset gaps in a log, whether it is loaded or corrupt."""
-        if partition in self.logs:
-            self.logs[partition].allow_gaps()
-            return
-        self._write_offsets(names.CLEANER_CHECKPOINT, {**self._checkpoints[names.CLEANER_CHECKPOINT], partition: 0})
-        for segment in self._unloaded[partition].segments:
-            segment.dense = False
-
     def create_partition(self, partition: TopicPartition, topic_id: Uuid, config: LogConfig) -> PartitionLog:
-        """Create an empty log. Its directory must not exist; remove a corrupt log with `delete_partition` first.
+        """Create an empty log. Remove a corrupt log of this name with `delete_partition` first.
 
-        After an OSError no files of the log remain.
+        After an OSError no files of the log remain. It is a FileExistsError if the directory is another log's, whose
+        name differs only in a way that the file system ignores.
         """
-        assert not self.disk.exists(names.partition_directory(partition)), f"{partition} exists already"
-        # The checkpoints may have entries for an earlier partition of this name, which do not apply to the new one.
-        # Drop the entries of all deleted logs at once, as more partitions are usually created next.
-        for name in _OFFSET_CHECKPOINTS:
-            checkpointed = self._checkpoints[name]
-            if partition in checkpointed:
-                self._write_offsets(name, {p: o for p, o in checkpointed.items() if p in self.logs and p != partition})
-        try:
-            log = create_log(self.files, partition, topic_id, config, self._on_recovery_point_lowered, self._on_gaps)
-        except OSError:
-            self._unlink_all(names.partition_directory(partition))
-            raise
-        self.logs[partition] = log
+        assert partition not in self.logs, f"{partition} exists already"
+        if not self._take_prepared(partition, topic_id):
+            self._forget_earlier_logs(partition)
+            self.files.settle_path(names.partition_directory(partition))
+            create_files(self.disk, partition, topic_id)
+        log = self.logs[partition] = empty_log(
+            self.files,
+            partition,
+            topic_id,
+            config,
+            lambda log: self.lower_recovery_point(log.partition, log.recovery_point),
+            self._on_gaps,
+        )
         return log
 
-    def delete_partition(self, partition: TopicPartition, topic_id: Uuid) -> str:
-        """Close the log and rename its directory, if it exists. Return the new name, for `remove_directory`.
+    def prepare_partitions(self, partitions: Mapping[TopicPartition, Uuid]) -> Job[set[TopicPartition]]:
+        """Create the files of new logs beside the loop, as far as that works.
 
-        The caller must then call `sync_renames`, once for all partitions that it deletes together.
+        When the job is done, call `create_partition` for those that are still needed, and then `discard_prepared`.
         """
-        target = names.deleted_directory(partition, topic_id)
-        if self.disk.exists(names.partition_directory(partition)) and self.disk.exists(target):
-            self.remove_directory(target)
-        return self._close_and_rename(partition, target)
+        for partition in partitions:
+            self._forget_earlier_logs(partition)
+        job = self.disk.start_in_order(partial(_create_all, self.disk, dict(partitions)))
+        self._prepared = {partition: (topic_id, job) for partition, topic_id in partitions.items()}
+        return job
+
+    def _take_prepared(self, partition: TopicPartition, topic_id: Uuid | None) -> bool:
+        """Return whether a job has created the files of this log. Those of another topic are removed."""
+        prepared_id, job = self._prepared.pop(partition, (None, None))
+        if job is None or partition not in job.finish():
+            return False
+        if prepared_id != topic_id:
+            remove_directory(self.disk, names.partition_directory(partition))
+        return prepared_id == topic_id
+
+    def discard_prepared(self) -> None:
+        for partition in tuple(self._prepared):
+            self._take_prepared(partition, None)
+
+    def _forget_earlier_logs(self, partition: TopicPartition) -> None:
+        """Drop the checkpoints' and the manifest's entries for an earlier log of this name.
+
+        They do not apply to a new log. Those of all deleted logs go at once, as more logs are usually created next.
+        """
+        for checkpoint in self._checkpoints:
+            if any(partition in offsets for offsets in checkpoint.possible):
+                checkpoint.update(self._of_existing_logs)
+        self._listed.pop(partition, None)
+        if any(partition in manifest.logs for manifest in self.manifest.possible):
+            self.manifest.update(lambda manifest: manifest._replace(logs=self._of_existing_logs(manifest.logs)))
+
+    def _of_existing_logs(self, entries: Mapping[TopicPartition, ValueT]) -> Mapping[TopicPartition, ValueT]:
+        return {partition: entry for partition, entry in entries.items() if self.has(partition)}
+
+    def has(self, partition: TopicPartition) -> bool:
+        """Return whether there is a log for `partition`, loaded or corrupt."""
+        return partition in self.logs or partition in self.corrupt
+
+    def delete_partition(self, partition: TopicPartition, topic_id: Uuid) -> str:
+        """Close the log and have its directory renamed, if it exists. Return the new name.
+
+        The checkpoints and the manifest must be written before that directory is removed.
+        """
+        target = self._unused_deleted_name(partition, topic_id)
+        self._close_and_rename(partition, target, may_defer=True)
+        self._deleted[target] = None
+        return target
+
+    def _unused_deleted_name(self, partition: TopicPartition, topic_id: Uuid) -> str:
+        ids = (_following_id(topic_id, number) for number in count())
+        return next(name for each in ids if (name := names.deleted_directory(partition, each)) not in self._deleted)
 
     def topic_id_of(self, partition: TopicPartition) -> Uuid:
         """Return the topic id of the log stored for `partition`, or ZERO_UUID if it is unknown."""
         log = self.logs.get(partition)
-        return load_topic_id(self.disk, names.partition_directory(partition)) if log is None else log.topic_id
+        if log is not None:
+            return log.topic_id
+        if partition not in self.corrupt:
+            return ZERO_UUID
+        topic_id = load_topic_id(self.disk, names.partition_directory(partition))
+        listed = self.manifest.stored.logs.get(partition)
+        return listed.topic_id if topic_id == ZERO_UUID and listed is not None else topic_id
 
     def belongs_to(self, partition: TopicPartition, topic_id: Uuid) -> bool:
         """Return whether the log stored for `partition` has this topic id, or none that can be read."""
@@ -212,16 +288,18 @@ class LogDir:
     def may_have_records(self, partition: TopicPartition) -> bool:
         """Return whether the log stored for `partition` has, or may have had, records."""
         log = self.logs.get(partition)
-        return self.disk.exists(names.partition_directory(partition)) if log is None else log.log_end_offset > 0
+        if log is not None:
+            return log.log_end_offset > 0
+        return partition in self.corrupt and self.disk.exists(names.partition_directory(partition))
 
     def move_to_stray(self, partition: TopicPartition) -> str:
-        """Close the log and rename its directory to a stray name, which is returned. See `delete_partition`."""
+        """Close the log and durably rename its directory to a stray name, which is returned."""
         topic_id = self.topic_id_of(partition)
         while (partition.partition, topic_id) in self.strays:
             # Logs whose topic id is unreadable all have ZERO_UUID, so find an unused id for the name.
-            topic_id = Uuid((int.from_bytes(topic_id) + 1).to_bytes(16))
-        directory = self._close_and_rename(partition, names.stray_directory(partition, topic_id))
-        self.strays[partition.partition, topic_id] = directory
+            topic_id = _following_id(topic_id, 1)
+        directory = self.strays[partition.partition, topic_id] = names.stray_directory(partition, topic_id)
+        self._close_and_rename(partition, directory, may_defer=False)
         return directory
 
     def restore_stray(self, partition: TopicPartition, topic_id: Uuid, config: LogConfig) -> bool:
@@ -229,47 +307,99 @@ class LogDir:
         directory = self.strays.pop((partition.partition, topic_id), None)
         if directory is None or not self.disk.exists(directory):
             return False
+        self.files.settle_path(names.partition_directory(partition))
         self.disk.rename(directory, names.partition_directory(partition))
         self.disk.fsync_dir("")
         self._load(partition, config, clean=False, may_have_gaps=True)
         return True
 
-    def _close_and_rename(self, partition: TopicPartition, target: str) -> str:
-        """Close the log, rename its directory to `target` if it exists, and drop its checkpoint entries."""
+    def _close_and_rename(self, partition: TopicPartition, target: str, *, may_defer: bool) -> None:
+        """Close the log, and rename its directory to `target` if it exists."""
+        if not self.has(partition):
+            return
         log = self.logs.pop(partition, None)
         self._unloaded.pop(partition, None)
-        damaged = self.corrupt.pop(partition, None) is not None
-        if not damaged:
-            # A recovery point without a directory would look like a lost log, and would block a new one.
-            self.forget_recovery_points([partition])
+        self._accepts_missing.discard(partition)
+        self.corrupt.pop(partition, None)
         directory = names.partition_directory(partition)
         if log is not None:
             log.close()
         self.files.discard_directory(directory)
-        if self.disk.exists(directory):
-            self.disk.rename(directory, target)
-            self._has_unsynced_renames = True
-            if names.is_deleted_directory(target):
-                self._deleted[target] = None
-        if damaged:
-            # Sync the rename first. Without its recovery point, the next start would truncate the damaged log.
-            self.sync_renames()
-            self.forget_recovery_points([partition])
-        return target
+        self.files.defer(names.ROOT, (directory, target), partial(_rename_if_present, self.disk, directory, target))
+        if log is None or not may_defer:
+            # Sync the rename first. Without its recovery point, the next start would truncate a damaged log.
+            self.files.settle(names.ROOT)
+            self._with_reserves(lambda: self.disk.fsync_dir(names.ROOT))
+            self._forget_earlier_logs(partition)
 
-    def sync_renames(self) -> None:
-        """Make the renames of deleted and stray partitions durable."""
-        if self._has_unsynced_renames:
-            self._with_reserves(lambda: self.disk.fsync_dir(""))
-            self._has_unsynced_renames = False
+    def deleted_directories(self) -> list[str]:
+        """Return the directories of deleted partitions that remain, from this process or an earlier one."""
+        return list(self._deleted)
 
-    def forget_recovery_points(self, partitions: Iterable[TopicPartition]) -> None:
-        """Remove `partitions`, which are about to be deleted, from the recovery point checkpoint."""
-        checkpointed = self._checkpoints[names.RECOVERY_POINT_CHECKPOINT]
-        removed = {partition for partition in partitions if checkpointed.get(partition, 0) > 0}
-        if removed:
-            offsets = {partition: offset for partition, offset in checkpointed.items() if partition not in removed}
-            self._write_offsets(names.RECOVERY_POINT_CHECKPOINT, offsets)
+    def on_directory_removed(self, directory: str) -> None:
+        del self._deleted[directory]
+
+    def store_founding_id(self, founding_id: Uuid) -> None:
+        """Durably record the random id that was chosen when this directory's cluster was bootstrapped."""
+        self.meta = replace(self.meta, founding_id=founding_id)
+        replace_file(self.disk, names.META_PROPERTIES, render_meta_properties(self.meta))
+
+    # --- Repair
+
+    def stored(self, partition: TopicPartition) -> StoredLog | None:
+        """Return the segments of a log, whether it is loaded or corrupt, or None if there is no such log."""
+        log = self.logs.get(partition)
+        return self._unloaded.get(partition) if log is None else log.stored()
+
+    def update_unloaded(self, partition: TopicPartition, stored: StoredLog) -> None:
+        """Replace what is known about the segments of a corrupt log."""
+        assert stored.segments is self._unloaded[partition].segments
+        self._unloaded[partition] = stored
+
+    def reload(self, partition: TopicPartition, config: LogConfig, *, accepts_missing: bool = False) -> None:
+        """Try again to load a corrupt log, after some of its damage was repaired."""
+        directory = names.partition_directory(partition)
+        self.files.settle(directory)
+        self.files.discard_directory(directory)
+        del self.corrupt[partition], self._unloaded[partition]
+        if accepts_missing:
+            self._accepts_missing.add(partition)
+        self._load(partition, config, clean=False)
+
+    def restore_directory(self, partition: TopicPartition, topic_id: Uuid) -> None:
+        """Durably create the directory of a log if it has vanished, unless the whole log directory has."""
+        directory = names.partition_directory(partition)
+        if not self.disk.exists(directory):
+            if not self.disk.exists(names.LOCK):
+                raise OSError(errno.EIO, f"{self.disk.full_path(names.ROOT)} has been removed or emptied")
+            create_directory(self.disk, directory, topic_id)
+            self.disk.fsync_dir(names.ROOT)
+
+    def replace_partition(self, partition: TopicPartition, topic_id: Uuid) -> None:
+        """Move a corrupt log out of the way of a new one. Its batches stay available in `replaced`."""
+        stored = self._unloaded[partition]
+        if any(segment.size for segment in stored.segments):
+            self._close_and_rename(partition, self.replaced.prepare(partition, topic_id, stored), may_defer=False)
+        else:
+            self.delete_partition(partition, topic_id)
+
+    def delete_replaced(self, directory: str) -> None:
+        """Have a directory of `replaced` removed like that of a deleted partition."""
+        key = self.replaced.directories.pop(directory)
+        # The name must not pass for that of the log that has replaced it.
+        target = self._unused_deleted_name(TopicPartition("replaced", key.partition), key.topic_id)
+        self._deleted[target] = None
+        self.files.discard_directory(directory)
+        self.files.defer(names.ROOT, (directory, target), partial(_rename_if_present, self.disk, directory, target))
+
+    def allow_gaps(self, partition: TopicPartition) -> None:
+        """Durably allow offset gaps in a log, whether it is loaded or corrupt."""
+        if partition in self.logs:
+            self.logs[partition].allow_gaps()
+            return
+        self.clean_ends.update(lambda offsets: {**offsets, partition: 0})
+        for segment in self._unloaded[partition].segments:
+            segment.dense = False
 
     def force_full_recovery(self, path: str) -> None:
         """Make the next start verify every byte of the log that contains the damaged file `path`.
@@ -281,68 +411,85 @@ class LogDir:
         if partition is not None and partition in self.logs:
             self.logs[partition].forget_epoch_checkpoint()
         checkpoint = f"{directory}/{names.LEADER_EPOCH_CHECKPOINT}"
+        self.files.settle_path(checkpoint)
         if self.disk.exists(checkpoint):
             self.disk.unlink(checkpoint)
 
-    def deleted_directories(self) -> list[str]:
-        """Return the directories of deleted partitions that remain, from this process or an earlier one."""
-        return list(self._deleted)
-
-    def remove_directory(self, directory: str) -> None:
-        """Unlink what `delete_partition` renamed."""
-        assert names.is_deleted_directory(directory), f"not a deleted partition: {directory}"
-        self._unlink_all(directory)
-        self._deleted.pop(directory, None)
-
-    def _unlink_all(self, directory: str) -> None:
-        if self.disk.exists(directory):
-            for name in self.disk.listdir(directory):
-                self.disk.unlink(f"{directory}/{name}")
-            self.disk.rmdir(directory)
-
-    def store_founding_id(self, founding_id: Uuid) -> None:
-        """Durably record the random id that was chosen when this directory's cluster was bootstrapped."""
-        self.meta = replace(self.meta, founding_id=founding_id)
-        replace_file(self.disk, names.META_PROPERTIES, render_meta_properties(self.meta))
-
     # --- Checkpoints
 
-    def write_recovery_points(self) -> None:
-        self._write_offsets(
-            names.RECOVERY_POINT_CHECKPOINT,
-            {partition: log.recovery_point for partition, log in self.logs.items()},
-        )
+    def current_offsets(self, checkpoint: OffsetCheckpoint) -> Offsets:
+        """Return what a checkpoint other than that of the high watermarks would hold now."""
+        logs = self.logs.items()
+        if checkpoint is self.recovery_points:
+            offsets = {partition: log.recovery_point for partition, log in logs}
+        elif checkpoint is self.log_starts:
+            offsets = {partition: log.log_start_offset for partition, log in logs if log.log_start_offset > 0}
+        else:
+            assert checkpoint is self.clean_ends
+            offsets = {partition: log.clean_end_offset for partition, log in logs if log.may_have_gaps}
+        return self.with_corrupt(checkpoint, offsets)
 
-    def write_log_starts(self) -> None:
-        self._write_offsets(
-            names.LOG_START_CHECKPOINT,
-            {partition: log.log_start_offset for partition, log in self.logs.items() if log.log_start_offset > 0},
-        )
+    def with_corrupt(self, checkpoint: OffsetCheckpoint, offsets: Offsets) -> Offsets:
+        """Add the entries of corrupt logs. Without them, the next start would truncate these logs."""
+        stored = checkpoint.stored
+        return {**{partition: stored[partition] for partition in self.corrupt if partition in stored}, **offsets}
 
-    def write_high_watermarks(self, high_watermarks: Mapping[TopicPartition, int]) -> None:
-        """Replace the whole checkpoint with `high_watermarks`."""
-        self._write_offsets(names.HIGH_WATERMARK_CHECKPOINT, dict(high_watermarks))
+    def write(self, checkpoint: OffsetCheckpoint) -> None:
+        """Durably write `current_offsets`. Blocks."""
+        checkpoint.update(lambda _: self.current_offsets(checkpoint))
 
-    def write_clean_ends(self) -> None:
-        """Checkpoint where compaction resumes in each log. This also records which logs may have offset gaps."""
-        self._write_offsets(
-            names.CLEANER_CHECKPOINT,
-            {partition: log.clean_end_offset for partition, log in self.logs.items() if log.may_have_gaps},
-        )
+    def lower_recovery_point(self, partition: TopicPartition, offset: int) -> None:
+        """Make sure that the disk has no higher recovery point for `partition`. Blocks if it has."""
+        if any(offsets.get(partition, 0) > offset for offsets in self.recovery_points.possible):
+            self.recovery_points.update(lambda offsets: {**offsets, partition: min(offsets.get(partition, 0), offset)})
+
+    def updated_manifest(self) -> Manifest | None:
+        """Return a manifest of the logs as they are now, or None if the stored one is up to date."""
+        for partition, log in self.logs.items():
+            if not log.segments.is_listed:
+                self._relist(partition, log.topic_id, log.log_end_offset, log.segments)
+        for partition, stored in self._unloaded.items():
+            if not stored.segments.is_listed:
+                self._relist(partition, self.topic_id_of(partition), stored.end_offset, stored.segments)
+        for partition in self._listed.keys() - self.logs.keys() - self.corrupt.keys():
+            del self._listed[partition]
+        manifest = Manifest(self.files.removals, dict(self._listed))
+        return None if manifest == self.manifest.stored else manifest
+
+    def _relist(self, partition: TopicPartition, topic_id: Uuid, end_offset: int, segments: SegmentList) -> None:
+        listed = relist(self._listed.pop(partition, None), topic_id, end_offset, segments)
+        if listed is not None:
+            self._listed[partition] = listed
+            segments.is_listed = True
+
+    def unsynced_directories(self, manifest: Manifest) -> list[str]:
+        """Return the directories to sync before `manifest` may be written. They may have vanished."""
+        stored, directories = self.manifest.stored.logs, []
+        for partition in (partition for partition, listed in manifest.logs.items() if stored.get(partition) != listed):
+            log, directory = self.logs.get(partition), names.partition_directory(partition)
+            if log is None or directory in log.unsynced_directories or self.files.deferred(directory):
+                directories.append(directory)
+        return [*directories, names.ROOT]
+
+    def write_manifest(self) -> None:
+        """Bring the manifest up to date. Blocks."""
+        self.files.settle_all()
+        manifest = self.updated_manifest()
+        if manifest is not None:
+            for directory in filter(self.disk.exists, self.unsynced_directories(manifest)):
+                self.disk.fsync_dir(directory)
+        self.manifest.update(lambda stored: manifest or stored)
+
+    def small_files(self) -> dict[str, bytes]:
+        """Return what the checkpoints, the manifest and meta.properties must hold, unless they are being written."""
+        contents = {each.name: each.content() for each in self._checkpoints}
+        contents[names.MANIFEST] = self.manifest.content()
+        contents[names.META_PROPERTIES] = render_meta_properties(self.meta)
+        return {name: content for name, content in contents.items() if content is not None}
 
     def restore_small_files(self) -> list[str]:
-        """Rewrite the checkpoints and meta.properties if they differ from the state in memory. Return their paths."""
-        contents = {name: render_offsets(each) for name, each in self._checkpoints.items() if self.disk.exists(name)}
-        contents[names.META_PROPERTIES] = render_meta_properties(self.meta)
-        return [path for path, content in contents.items() if restore_file(self.disk, path, content)]
-
-    def _write_offsets(self, name: str, offsets: dict[TopicPartition, int]) -> None:
-        # Keep the entries of corrupt logs. Otherwise the next start would truncate them rather than reject them.
-        for partition in self.corrupt.keys() & self._checkpoints[name].keys():
-            offsets.setdefault(partition, self._checkpoints[name][partition])
-        if offsets != self._checkpoints[name]:
-            self._with_reserves(lambda: replace_file(self.disk, name, render_offsets(offsets)))
-            self._checkpoints[name] = offsets
+        """Rewrite those of `small_files` that differ, and return their paths."""
+        return [path for path, content in self.small_files().items() if restore_file(self.disk, path, content)]
 
     def _with_reserves(self, work: Callable[[], None]) -> None:
         """Run `work`. If disk space or file descriptors have run out, release what is in reserve and retry."""
@@ -359,15 +506,8 @@ class LogDir:
             else:
                 raise
 
-    def _on_recovery_point_lowered(self, log: PartitionLog) -> None:
-        if self._checkpoints[names.RECOVERY_POINT_CHECKPOINT].get(log.partition, 0) > log.recovery_point:
-            offsets = dict(self._checkpoints[names.RECOVERY_POINT_CHECKPOINT])
-            offsets[log.partition] = log.recovery_point
-            self._write_offsets(names.RECOVERY_POINT_CHECKPOINT, offsets)
-
     def _on_gaps(self, log: PartitionLog) -> None:
-        offsets = {**self._checkpoints[names.CLEANER_CHECKPOINT], log.partition: log.clean_end_offset}
-        self._write_offsets(names.CLEANER_CHECKPOINT, offsets)
+        self.clean_ends.update(lambda offsets: {**offsets, log.partition: log.clean_end_offset})
 
     # --- Flushing and closing
 
@@ -383,6 +523,8 @@ class LogDir:
 
     def sync(self, plan: FlushPlan) -> None:
         """Sync everything in `plan` except `names.ROOT`, which the caller syncs once for many logs."""
+        for job in plan.jobs:
+            job.finish()
         for file in plan.files:
             file.sync()
         for path in plan.paths:
@@ -405,16 +547,18 @@ class LogDir:
         """
         summaries = {}
         for partition, log in self.logs.items():
-            if log.finish():
-                self.flush(log, log.flush_plan())
-            summary = log.summarize()
-            if summary is not None:
-                summaries[partition] = summary
+            with suppress(*VANISHED):
+                if log.finish():
+                    self.flush(log, log.flush_plan())
+                summary = log.summarize()
+                if summary is not None:
+                    summaries[partition] = summary
             log.close()
-        self.write_recovery_points()
-        self.write_log_starts()
-        self.write_clean_ends()
-        self.write_high_watermarks(high_watermarks)
+        self.discard_prepared()
+        self.write_manifest()
+        for checkpoint in (self.recovery_points, self.log_starts, self.clean_ends):
+            self.write(checkpoint)
+        self.high_watermarks.update(lambda _: self.with_corrupt(self.high_watermarks, high_watermarks))
         if broker_epoch is not None:
             self._write_summaries(render_summaries(summaries, broker_epoch))
             replace_file(self.disk, names.CLEAN_SHUTDOWN, render_clean_shutdown(broker_epoch))
@@ -430,14 +574,35 @@ class LogDir:
             self.disk.unlink(names.SUMMARIES + TEMPORARY_SUFFIX)
 
     def abandon(self) -> None:
-        """Close every file and release the lock without writing anything. Idempotent."""
+        """Close every file and release the lock without starting any write. Idempotent."""
         if not self._closed:
             self._closed = True
             for log in self.logs.values():
                 log.close()
+            with suppress(OSError):
+                self.files.settle_all()
             self.files.close()
             self._spare.close()
             self._lock.close()
+
+
+def _create_all(disk: Disk, partitions: Mapping[TopicPartition, Uuid]) -> set[TopicPartition]:
+    created = set()
+    for partition, topic_id in partitions.items():
+        # `create_partition` tries again, and reports the error.
+        with suppress(OSError):
+            create_files(disk, partition, topic_id)
+            created.add(partition)
+    return created
+
+
+def _rename_if_present(disk: Disk, source: str, target: str) -> None:
+    with suppress(FileNotFoundError):
+        disk.rename(source, target)
+
+
+def _following_id(topic_id: Uuid, distance: int) -> Uuid:
+    return Uuid(((int.from_bytes(topic_id) + distance) % (1 << 128)).to_bytes(16))
 
 
 def open_log_dir(disk: Disk, *, cluster_id: str, node_id: int, new_directory_id: Uuid) -> LogDir:
@@ -516,14 +681,5 @@ def _take_summaries(disk: Disk, broker_epoch: int | None) -> dict[TopicPartition
     disk.unlink(names.SUMMARIES)
     try:
         return {} if broker_epoch is None else parse_summaries(content, broker_epoch)
-    except ValueError:
-        return {}
-
-
-def _read_offsets(disk: Disk, name: str) -> dict[TopicPartition, int]:
-    """Read an offset checkpoint. An unreadable one is treated as absent."""
-    content = read_optional_file(disk, name, CHECKPOINT_SIZE_MAX)
-    try:
-        return parse_offsets(content) if content is not None else {}
     except ValueError:
         return {}

@@ -6,7 +6,8 @@ A timestamp lookup returns the exact record, so it decodes the batch. Source: KI
 from typing import NamedTuple
 
 from broker.log.epochs import UNDEFINED_EPOCH
-from broker.log.scan import LogCorrupt
+from broker.log.names import LOG_SUFFIX
+from broker.log.scan import FileMissing, LogCorrupt
 from broker.log.segment import Segment
 from broker.log.segments import SegmentList
 from broker.log.txn_index import AbortedTxn
@@ -26,6 +27,8 @@ class TimestampOffset(NamedTuple):
 def first_since(segments: SegmentList, timestamp: int, log_start_offset: int) -> TimestampOffset | None:
     """The first record at or above `log_start_offset` whose timestamp is at least `timestamp`."""
     for segment in segments.from_offset(log_start_offset):
+        if segment.is_missing and not 0 <= _following(segments, segment).load_first_timestamp() < timestamp:
+            raise FileMissing(segment.path(LOG_SUFFIX), segment.base_offset)
         if segment.max_timestamp < timestamp and not _has_unreliable_max_timestamp(segment):
             continue
         for position, header in segment.batches_since(timestamp):
@@ -56,12 +59,37 @@ def aborted_transactions(segments: SegmentList, first_offset: int, end_offset: i
     """Return the aborted transactions with records in `first_offset <= offset < end_offset`, by first offset."""
     found = []
     for segment in segments.from_offset(first_offset):
+        if segment.is_missing and not segment.txn_index.exists:
+            _check_ended_before(segments, segment, first_offset, end_offset)
         for aborted in segment.txn_index.entries():
             if aborted.last_offset >= first_offset and aborted.first_offset < end_offset:
                 found.append(aborted)
             if aborted.last_stable_offset >= end_offset:
                 return sorted(found, key=lambda entry: entry.first_offset)
     return sorted(found, key=lambda entry: entry.first_offset)
+
+
+def _following(segments: SegmentList, missing: Segment) -> Segment:
+    """Return the first segment after `missing` that exists. The active segment always does."""
+    return next(each for each in segments.from_offset(missing.base_offset) if not each.is_missing)
+
+
+def _check_ended_before(segments: SegmentList, missing: Segment, first_offset: int, end_offset: int) -> None:
+    """Raise FileMissing if a transaction with records in the range may have been aborted in the `missing` segment."""
+    open_producers: set[int] = set()
+    for segment in segments.from_offset(first_offset):
+        if segment is missing:
+            break
+        found = None if segment.is_missing else segment.locate(first_offset)
+        for _, header in () if found is None else segment.walk(found[0], found[1].base_offset, verify=False):
+            if header.is_control:
+                open_producers.discard(header.producer_id)
+            elif header.is_transactional and header.base_offset < end_offset:
+                open_producers.add(header.producer_id)
+            if header.next_offset >= end_offset and not open_producers:
+                return
+    if open_producers:
+        raise FileMissing(missing.path(LOG_SUFFIX), missing.base_offset)
 
 
 def _has_unreliable_max_timestamp(segment: Segment) -> bool:

@@ -6,7 +6,7 @@ No I/O. The parsers return None for a name that they do not recognize.
 import re
 from typing import Final
 
-from cluster.ids import TopicPartition, Uuid
+from cluster.ids import TopicIdPartition, TopicPartition, Uuid
 
 LOG_SUFFIX: Final = ".log"
 INDEX_SUFFIX: Final = ".index"
@@ -31,6 +31,7 @@ CLEANER_CHECKPOINT: Final = "cleaner-offset-checkpoint"
 META_PROPERTIES: Final = "meta.properties"
 CLEAN_SHUTDOWN: Final = ".kafka_cleanshutdown"
 SUMMARIES: Final = ".blumfeld-logs"
+MANIFEST: Final = ".blumfeld-segments"
 LOCK: Final = ".lock"
 #: The path of the log directory itself on its `Disk`.
 ROOT: Final = ""
@@ -41,6 +42,7 @@ _SEGMENT_FILE: Final = re.compile(r"([0-9]{20})(\.[a-z]+)")
 _PARTITION_DIRECTORY: Final = re.compile(r"([a-zA-Z0-9._-]{1,249})-(0|[1-9][0-9]{0,9})")
 _DELETED_DIRECTORY: Final = re.compile(r"[a-zA-Z0-9._-]+\.[0-9a-f]{32}-delete")
 _STRAY_DIRECTORY: Final = re.compile(r"([a-zA-Z0-9._-]+)-(0|[1-9][0-9]{0,9})\.([0-9a-f]{32})-stray")
+_REPLACED_DIRECTORY: Final = re.compile(r"[a-zA-Z0-9._-]+-(0|[1-9][0-9]{0,9})\.([0-9a-f]{32})-replaced[0-9]+")
 
 
 def segment_file(base_offset: int, suffix: str) -> str:
@@ -76,6 +78,21 @@ def deleted_directory(partition: TopicPartition, topic_id: Uuid) -> str:
 
 def is_deleted_directory(name: str) -> bool:
     return _DELETED_DIRECTORY.fullmatch(name) is not None
+
+
+def deleted_directory_stem(name: str) -> str:
+    """Return the name of a deleted partition's directory without its topic id."""
+    return name.rpartition(".")[0]
+
+
+def replaced_directory(partition: TopicPartition, topic_id: Uuid, number: int) -> str:
+    """Return the directory name of a damaged log that is being fetched again: `topic-0.<hex>-replaced1`."""
+    return _renamed(partition, topic_id, f"replaced{number}")
+
+
+def parse_replaced_directory(name: str) -> TopicIdPartition | None:
+    match = _REPLACED_DIRECTORY.fullmatch(name)
+    return None if match is None else TopicIdPartition(Uuid(bytes.fromhex(match[2])), int(match[1]))
 
 
 def stray_directory(partition: TopicPartition, topic_id: Uuid) -> str:

@@ -18,7 +18,7 @@ from broker.log.segments import SegmentList
 from broker.log.tail import BatchTail
 from cluster.eviction import evict_oldest
 from cluster.records.batch import BATCH_LENGTH_MIN, CRC_START, HEADER_SIZE, LOG_OVERHEAD, MAGIC
-from cluster.seams import Buffer, Payload
+from cluster.seams import Buffer, Payload, WouldBlock
 
 #: From this size on, records are sent straight from the file rather than read into memory.
 SENDFILE_SIZE_MIN: Final = 64 * 1024
@@ -186,8 +186,8 @@ class LogReader:
                 chunk = self._read(next_offset, VERIFY_SIZE_MAX, limit_offset, log_end_offset, True)
                 if size + chunk.size > max_bytes:
                     chunk = self._read(next_offset, max_bytes - size, limit_offset, log_end_offset, False)
-            except LogCorrupt:
-                # The next read starts at the damage and reports it.
+            except (LogCorrupt, WouldBlock):
+                # The next read starts there, and reports the damage or waits for the disk.
                 break
             if not chunk.size or chunk.segment is not first.segment or chunk.position != first.position + size:
                 break

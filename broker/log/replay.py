@@ -74,11 +74,13 @@ def restore_producers(
     *,
     snapshots: Sequence[int],
     index_from: int | None = None,
+    skips_missing: bool = False,
 ) -> ProducerStates:
     """Return the producer state at `end_offset`, from the newest usable snapshot and the batches after it.
 
     `snapshots` holds the offsets of the trusted snapshots, in ascending order. Aborted transactions whose marker is at
     or above `index_from` are added to their segment's index again; those batches must be verified already.
+    Raises FileMissing at a missing segment, unless `skips_missing` accepts that its batches are not applied.
     """
     states, offset = _newest_snapshot(files.disk, directory, segments.first.base_offset, snapshots)
     if offset >= end_offset:
@@ -86,6 +88,11 @@ def restore_producers(
     for segment in segments.from_offset(offset):
         if segment.base_offset >= end_offset:
             break
+        if segment.is_missing and skips_missing:
+            next_offset = segment.damage[0].next_offset
+            after = load_snapshot(files.disk, directory, next_offset) if next_offset <= end_offset else None
+            states = states if after is None else after
+            continue
         found = segment.locate(offset)
         if found is None:
             continue

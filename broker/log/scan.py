@@ -63,6 +63,16 @@ class LogCorrupt(Unreadable):
         return self.strerror or self.reason
 
 
+class FileMissing(LogCorrupt):
+    """A file of a log, or its directory, does not exist."""
+
+    def __init__(self, path: str, offset: int = -1) -> None:
+        super().__init__(path, 0, offset, "the file is missing")
+
+    def __str__(self) -> str:
+        return f"{self.path} is missing"
+
+
 def scan_batches(
     file: File,
     start: int,

@@ -5,7 +5,9 @@ knows nothing about epochs, producers or other segments. Methods raise OSError, 
 KIP-33 (time index).
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
 from struct import Struct
 from typing import Final
 
@@ -20,11 +22,12 @@ from broker.log.index import (
     floor_by_first,
     floor_by_second,
 )
-from broker.log.scan import VERIFY_CHUNK, Damage, LogCorrupt, read_or_zeros, scan_batches
+from broker.log.removal import Removal
+from broker.log.scan import VERIFY_CHUNK, Damage, FileMissing, LogCorrupt, read_or_zeros, scan_batches
 from broker.log.summaries import ActiveSummary
 from broker.log.txn_index import TxnIndex
 from cluster.records.batch import HEADER, HEADER_SIZE, LOG_OVERHEAD, MAGIC, NO_TIMESTAMP, BatchHeader
-from cluster.seams import Buffer, File
+from cluster.seams import Buffer, Disk, File
 from cluster.storage import read_optional_file
 
 #: Index entries hold offsets relative to the base offset, and positions, as 32-bit integers.
@@ -72,6 +75,10 @@ class Segment:
         self.size = size
         #: The damage that has been found and not repaired yet, sorted by position.
         self.damage: list[Damage] = []
+        #: Whether the log file is lost. All offsets of the segment are then damage of size 0.
+        self.is_missing = False
+        #: The bytes from the start of the file that are known to have been written to the device.
+        self.written_back = size
         #: Incremented when the log file is replaced, which moves its batches.
         self.file_version = 0
         #: Whether a task is writing a replacement for the log file.
@@ -102,14 +109,41 @@ class Segment:
     @property
     def file(self) -> File:
         """The log file. Unless it is held, the file cache may close it when another segment is used."""
-        return self._file if self._file is not None else self._files.get(self.path(names.LOG_SUFFIX))
+        if self._file is not None:
+            return self._file
+        path = self.path(names.LOG_SUFFIX)
+        if not self.is_missing:
+            with suppress(FileNotFoundError):
+                return self._files.get(path)
+        raise FileMissing(path, self.base_offset)
+
+    def sibling(self, base_offset: int, extra_suffix: str = "") -> "Segment":
+        """Return another segment of the same log, without creating its files."""
+        return Segment(
+            self._files,
+            self._directory,
+            base_offset,
+            size=0,
+            has_txn_index=False,
+            interval_bytes=self._interval_bytes,
+            dense=self.dense,
+            extra_suffix=extra_suffix,
+        )
 
     # --- Lifecycle
 
     def create(self) -> None:
         """Create the segment as an empty active one, truncating any existing file of this name."""
-        self.keep_open().truncate(0)
-        self.size = 0
+        self.size = self.written_back = 0
+        self.is_missing, self.damage = False, []
+        file = self.keep_open()
+        # On ext4, closing a file that was ever truncated to nothing starts to write all of it.
+        if file.size():
+            file.truncate(0)
+        self.activate_empty()
+
+    def activate_empty(self) -> None:
+        """Become active without opening the log file, which is empty."""
         self._reset_entries()
         # There are no index files: those of an earlier segment of this name were removed with it.
         self._entry_counts_on_disk = _NO_ENTRIES
@@ -119,12 +153,16 @@ class Segment:
 
         The indexes are loaded, truncated, and completed by scanning from their last entry. Invalid ones are rebuilt.
         """
+        if self.is_missing:
+            self.remove_indexes()
+            self.create()
         self._last_batch = None
         file = self.keep_open()
         if file.size() != end:
             self.has_unsynced_truncation = True
             file.truncate(end)
         self.size = end
+        self.written_back = min(self.written_back, end)
         self.damage = [each for each in self.damage if each.end <= end]
         if not self.active:
             written = self._entry_counts_on_disk
@@ -171,11 +209,19 @@ class Segment:
 
     def seal(self) -> None:
         """Write the indexes out and stop being active; the log file stays open until `release`."""
+        for path in self.index_paths():
+            self._files.discard(path)
+        self.seal_in_memory()()
+
+    def seal_in_memory(self) -> Callable[[], None]:
+        """Stop being active, and return the work that writes the files at `index_paths`."""
         offsets, times = self._entries_in_memory()
         self._index_timestamp(offsets, times)
-        for suffix, entries in ((names.INDEX_SUFFIX, offsets), (names.TIME_INDEX_SUFFIX, times)):
-            self._write_index(suffix, entries)
         self._entry_counts_on_disk = self._offsets = self._times = self._last_batch = None
+        return partial(_write_indexes, self._files.disk, self.index_paths(), (offsets.content, times.content))
+
+    def index_paths(self) -> tuple[str, str]:
+        return self.path(names.INDEX_SUFFIX), self.path(names.TIME_INDEX_SUFFIX)
 
     def write_indexes(self) -> bool:
         """Write the indexes and stay active. Return False, without writing, if their files are up to date."""
@@ -188,7 +234,8 @@ class Segment:
         # Indexes that were rebuilt after a crash usually equal their files.
         outdated = [index for index in indexes if self._read_index(index[0]) != index[1].content]
         for suffix, index in outdated:
-            self._write_index(suffix, index)
+            self._files.discard(self.path(suffix))
+            _write_index(self._files.disk, self.path(suffix), index.content)
         return bool(outdated)
 
     def detach(self) -> File | None:
@@ -197,46 +244,29 @@ class Segment:
         return file
 
     def release(self) -> None:
-        """Close the log file if it is held."""
-        file = self.detach()
+        """Close the log file if it is held, unless it is being copied: the file may have lost its name."""
+        file = None if self.is_being_replaced else self.detach()
         if file is not None:
             file.close()
 
-    def remove(self) -> list[str]:
-        """Rename every file of the segment to `.deleted`, and return the new paths, to be unlinked later.
-
-        The log file must have been released or detached.
-        """
+    def removal(self) -> Removal:
+        """Return the renames that remove the segment's files. The log file must have been released or detached."""
         assert self._file is None
         self._offsets = self._times = None
-        removed = []
-        # Rename the log file first, as the other files are ignored without it.
-        for suffix in (names.LOG_SUFFIX, *names.COMPANION_SUFFIXES):
-            path = self.path(suffix)
-            self._files.discard(path)
-            try:
-                self._files.disk.rename(path, path + names.DELETED_SUFFIX)
-            except FileNotFoundError:
-                continue
-            removed.append(path + names.DELETED_SUFFIX)
-        return removed
+        return Removal(self._files, self._directory, self.base_offset)
 
-    def rename_files(self, extra_suffix: str) -> None:
-        """Change the extra suffix of a sealed, released segment's files. The log file is renamed last."""
+    def change_suffix(self, extra_suffix: str) -> list[tuple[str, str]]:
+        """Change the extra suffix of a sealed, released segment, and return the renames for that, the log file last."""
         assert self._file is None
         sources = [*self.companion_paths(), self.path(names.LOG_SUFFIX)]
         targets = [source.removesuffix(self._extra_suffix) + extra_suffix for source in sources]
-        for source, target in zip(sources, targets, strict=True):
-            self._files.discard(source)
-            self._files.discard(target)
-            self._files.disk.rename(source, target)
         self._extra_suffix = extra_suffix
         self.txn_index.path = self.path(names.TXN_INDEX_SUFFIX)
+        return list(zip(sources, targets, strict=True))
 
     def companion_paths(self) -> tuple[str, ...]:
         """The files that a sealed segment owns besides its log."""
-        paths = (self.path(names.INDEX_SUFFIX), self.path(names.TIME_INDEX_SUFFIX))
-        return (*paths, self.txn_index.path) if self.txn_index.exists else paths
+        return (*self.index_paths(), self.txn_index.path) if self.txn_index.exists else self.index_paths()
 
     def recover(self, leader_epoch_min: int, uncached_from: int | None = None) -> Iterator[tuple[int, BatchHeader]]:
         """Verify the whole file and rebuild the indexes. Yield (position, header) for each valid batch.
@@ -288,6 +318,7 @@ class Segment:
             file.truncate(position)
             self.sync_truncation()
             raise
+        self._files.appended_bytes += len(buffer)
         return position
 
     def sync_truncation(self) -> None:
@@ -328,6 +359,15 @@ class Segment:
         others = [each for each in self.damage if each.end < damage.start or each.start > damage.end]
         self.damage = sorted([*others, damage])
 
+    def mark_missing(self, next_offset: int) -> None:
+        """Record that the log file is lost, which held the offsets below `next_offset`. It must not be held open."""
+        assert self._file is None
+        self._offsets = self._times = None
+        self.on_file_replaced(0)
+        self.is_missing = True
+        self.damage = [Damage(0, 0, self.base_offset, next_offset)]
+        self._max_timestamp = NO_TIMESTAMP
+
     def sound_until(self, position: int) -> int:
         """Return where the first known damage at or after `position` starts, or the size if there is none."""
         for damage in self.damage:
@@ -353,7 +393,7 @@ class Segment:
     def on_file_replaced(self, size: int) -> None:
         """Forget what was known about the batches of this sealed segment."""
         assert not self.active
-        self.size = size
+        self.size = self.written_back = size
         self.damage = []
         self.file_version += 1
         self._last_batch = self._max_timestamp = self.first_timestamp = None
@@ -441,12 +481,16 @@ class Segment:
 
     def walk(self, start: int, expected_offset: int, *, verify: bool = True) -> Iterator[tuple[int, BatchHeader]]:
         """Yield (position, header) for the batches from the batch boundary `start` on. `verify` checks checksums."""
+        if self.is_missing:
+            return iter(())
         return scan_batches(
             self.file, start, self.size, expected_offset=expected_offset, dense=self.dense, verify=verify
         )
 
     def locate(self, offset: int) -> tuple[int, BatchHeader] | None:
         """(position, header) of the first batch that ends at or above `offset`; None when there is none."""
+        if self.is_missing:
+            raise FileMissing(self.path(names.LOG_SUFFIX), self.base_offset)
         start, expected_offset = self._start_for(offset)
         for position, header in self.walk(start, expected_offset):
             if header.last_offset >= offset:
@@ -477,15 +521,16 @@ class Segment:
 
         Raises LogCorrupt at other damage, and leaves the indexes as they were.
         """
-        scratch = Segment(
-            self._files,
-            self._directory,
-            self.base_offset,
-            size=0,
-            has_txn_index=False,
-            interval_bytes=self._interval_bytes,
-            dense=self.dense,
-        )
+        # The scan is too long to be repeated whenever it meets bytes that are not cached.
+        disk = self._files.disk
+        before, disk.reads_may_block = disk.reads_may_block, True
+        try:
+            return self._rebuild_indexes()
+        finally:
+            disk.reads_may_block = before
+
+    def _rebuild_indexes(self) -> int:
+        scratch = self.sibling(self.base_offset)
         scratch._reset_entries()
         next_offset = self.base_offset
         for damage in (*self.damage, None):
@@ -509,10 +554,7 @@ class Segment:
         self._max_timestamp, self._offset_of_max_timestamp = scratch._max_timestamp, scratch._offset_of_max_timestamp
         self.first_timestamp = scratch.first_timestamp
         if not was_active:
-            try:
-                self.seal()
-            finally:
-                self._offsets = self._times = None
+            self.seal()
         return next_offset
 
     # --- Internals
@@ -521,7 +563,10 @@ class Segment:
         """Return the log file, and keep it open until `release`."""
         if self._file is None:
             path = self.path(names.LOG_SUFFIX)
-            self._file = self._files.take(path) or self._files.disk.open(path, create=True)
+            try:
+                self._file = self._files.take(path) or self._files.disk.open(path, create=not self.size)
+            except FileNotFoundError:
+                raise FileMissing(path, self.base_offset) from None
         return self._file
 
     def _reset_entries(self) -> None:
@@ -538,20 +583,9 @@ class Segment:
         assert self._times is not None
         return self._offsets, self._times
 
-    def _write_index(self, suffix: str, entries: MemoryEntries) -> None:
-        path = self.path(suffix)
-        self._files.discard(path)
-        file = self._files.disk.open(path, create=True)
-        try:
-            content = entries.content
-            if content:
-                file.pwrite((content,), 0)
-            file.truncate(len(content))
-        finally:
-            file.close()
-
     def _read_index(self, suffix: str) -> bytes:
         """Return the contents of an index file, or empty bytes if it is missing."""
+        self._files.settle_path(self.path(suffix))
         return read_optional_file(self._files.disk, self.path(suffix), INDEX_SIZE_MAX) or b""
 
     def _load_entries(self) -> None:
@@ -612,6 +646,8 @@ class Segment:
         return self._offsets if self._offsets is not None else self._sealed_entries(OFFSET_ENTRY, names.INDEX_SUFFIX)
 
     def _sealed_entries(self, layout: Struct, suffix: str) -> Entries:
+        if self.is_missing:
+            return MemoryEntries(layout)
         try:
             return FileEntries(layout, self._files.get(self.path(suffix)))
         except FileNotFoundError:
@@ -673,6 +709,28 @@ class Segment:
         """Return the latest timestamp after the last index entry. Indexes of earlier releases may understate it."""
         headers = self.walk(*self._start_for(self.base_offset + RELATIVE_MAX))
         return max((header.latest_timestamp for _, header in headers), default=NO_TIMESTAMP)
+
+
+def _write_indexes(disk: Disk, paths: Sequence[str], contents: Sequence[bytes]) -> None:
+    """Write both indexes of a sealed segment or neither. A partial time index would understate the max timestamp."""
+    try:
+        for path, content in zip(paths, contents, strict=True):
+            _write_index(disk, path, content)
+    except OSError:
+        for path in filter(disk.exists, paths):
+            disk.unlink(path)
+        raise
+
+
+def _write_index(disk: Disk, path: str, content: bytes) -> None:
+    file = disk.open(path, create=True)
+    try:
+        if content:
+            file.pwrite((content,), 0)
+        if file.size() > len(content):
+            file.truncate(len(content))
+    finally:
+        file.close()
 
 
 def _larger_size(offsets: Entries, times: Entries) -> int:

@@ -15,6 +15,8 @@ class SegmentList:
     def __init__(self) -> None:
         self._segments: list[Segment] = []
         self._bases: list[int] = []
+        #: Whether the manifest has seen the list as it is now. Every change clears it.
+        self.is_listed = False
 
     def __len__(self) -> int:
         return len(self._segments)
@@ -31,13 +33,27 @@ class SegmentList:
         self._segments.append(segment)
         self._bases.append(segment.base_offset)
         self.active = segment
+        self.is_listed = False
+
+    def insert_after(self, previous: Segment, segment: Segment) -> None:
+        at = self._segments.index(previous) + 1
+        assert previous.base_offset < segment.base_offset < self.end_of(previous, segment.base_offset + 1)
+        self._segments.insert(at, segment)
+        self._bases.insert(at, segment.base_offset)
+        self.active = self._segments[-1]
+        self.is_listed = False
+
+    def missing(self) -> list[Segment]:
+        return [segment for segment in self._segments if segment.is_missing]
 
     def pop_first(self) -> Segment:
         del self._bases[0]
+        self.is_listed = False
         return self._segments.pop(0)
 
     def pop_last(self) -> Segment:
         del self._bases[-1]
+        self.is_listed = False
         last = self._segments.pop()
         if self._segments:
             self.active = self._segments[-1]
@@ -49,6 +65,8 @@ class SegmentList:
         assert self._segments[at : at + len(old)] == list(old)
         self._segments[at : at + len(old)] = [new]
         self._bases[at : at + len(old)] = [new.base_offset]
+        self.active = self._segments[-1]
+        self.is_listed = False
 
     def floor(self, offset: int) -> Segment:
         """The segment that `offset` belongs to; the first one for an offset below all of them."""

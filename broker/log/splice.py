@@ -7,10 +7,10 @@ file is copied, synced and renamed over the old one.
 from collections.abc import Iterator
 
 from broker.log import names
-from broker.log.cleaner.cleaner import CHUNK_BYTES, Step, SyncDue
 from broker.log.files import FileCache
 from broker.log.scan import read_or_zeros
 from broker.log.segment import Segment
+from broker.log.steps import CHUNK_BYTES, SYNC_BYTES, Step, SyncDue, load
 from cluster.storage import TEMPORARY_SUFFIX
 
 
@@ -38,16 +38,20 @@ class Splice:
 
     def _copy(self, start: int, end: int, target: int) -> Iterator[Step]:
         for position in range(start, end, CHUNK_BYTES):
-            chunk = read_or_zeros(self.segment.file, min(CHUNK_BYTES, end - position), position)
+            length = min(CHUNK_BYTES, end - position)
+            yield from load(self.segment, length, position)
+            chunk = read_or_zeros(self.segment.file, length, position)
             self._new.pwrite((chunk,), target + position - start)
-            yield None
+            is_sync_due = (position - start) % SYNC_BYTES == SYNC_BYTES - CHUNK_BYTES
+            yield SyncDue(files=(self._new,)) if is_sync_due else None
 
     def install(self) -> None:
         """Durably replace the segment's file, which must not be held open. The indexes are rebuilt when needed."""
         self._new.close()
         self.segment.remove_indexes()
         self._files.discard(self._path)
-        old = self._files.disk.open(self._path)
+        # The old file is missing if it was unlinked while the segment held it open.
+        old = self._files.disk.open(self._path, create=True)
         try:
             self._files.disk.rename(self._temporary, self._path)
             self.segment.on_file_replaced(self.size)

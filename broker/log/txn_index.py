@@ -4,11 +4,13 @@ The file exists only once there is an entry. read_committed consumers get the en
 The format has no checksum, so the entries are kept in memory once they have been read or written. Source: KIP-98.
 """
 
+from contextlib import suppress
 from struct import Struct
 from typing import Final, NamedTuple
 
 from broker.log.files import FileCache
-from cluster.storage import read_optional_file, replace_file
+from broker.log.scan import FileMissing
+from cluster.storage import replace_file
 
 _ENTRY: Final = Struct(">hqqqq")
 _VERSION: Final = 0
@@ -36,7 +38,10 @@ class TxnIndex:
 
     def _load(self) -> bytearray:
         if self._content is None:
-            file = self._files.get(self.path)
+            try:
+                file = self._files.get(self.path)
+            except FileNotFoundError:
+                raise FileMissing(self.path) from None
             size = file.size()
             self._content = bytearray(file.pread(size - size % _ENTRY.size, 0))
         return self._content
@@ -47,11 +52,23 @@ class TxnIndex:
 
     def append(self, aborted: AbortedTxn) -> None:
         content, entry = self._load(), _ENTRY.pack(_VERSION, *aborted)
-        if not self.exists:
-            self._files.disk.open(self.path, create=True).close()
-            self.exists = True
-        self._files.get(self.path).pwrite((entry,), len(content))
+        # The marker is in the log already, so the entry must not get lost with a file that has vanished.
+        with suppress(FileNotFoundError):
+            if not self.exists:
+                self._files.disk.open(self.path, create=True).close()
+            self._files.get(self.path).pwrite((entry,), len(content))
+        self.exists = True
         content += entry
+
+    @property
+    def is_available(self) -> bool:
+        """Whether the entries are in memory or in their file."""
+        return self._content is not None or self._files.disk.exists(self.path)
+
+    @property
+    def loaded_content(self) -> bytes:
+        """The entries in their file's format, or nothing if they have not been read."""
+        return bytes(self._content or b"")
 
     def truncate(self, offset: int) -> None:
         """Forget the transactions whose marker is at or above `offset`."""
@@ -59,15 +76,6 @@ class TxnIndex:
             size = sum(entry.last_offset < offset for entry in self.entries()) * _ENTRY.size
             self._files.get(self.path).truncate(size)
             del self._load()[size:]
-
-    def restore(self) -> bool:
-        """Rewrite the file if it differs from the entries in memory, and return whether it did."""
-        content, disk = self._load(), self._files.disk
-        if not content or (read_optional_file(disk, self.path, len(content) + _ENTRY.size) or b"").startswith(content):
-            return False
-        self._files.discard(self.path)
-        replace_file(disk, self.path, content)
-        return True
 
     def rewrite(self, entries: list[AbortedTxn]) -> None:
         """Durably replace all entries."""
@@ -80,6 +88,7 @@ class TxnIndex:
         """Delete the index and its file."""
         if self.exists:
             self._files.discard(self.path)
-            self._files.disk.unlink(self.path)
+            with suppress(FileNotFoundError):
+                self._files.disk.unlink(self.path)
             self.exists = False
             self._content = bytearray()

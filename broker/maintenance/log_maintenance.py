@@ -1,28 +1,35 @@
-"""Background work on a log directory: checkpoints, periodic flushes, retention, compaction and unlinking files."""
+"""The periodic work on a log directory: checkpoints, flushes, retention, and closing and creating logs.
+
+It also starts the tasks that compact logs, write them back and unlink their files.
+"""
 
 import logging
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Coroutine, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
 from broker.log import names
-from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
-from broker.log.cleaner.offset_map import OffsetMap
-from broker.log.cleaner.policy import DirtyPart
-from broker.log.log_dir import LogDir
+from broker.log.log_dir import VANISHED, LogDir
 from broker.log.partition_log import PartitionLog
-from broker.maintenance.segment_access import PAUSE_MS
+from broker.maintenance.checkpointer import Checkpointer
+from broker.maintenance.compactor import Compactor
+from broker.maintenance.file_remover import FileRemover
+from broker.maintenance.pacing import PAUSE_MS, Pacer
 from broker.maintenance.space_reclaimer import reclaim_space
+from broker.maintenance.write_behind import WriteBehind
+from broker.quotas.backpressure import Backpressure
+from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from cluster.config.properties import BrokerProperties
-from cluster.seams import Clock, Unreadable
-from cluster.storage import FULL, free_files, is_nearly_full
+from cluster.seams import Clock
+from cluster.storage import is_nearly_full
 
 log = logging.getLogger(__name__)
 
-#: How often to check for due flushes and for files to unlink.
+#: How often to check for due flushes and for changes of the segments.
 TICK_MS = 1000
 #: The number of logs that may keep a file open after a second without writes.
 OPEN_LOGS_MAX = 500
@@ -30,12 +37,12 @@ OPEN_LOGS_MAX = 500
 IDLE_FLUSH_BATCH = 200
 #: How many logs have their files open at a time during the shutdown flush.
 SHUTDOWN_SYNC_BATCH = 256
-#: How often to check for logs whose creation was deferred.
-CREATE_INTERVAL_MS = 50
+#: How often to check for changes of replicas that were deferred.
+DEFERRED_INTERVAL_MS = 50
 
 
 class LogMaintenance:
-    """Five background tasks. Disk errors are passed to the replica manager, which decides how to react."""
+    """Disk errors are passed to the replica manager, which decides how to react."""
 
     def __init__(
         self,
@@ -43,6 +50,8 @@ class LogMaintenance:
         logs: LogDir,
         replicas: ReplicaManager,
         flusher: Flusher,
+        checkpointer: Checkpointer,
+        backpressure: Backpressure,
         clock: Clock,
         properties: BrokerProperties,
     ) -> None:
@@ -51,23 +60,44 @@ class LogMaintenance:
         #: Whether the disk was full or nearly full at the last tick.
         self.is_short_of_space = False
         self._flusher = flusher
+        self._checkpointer = checkpointer
         self._clock = clock
         self._properties = properties
         #: When each log was first seen with unsynced records.
         self._unflushed_since: dict[PartitionLog, int] = {}
         #: The end offset, at the last tick, of each log that has an open file.
         self._last_end_offsets: dict[PartitionLog, int] = {}
-        #: When to unlink the files of removed segments and the directories of deleted partitions.
-        self._files_to_unlink: dict[str, int] = {}
-        self._directories_to_remove: dict[str, int] = {}
+        self.compactor = Compactor(
+            logs=logs, replicas=replicas, flusher=flusher, checkpointer=checkpointer, clock=clock, properties=properties
+        )
+        self._write_behind = WriteBehind(
+            logs=logs,
+            flusher=flusher,
+            backpressure=backpressure,
+            clock=clock,
+            on_storage_error=replicas.on_storage_error,
+        )
+        self._remover = FileRemover(
+            logs=logs,
+            checkpointer=checkpointer,
+            clock=clock,
+            properties=properties,
+            is_short_of_space=lambda: self.is_short_of_space,
+            on_storage_error=replicas.on_storage_error,
+        )
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
         """Yield each task with its name."""
         yield "checkpoints", self.checkpoint()
+        yield "manifest", self.write_manifest()
         yield "retention", self.apply_retention()
-        yield "compaction", self.compact()
         yield "log-tick", self.tick()
-        yield "log-creation", self.create_deferred_logs()
+        yield "disk-space", self.watch_space()
+        yield "deferred-changes", self.apply_deferred()
+        yield "compaction", self.compactor.run()
+        yield "write-behind", self._write_behind.run()
+        yield "write-backlog", self._write_behind.measure()
+        yield "file-removal", self._remover.run()
 
     async def flush_for_shutdown(self) -> None:
         """Flush all logs at shutdown, many at a time, so that closing them is quick.
@@ -75,17 +105,26 @@ class LogMaintenance:
         Nothing may be appended afterwards. Raises OSError.
         """
         logs, disk = self._logs, self._logs.disk
-        changed = [each for each in logs.logs.values() if each.finish()]
+        changed = []
+        for each in logs.logs.values():
+            with suppress(*VANISHED):
+                changed += [each] if each.finish() else []
         if len(changed) > SHUTDOWN_SYNC_BATCH:
             await disk.write_back()
         for start in range(0, len(changed), SHUTDOWN_SYNC_BATCH):
-            due = [(each, each.flush_plan()) for each in changed[start : start + SHUTDOWN_SYNC_BATCH]]
-            await disk.run_concurrently([partial(logs.sync, plan) for _, plan in due])
-            if any(names.ROOT in plan.directories for _, plan in due):
-                await disk.fsync_dir_async(names.ROOT)
-            for each, plan in due:
-                each.mark_flushed(plan)
-                each.close_idle_file()
+            # `LogDir.close` then flushes these logs one by one.
+            with suppress(*VANISHED):
+                await self._flush_together(changed[start : start + SHUTDOWN_SYNC_BATCH])
+
+    async def _flush_together(self, changed: list[PartitionLog]) -> None:
+        logs, disk = self._logs, self._logs.disk
+        due = [(each, each.flush_plan()) for each in changed]
+        await disk.run_concurrently([partial(logs.sync, plan) for _, plan in due])
+        if any(names.ROOT in plan.directories for _, plan in due):
+            await disk.fsync_dir_async(names.ROOT)
+        for each, plan in due:
+            each.mark_flushed(plan)
+            each.close_idle_file()
 
     async def checkpoint(self) -> None:
         """Write the checkpoints. High watermarks are written more often, so that they are recent after a restart."""
@@ -94,129 +133,78 @@ class LogMaintenance:
         last_full_ms = self._clock.now_ms()
         while True:
             await self._clock.sleep_ms(interval_ms)
-            self._run_reporting_errors(lambda: self._logs.write_high_watermarks(self._replicas.high_watermarks()))
+            await self._reporting_errors(self._checkpointer.write_high_watermarks(self._replicas.high_watermarks))
             if self._clock.now_ms() - last_full_ms >= full_interval_ms:
                 last_full_ms = self._clock.now_ms()
-                await self._flush([partition.log for partition in self._replicas.partitions()])
-                self._run_reporting_errors(self._logs.write_recovery_points)
-                self._run_reporting_errors(self._logs.write_log_starts)
+                await self._flush([each for each in self._logs.logs.values() if each.unflushed_records])
+                await self._reporting_errors(self._checkpointer.write(self._logs.recovery_points))
+                await self._reporting_errors(self._checkpointer.write(self._logs.log_starts))
+
+    async def write_manifest(self) -> None:
+        while True:
+            await self._clock.sleep_ms(TICK_MS)
+            await self._reporting_errors(self._write_manifest())
+
+    async def _write_manifest(self) -> None:
+        self._logs.files.check_deferred()
+        await self._checkpointer.write_manifest()
 
     async def apply_retention(self) -> None:
         """Drop old segments and idle producers."""
         interval_ms = self._properties.integer("log.retention.check.interval.ms")
         while True:
             await self._clock.sleep_ms(interval_ms)
+            pacer = Pacer(self._clock)
             for partition in self._replicas.partitions():
-                self._run_reporting_errors(partial(self._apply_retention_to, partition))
-
-    async def compact(self) -> None:
-        """Compact the logs that are due, one at a time, the one with the highest dirty ratio first."""
-        while self._properties.boolean("log.cleaner.enable"):
-            backoff_ms = self._properties.integer("log.cleaner.backoff.ms")
-            due = self._dirtiest()
-            if due is None or not await self._compact_log(*due):
-                await self._clock.sleep_ms(backoff_ms)
+                await self._reporting_errors(self._apply_retention_to(partition))
+                await pacer.step()
 
     async def tick(self) -> None:
-        """Flush logs whose flush.ms has passed, close the files of idle logs, and unlink deleted files."""
+        """Flush the logs that are due, and close the files of idle logs."""
         while True:
             await self._clock.sleep_ms(TICK_MS)
             await self._flush(self._overdue())
             await self._close_idle_logs()
             self._replicas.retry_unopened()
-            self._run_reporting_errors(self._unlink_expired)
-            self.is_short_of_space = self._check_space()
-            if self.is_short_of_space:
-                await self._reclaim_space()
 
-    async def create_deferred_logs(self) -> None:
-        """Create the logs of new replicas that were deferred because too many arrived at once."""
-        while True:
-            await self._clock.sleep_ms(PAUSE_MS if self._replicas.create_deferred_logs() else CREATE_INTERVAL_MS)
-
-    def _check_space(self) -> bool:
+    async def watch_space(self) -> None:
+        """Remove everything that is deleted or past retention at once while the disk is nearly full."""
         disk = self._logs.disk
-        try:
-            return self._replicas.is_disk_full or is_nearly_full(disk.free_bytes(), disk.size_bytes())
-        except OSError as error:
-            self._replicas.on_storage_error(error)
-            return False
-
-    async def _reclaim_space(self) -> None:
-        """Remove everything that is deleted or past retention, without the usual delays."""
-        self._run_reporting_errors(partial(self._unlink_expired, at_once=True))
-        for partition in self._replicas.partitions():
+        while True:
+            await self._clock.sleep_ms(TICK_MS)
             try:
-                if not partition.log.closed:
-                    await reclaim_space(self._logs, partition, self._flusher, self._clock)
+                self.is_short_of_space = self._replicas.is_disk_full or is_nearly_full(
+                    disk.free_bytes(), disk.size_bytes()
+                )
             except OSError as error:
                 self._replicas.on_storage_error(error)
-        self._run_reporting_errors(partial(self._unlink_expired, at_once=True))
+            pacer = Pacer(self._clock)
+            for partition in self._replicas.partitions() if self.is_short_of_space else ():
+                if not partition.log.closed:
+                    await self._reporting_errors(reclaim_space(self._logs, partition, self._flusher, self._clock))
+                await pacer.step()
 
-    def _apply_retention_to(self, partition: Partition) -> None:
-        now_ms = self._clock.wall_ms()
-        removed = partition.log.delete_old_segments(now_ms, partition.high_watermark)
+    async def apply_deferred(self) -> None:
+        """Apply the changes of replicas that were deferred because too many arrived at once."""
+        while True:
+            job = self._replicas.prepare_deferred_logs()
+            if job is not None:
+                await job.wait()
+            await self._clock.sleep_ms(PAUSE_MS if self._replicas.apply_deferred() else DEFERRED_INTERVAL_MS)
+
+    async def _apply_retention_to(self, partition: Partition) -> None:
+        each, now_ms = partition.log, self._clock.wall_ms()
+        # This reads the timestamps that retention needs.
+        await when_cached(each.files, lambda: each.closed or each.retention_start_offset(now_ms))
+        if each.closed:
+            return
+        removed = each.delete_old_segments(now_ms, partition.high_watermark)
         if removed:
-            start = partition.log.log_start_offset
-            log.info("%s: %d segments removed, the log starts at %d", partition.log.partition, removed, start)
-        partition.log.expire_producers(now_ms)
-
-    def _dirtiest(self) -> tuple[PartitionLog, DirtyPart] | None:
-        now_ms = self._clock.wall_ms()
-        due: list[tuple[PartitionLog, DirtyPart]] = []
-        for partition in self._replicas.partitions():
-            each = partition.log
-            if each.config.compacted and partition.role is not None and not each.stored().damage():
-                try:
-                    dirty = dirty_part_of(each, now_ms=now_ms, high_watermark=partition.high_watermark)
-                except OSError as error:
-                    self._replicas.on_storage_error(error)
-                    continue
-                if dirty is not None and dirty.is_due(each.config):
-                    due.append((each, dirty))
-        return max(due, key=lambda entry: entry[1].ratio, default=None)
-
-    async def _compact_log(self, partition_log: PartitionLog, dirty: DirtyPart) -> bool:
-        """Compact one log, and return whether the compaction completed."""
-        if self._replicas.is_disk_full:
-            return False
-        latest = OffsetMap.of_size(self._properties.integer("log.cleaner.dedupe.buffer.size"))
-        compaction = CompactionPass(partition_log, dirty, latest, self._clock.wall_ms())
-        started_ms = self._clock.now_ms()
-        try:
-            for step in compaction.steps():
-                if step is None:
-                    await self._clock.sleep_ms(PAUSE_MS)
-                else:
-                    await self._flusher.sync(step.files, step.paths, step.directories)
-            if compaction.completed:
-                self._logs.write_clean_ends()
-        except OSError as error:
-            if partition_log.closed:
-                # The partition and its files were deleted.
-                return False
-            if isinstance(error, Unreadable):
-                self._run_reporting_errors(compaction.abandon)
-            if error.errno not in FULL:
-                self._replicas.on_storage_error(error)
-                return False
-            # Compaction is optional, so give up and leave the space to appends.
-            log.warning("%s: not enough disk space for compaction (%s)", partition_log.partition, error)
-            self._run_reporting_errors(compaction.abandon)
-        if compaction.completed:
-            elapsed_ms = self._clock.now_ms() - started_ms
-            log.info(
-                "%s: compacted up to offset %d, %d of %d bytes are left, %d keys in %d ms",
-                partition_log.partition,
-                partition_log.clean_end_offset,
-                compaction.bytes_written,
-                compaction.bytes_before,
-                len(latest),
-                elapsed_ms,
-            )
-        return compaction.completed
+            log.info("%s: %d segments removed, the log starts at %d", each.partition, removed, each.log_start_offset)
+        each.expire_producers(now_ms)
 
     def _overdue(self) -> list[PartitionLog]:
+        """Return the logs whose flush.ms has passed."""
         now_ms = self._clock.now_ms()
         logs = [partition.log for partition in self._replicas.partitions()]
         since = {each: self._unflushed_since.get(each, now_ms) for each in logs if each.unflushed_records}
@@ -240,36 +228,10 @@ class LogMaintenance:
     async def _flush(self, logs: list[PartitionLog]) -> None:
         for each in logs:
             self._unflushed_since.pop(each, None)
-            try:
-                await self._flusher.flush_log(each)
-            except OSError as error:
-                self._replicas.on_storage_error(error)
+            await self._reporting_errors(self._flusher.flush_log(each))
 
-    def _unlink_expired(self, *, at_once: bool = False) -> None:
-        now_ms = self._clock.now_ms()
-        for partition in self._replicas.partitions():
-            for path in partition.log.take_removed_files():
-                self._files_to_unlink[path] = now_ms + partition.log.config.file_delete_delay_ms
-        for path in [path for path, due_ms in self._files_to_unlink.items() if at_once or due_ms <= now_ms]:
-            del self._files_to_unlink[path]
-            if self._logs.disk.exists(path):
-                if at_once and path.endswith(names.LOG_SUFFIX + names.DELETED_SUFFIX):
-                    free_files(self._logs.disk, path.rpartition("/")[0], [path])
-                self._logs.disk.unlink(path)
-        directories = self._logs.deleted_directories()
-        delay_ms = self._properties.integer("log.segment.delete.delay.ms")
-        self._directories_to_remove = {
-            directory: self._directories_to_remove.get(directory, now_ms + delay_ms) for directory in directories
-        }
-        for directory, due_ms in self._directories_to_remove.items():
-            if at_once or due_ms <= now_ms:
-                if at_once and self._logs.disk.exists(directory):
-                    paths = [f"{directory}/{name}" for name in self._logs.disk.listdir(directory)]
-                    free_files(self._logs.disk, names.ROOT, paths)
-                self._logs.remove_directory(directory)
-
-    def _run_reporting_errors(self, work: Callable[[], None]) -> None:
+    async def _reporting_errors(self, work: Awaitable[None]) -> None:
         try:
-            work()
+            await work
         except OSError as error:
             self._replicas.on_storage_error(error)

@@ -2,18 +2,18 @@
 
 Readers and the scrubber report damage here. Its extent is recorded on the segment, where it stops reads of those
 offsets only. Each round asks the other replicas for the range and writes the best copy over it. A range that no replica
-has stays recorded until one does, or until the operator gives it up.
+has stays recorded until one does, or until the operator gives it up. `MissingSegments` does the same for whole files.
 """
 
 import logging
-from collections.abc import Callable
-from typing import NamedTuple
+from collections.abc import Callable, Coroutine, Iterator
+from functools import partial
+from typing import Any
 
 from broker.log import names
 from broker.log.damage import (
     Copy,
     StoredLog,
-    check_batches,
     disputes_epochs,
     has_gaps,
     is_stored_alike,
@@ -21,16 +21,21 @@ from broker.log.damage import (
     usable_part,
 )
 from broker.log.log_dir import LogDir
-from broker.log.scan import Damage, LogCorrupt
+from broker.log.rebuild import add_missing_after
+from broker.log.scan import Damage, FileMissing, LogCorrupt
 from broker.log.segment import Segment
+from broker.log.steps import SyncDue
+from broker.maintenance.checkpointer import Checkpointer
+from broker.maintenance.file_watch import FileWatch
+from broker.maintenance.lost_ranges import DamagedRange, LostRanges, offsets_text
+from broker.maintenance.missing_segments import MissingSegments, Replica
+from broker.maintenance.pacing import PAUSE_MS
 from broker.maintenance.replica_copies import ReplicaCopies
-from broker.maintenance.segment_access import PAUSE_MS, SegmentAccess
+from broker.maintenance.segment_access import SegmentAccess
+from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
 from broker.replication.manager import ReplicaManager
-from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
-from cluster.metadata.features import REPLICA_COPIES_MIN_LEVEL
-from cluster.metadata.image import PartitionImage
 from cluster.records.batch import iterate_batches
 from cluster.records.record import build_empty_batch
 from cluster.seams import Clock, Net, Unreadable
@@ -40,16 +45,6 @@ log = logging.getLogger(__name__)
 
 #: The backoff after a round in which some range could not be repaired.
 RETRY_MS = 1000
-
-
-class DamagedRange(NamedTuple):
-    """Offsets that this replica cannot serve. `next_offset` is exclusive."""
-
-    partition: TopicPartition
-    first_offset: int
-    next_offset: int
-    #: Whether all other replicas have responded that they have no sound copy either.
-    is_lost: bool
 
 
 class LogRepair:
@@ -63,6 +58,7 @@ class LogRepair:
         replicas: ReplicaManager,
         net: Net,
         flusher: Flusher,
+        checkpointer: Checkpointer,
         clock: Clock,
         restart: Callable[[str], None],
     ) -> None:
@@ -82,21 +78,54 @@ class LogRepair:
         self._wakeup = Wakeup()
         #: For each segment with a failed read, the position of the failure, or None if that is unknown.
         self._suspects: dict[tuple[TopicPartition, Segment], int | None] = {}
-        #: The logs with recorded damage, each with the ranges that the last round found no copy of, by first offset.
-        self._damaged: dict[TopicPartition, dict[int, DamagedRange]] = {}
-        #: For each damaged log, the ranges that the operator has given up: the next offset by the first.
-        self._given_up: dict[TopicPartition, dict[int, int]] = {}
-        #: Totals since the process started.
-        self.repaired_ranges = 0
-        self.repaired_bytes = 0
+        #: The logs with recorded damage, and those with files that may have vanished.
+        self._damaged: dict[TopicPartition, None] = {}
+        self._vanished: dict[TopicPartition, None] = {}
+        self._lost = LostRanges()
+        self._missing = MissingSegments(
+            logs=logs,
+            replicas=replicas,
+            copies=self._copies,
+            lost=self._lost,
+            flusher=flusher,
+            checkpointer=checkpointer,
+        )
+        self._file_watch = FileWatch(
+            logs=logs,
+            flusher=flusher,
+            clock=clock,
+            on_vanished=self._on_vanished,
+            on_storage_error=replicas.on_storage_error,
+        )
+        self._repaired_ranges = self._repaired_bytes = 0
+        for name in (*logs.logs, *logs.corrupt):
+            self._note_missing(name)
+
+    def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
+        """Yield each task with its name."""
+        yield "repair", self._run()
+        yield "file-watch", self._file_watch.run()
+
+    @property
+    def repaired_ranges(self) -> int:
+        """The total since the process started, as is `repaired_bytes`."""
+        return self._repaired_ranges + self._missing.restored_segments
+
+    @property
+    def repaired_bytes(self) -> int:
+        return self._repaired_bytes + self._missing.restored_bytes
 
     # Reports.
 
     def on_unreadable(self, error: Unreadable) -> None:
-        """Handle a read that failed because a file is damaged."""
+        """Handle a read that failed because a file is damaged or missing."""
         directory, _, file_name = error.path.partition("/")
         name, parsed = names.parse_partition_directory(directory), names.parse_segment_file(file_name)
         stored = None if name is None else self._logs.stored(name)
+        if isinstance(error, FileMissing):
+            if name is not None and stored is not None:
+                self._on_missing(name, stored, None if parsed is None else stored.segments.floor(parsed[0]))
+            return
         if name is None or stored is None or parsed is None:
             self._recover_at_restart(error.path, str(error))
             return
@@ -107,6 +136,25 @@ class LogRepair:
             self._recover_at_restart(error.path, str(error))
         else:
             self._suspect(name, segment, error.position if isinstance(error, LogCorrupt) else None)
+
+    def _on_missing(self, name: TopicPartition, stored: StoredLog, segment: Segment | None) -> None:
+        if segment is not None and segment.is_missing:
+            self._note_missing(name)
+        else:
+            self._on_vanished(name)
+
+    def _on_vanished(self, name: TopicPartition) -> None:
+        self._vanished[name] = None
+        self._wakeup.set()
+
+    def _note_missing(self, name: TopicPartition) -> None:
+        """Begin to restore the missing segments of a log, unless that has begun."""
+        stored = self._logs.stored(name)
+        for segment in () if stored is None or name in self._damaged else stored.segments.missing():
+            self._damaged[name] = None
+            self._wakeup.set()
+            path = self._logs.disk.full_path(segment.path(names.LOG_SUFFIX))
+            log.error("%s: %s is missing, and its offsets are not served until it is restored", name, path)
 
     def _on_damaged_offset(self, name: TopicPartition, offset: int) -> None:
         stored = self._logs.stored(name)
@@ -125,13 +173,19 @@ class LogRepair:
         """Record damage whose extent is known."""
         if damage in access.segment.damage:
             return
+        stored = access.current()
+        if stored is not None and not damage.size:
+            add_missing_after(stored, access.segment, damage.first_offset, damage.next_offset)
+            self._note_missing(access.name)
+            self._wakeup.set()
+            return
         access.segment.add_damage(damage)
-        self._damaged.setdefault(access.name, {})
+        self._damaged[access.name] = None
         self._wakeup.set()
         log.error(
             "%s: %s damaged (bytes %d to %d of %s) and not served until repaired",
             access.name,
-            f"{_offsets(damage.first_offset, damage.next_offset)} are" if damage.has_offsets else "extra bytes are",
+            f"{offsets_text(damage.first_offset, damage.next_offset)} are" if damage.has_offsets else "extra bytes are",
             damage.start,
             damage.end,
             self._logs.disk.full_path(access.segment.path(names.LOG_SUFFIX)),
@@ -143,56 +197,99 @@ class LogRepair:
         """Return the offsets that are known to be damaged and are not repaired yet."""
         ranges = []
         for name in sorted({*self._damaged, *self._logs.corrupt}):
-            stored, unavailable = self._logs.stored(name), self._damaged.get(name, {})
+            stored, lost = self._logs.stored(name), self._lost.of(name)
             found = [
-                unavailable.get(each.first_offset, DamagedRange(name, each.first_offset, each.next_offset, False))
+                lost.get(each.first_offset, DamagedRange(name, each.first_offset, each.next_offset, False))
                 for _, each in ([] if stored is None else stored.damage())
                 if each.has_offsets
             ]
-            if not found and name in self._logs.corrupt:
-                found = [DamagedRange(name, 0, max(self._logs.recovery_point_of(name), 1), False)]
+            if not found and stored is not None and not stored.is_loaded:
+                found = list(lost.values()) or [DamagedRange(name, 0, max(stored.end_offset, 1), False)]
             ranges += found
         return ranges
 
     def give_up(self, name: TopicPartition, first_offset: int, next_offset: int) -> None:
         """Remove a damaged range from the log, unless the next round finds a copy. Raises KafkaError."""
-        if not any(each[1:3] == (first_offset, next_offset) for each in self._damaged.get(name, {}).values()):
-            offsets = _offsets(first_offset, next_offset)
-            raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{offsets} of {name} are not waiting for a copy")
-        self._given_up.setdefault(name, {})[first_offset] = next_offset
+        self._lost.give_up(name, first_offset, next_offset)
         self._wakeup.set()
 
     # Rounds.
 
-    async def run(self) -> None:
+    async def _run(self) -> None:
         while True:
             try:
                 await self._round()
             except OSError as error:
                 self._replicas.on_storage_error(error)
                 await self._clock.sleep_ms(RETRY_MS)
-            if self._damaged or self._logs.corrupt:
-                timer = self._clock.call_later_ms(RETRY_MS, self._wakeup.set)
-                await self._wakeup.wait()
-                timer.cancel()
+            if self._damaged or self._logs.corrupt or self._logs.replaced.directories:
+                await self._wakeup.wait_at_most(self._clock, RETRY_MS)
             else:
                 await self._wakeup.wait()
             await self._clock.sleep_ms(PAUSE_MS)
 
     async def _round(self) -> None:
+        while self._vanished:
+            await self._recover_vanished(self._vanished.popitem()[0])
         while self._suspects:
             (name, segment), position = self._suspects.popitem()
             await self._locate(SegmentAccess(self._logs, name, segment), position)
         for name in tuple(self._logs.corrupt):
+            self._note_missing(name)
             await self._locate_load_failure(name)
         for name in tuple(self._damaged):
-            stored = self._logs.stored(name)
-            known = [] if stored is None else stored.damage()
-            if not known:
-                self._damaged.pop(name, None)
-                self._given_up.pop(name, None)
-            for access, damage in [(SegmentAccess(self._logs, name, segment), each) for segment, each in known]:
-                await self._repair(access, damage)
+            await self._repair_log(name)
+        for directory, key in tuple(self._logs.replaced.directories.items()):
+            if self._is_replaced(key):
+                self._logs.delete_replaced(directory)
+
+    async def _recover_vanished(self, name: TopicPartition) -> None:
+        if name in self._logs.corrupt:
+            self._replicas.reload(name)
+        elif name in self._logs.logs and not await self._file_watch.recover(name):
+            self._recover_at_restart(str(name), f"{name}: an index of aborted transactions is missing")
+        self._note_missing(name)
+
+    def _is_replaced(self, key: TopicIdPartition) -> bool:
+        """Return whether this broker has fetched all committed records of a partition again, or is no replica."""
+        image, partition = self._replicas.image, self._replicas.find(key)
+        state = image.partition(*key)
+        if state is None:
+            return key.topic_id in image.removed_topic_ids
+        return self._broker_id not in state.replicas or (partition is not None and self._broker_id in state.isr)
+
+    async def _repair_log(self, name: TopicPartition) -> None:
+        stored, replica = self._logs.stored(name), self._replica(name)
+        if stored is None or not (stored.damage() or (not stored.is_loaded and stored.segments.missing())):
+            self._damaged.pop(name, None)
+            self._lost.forget(name)
+            return
+        if replica is None:
+            return
+        known = [(SegmentAccess(self._logs, name, each), damage) for each, damage in stored.damage()]
+        for access, damage in known:
+            if not access.segment.is_missing:
+                await self._repair(replica, access, damage)
+        stored = self._logs.stored(name)
+        if stored is not None and stored.segments.missing() and self._replica(name) is not None:
+            await self._missing.restore(replica)
+            self._hand_over_if_blocked(replica)
+
+    def _replica(self, name: TopicPartition) -> Replica | None:
+        """Return None unless the metadata has the partition that the log of `name` belongs to."""
+        topic = self._replicas.image.topic(name.topic)
+        if topic is None or name.partition >= len(topic.partitions) or not self._logs.belongs_to(name, topic.topic_id):
+            return None
+        state = topic.partitions[name.partition]
+        others = tuple(each for each in dict.fromkeys((*state.isr, *state.replicas)) if each != self._broker_id)
+        return Replica(name, TopicIdPartition(topic.topic_id, name.partition), state, others)
+
+    def _hand_over_if_blocked(self, replica: Replica) -> None:
+        """Let another replica lead if records are lost that the followers in sync still wait for."""
+        name, has_successor = replica.name, not set(replica.others).isdisjoint(replica.state.isr)
+        for lost in self._lost.of(name).values():
+            if has_successor and lost.is_lost and self._blocks_replication(name, lost.first_offset):
+                self._restart(f"{name}: offset {lost.first_offset} was lost before it was replicated")
 
     async def _locate(self, access: SegmentAccess, position: int | None) -> None:
         """Record the damage at `position`, or all damage in the segment if that is None."""
@@ -200,8 +297,9 @@ class LogRepair:
         if access.current() is None:
             return
         start, offset = (0, segment.base_offset) if position is None else segment.indexed_start_before(position)
-        while (stored := access.current()) is not None:
-            checked = check_batches(stored, segment, start, offset)
+        while (checked := await when_cached(self._logs.files, partial(access.check, start, offset))) is not None:
+            stored = access.current()
+            assert stored is not None
             if checked.damage is not None and (stored.is_loaded or checked.damage.first_offset < stored.end_offset):
                 self.on_damage(access, checked.damage)
             start, offset = checked.position, checked.offset
@@ -212,29 +310,21 @@ class LogRepair:
     async def _locate_load_failure(self, name: TopicPartition) -> None:
         """Record the damage that kept a log from being loaded. If there is none to repair, fetch the whole log."""
         stored, error = self._logs.stored(name), self._logs.corrupt.get(name)
-        if stored is not None and error is not None and not stored.damage():
-            for segment in stored.segments:
-                if segment.path(names.LOG_SUFFIX) == error.path:
-                    await self._locate(SegmentAccess(self._logs, name, segment), None)
-        if stored is None or not stored.damage():
+        if stored is None or error is None or any(not segment.is_missing for segment, _ in stored.damage()):
+            return
+        for segment in tuple(stored.segments):
+            if segment.path(names.LOG_SUFFIX) == error.path and not segment.is_missing:
+                await self._locate(SegmentAccess(self._logs, name, segment), None)
+        if not (stored.damage() or stored.segments.missing()):
             self._replicas.refetch(name)
 
-    async def _repair(self, access: SegmentAccess, damage: Damage) -> None:
+    async def _repair(self, replica: Replica, access: SegmentAccess, damage: Damage) -> None:
         name, stored = access.name, access.current()
-        topic = self._replicas.image.topic(name.topic)
-        if stored is None or topic is None or name.partition >= len(topic.partitions):
+        if stored is None:
             return
-        if not self._logs.belongs_to(name, topic.topic_id):
-            return
-        if damage.start == damage.end and stored.is_loaded:
-            # The missing segment's aborted transactions cannot be copied, so the whole log must be fetched again.
-            path = access.segment.path(names.LOG_SUFFIX)
-            self._recover_at_restart(path, f"{name}: {_offsets(damage.first_offset, damage.next_offset)} are missing")
-            return
-        key, state = TopicIdPartition(topic.topic_id, name.partition), topic.partitions[name.partition]
         offset = max(damage.first_offset, stored.start_offset)
         while offset < damage.next_offset:
-            responses = await self._request_copies(key, state, offset, damage)
+            responses = await self._request_copies(replica, offset, damage)
             stored = access.current()
             if stored is None or damage not in access.segment.damage:
                 return
@@ -242,7 +332,7 @@ class LogRepair:
             usable = [
                 part for copy in copies if (part := usable_part(stored, access.segment, damage, copy)) is not None
             ]
-            if usable and damage.start < damage.end:
+            if usable:
                 best = max(usable, key=lambda copy: _rank(copy, damage))
                 if not stored.is_loaded and is_stored_already(access.segment, damage, best.batches):
                     # Without the leader epoch checkpoint, an epoch that is too high makes the next batch look damaged.
@@ -253,24 +343,20 @@ class LogRepair:
             if disputes_epochs(stored, access.segment, damage, copies):
                 self._recover_at_restart(str(name), f"{name}: {names.LEADER_EPOCH_CHECKPOINT} is damaged")
                 return
-            given_up_until = self._given_up.get(name, {}).get(offset)
+            given_up_until = self._lost.take_given_up(name, offset)
             if given_up_until is None:
-                self._on_no_copy(name, stored, damage, offset, state, responses)
+                self._on_no_copy(replica, stored, damage, offset, responses)
                 return
-            log.warning("%s: %s are given up, as the operator requested", name, _offsets(offset, given_up_until))
             offset = given_up_until
         await self._replace(access, stored, damage, Copy(b"", damage.next_offset))
 
-    async def _request_copies(
-        self, key: TopicIdPartition, state: PartitionImage, offset: int, damage: Damage
-    ) -> dict[int, Copy | None]:
+    async def _request_copies(self, replica: Replica, offset: int, damage: Damage) -> dict[int, Copy | None]:
         """Ask the other replicas, those in sync first, until one has a copy of exactly the damaged size."""
         responses: dict[int, Copy | None] = {}
-        for broker_id in dict.fromkeys((*state.isr, *state.replicas)):
-            if broker_id != self._broker_id:
-                copy = responses[broker_id] = await self._copies.request(broker_id, key, offset, damage.next_offset)
-                if copy is not None and _fits_exactly(copy, damage) and broker_id in state.isr:
-                    break
+        for broker_id in replica.others:
+            copy = responses[broker_id] = await self._copies.request(broker_id, replica.key, offset, damage.next_offset)
+            if copy is not None and _fits_exactly(copy, damage) and broker_id in replica.state.isr:
+                break
         return responses
 
     async def _replace(self, access: SegmentAccess, stored: StoredLog, damage: Damage, copy: Copy) -> None:
@@ -286,7 +372,7 @@ class LogRepair:
         if _fits_exactly(copy, damage) or is_prefix:
             recheck_at = damage.start
             segment.overwrite(damage, batches)
-            await self._flusher.sync((), (segment.path(names.LOG_SUFFIX),), ())
+            await self._flusher.sync(SyncDue(paths=(segment.path(names.LOG_SUFFIX),)))
         else:
             if is_complete and leaves_gaps and damage.next_offset == stored.end_offset:
                 batches = _ending_at(stored, batches, damage.next_offset)
@@ -300,12 +386,12 @@ class LogRepair:
                 return
             if must_rebuild:
                 self._go_offline_and_restart(name, f"{name}: its transaction index must be rebuilt after a repair")
-        self._damaged.get(name, {}).pop(damage.first_offset, None)
+        self._lost.on_repaired(name, damage)
         if copy.batches:
-            self.repaired_ranges += 1
-            self.repaired_bytes += len(copy.batches)
+            self._repaired_ranges += 1
+            self._repaired_bytes += len(copy.batches)
             log.warning(
-                "%s: %s are repaired from another replica", name, _offsets(damage.first_offset, copy.next_offset)
+                "%s: %s are repaired from another replica", name, offsets_text(damage.first_offset, copy.next_offset)
             )
         if stored.is_loaded:
             self._suspect(name, segment, recheck_at)
@@ -314,36 +400,19 @@ class LogRepair:
             self._wakeup.set()
 
     def _on_no_copy(
-        self,
-        name: TopicPartition,
-        stored: StoredLog,
-        damage: Damage,
-        offset: int,
-        state: PartitionImage,
-        responses: dict[int, Copy | None],
+        self, replica: Replica, stored: StoredLog, damage: Damage, offset: int, responses: dict[int, Copy | None]
     ) -> None:
         """Handle a round in which no replica had a usable copy of `offset`."""
+        name, state = replica.name, replica.state
         undamaged = {broker for broker, copy in responses.items() if copy is not None and copy.damaged_until < 0}
         if not stored.is_loaded:
-            leader_cannot_help = state.leader in undamaged or self._runs_earlier_release(state.leader)
+            leader_cannot_help = state.leader in undamaged or self._copies.serves_none(state.leader)
             if leader_cannot_help and self._replicas.refetch(name):
                 return
         elif self._blocks_replication(name, offset) and undamaged.intersection(state.isr):
             self._restart(f"{name}: offset {offset} was damaged before it was replicated, so another replica must lead")
             return
-        ends = [copy.damaged_until for copy in responses.values() if copy is not None and copy.damaged_until > offset]
-        silent = sorted(broker for broker, copy in responses.items() if copy is None)
-        is_lost = not silent and not any(copy is not None and copy.batches for copy in responses.values())
-        found = DamagedRange(name, offset, min([damage.next_offset, *ends]), is_lost)
-        unavailable = self._damaged.setdefault(name, {})
-        if unavailable.get(damage.first_offset) != found:
-            unavailable[damage.first_offset] = found
-            advice = f"waiting for brokers {silent}" if silent else "see `blumfeld topic give-up --help`"
-            log.error("%s: no sound copy of %s was found: %s", name, _offsets(offset, found.next_offset), advice)
-
-    def _runs_earlier_release(self, broker_id: int) -> bool:
-        brokers = self._replicas.image.brokers
-        return broker_id in brokers and brokers[broker_id].feature_level_max < REPLICA_COPIES_MIN_LEVEL
+        self._lost.on_no_copy(name, damage, offset, responses)
 
     def _blocks_replication(self, name: TopicPartition, offset: int) -> bool:
         """Return whether this broker leads the partition, and `offset` is not committed yet."""
@@ -363,10 +432,6 @@ class LogRepair:
             self._replicas.reload(name)
         else:
             self._restart(reason)
-
-
-def _offsets(first_offset: int, next_offset: int) -> str:
-    return f"offsets {first_offset} to {next_offset - 1}"
 
 
 def _fits_exactly(copy: Copy, damage: Damage) -> bool:

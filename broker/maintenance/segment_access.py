@@ -1,15 +1,15 @@
 """Access to one segment from a background task, which pauses while the log may be truncated, compacted or deleted."""
 
-from broker.log.damage import StoredLog
+from collections.abc import Callable
+
+from broker.log.damage import Checked, StoredLog, check_batches
 from broker.log.log_dir import LogDir
 from broker.log.segment import Segment
 from broker.log.splice import Splice
+from broker.maintenance.pacing import Pacer
 from broker.replication.flusher import Flusher
 from cluster.ids import TopicPartition
 from cluster.seams import Clock
-
-#: The pause between two steps of background work, each of which takes at most about as long.
-PAUSE_MS = 1
 
 
 class SegmentAccess:
@@ -29,6 +29,11 @@ class SegmentAccess:
             return None
         return stored if (stored.generation, segment.file_version) == self._version else None
 
+    def check(self, position: int, offset: int) -> Checked | None:
+        """See `check_batches`. Return None if the segment has been changed or removed."""
+        stored = self.current()
+        return None if stored is None else check_batches(stored, self.segment, position, offset)
+
     async def splice(self, start: int, end: int, replacement: bytes, flusher: Flusher, clock: Clock) -> bool:
         """Replace the bytes from `start` to `end`. Raises OSError.
 
@@ -41,18 +46,24 @@ class SegmentAccess:
             log.roll()
         splice = Splice(self._logs.files, self.segment, start, end, replacement)
         self.segment.is_being_replaced = True
+        pacer = Pacer(clock)
         try:
             for step in splice.steps():
                 if step is None:
-                    await clock.sleep_ms(PAUSE_MS)
+                    await pacer.step()
                 else:
-                    await flusher.sync(step.files, step.paths, step.directories)
+                    await flusher.sync(step)
                 if self.current() is None:
                     return False
-            if log is not None:
-                return log.replace_segment_file(self.segment, splice.install)
-            splice.install()
-            return True
+            return self.replace_file(splice.install)
         finally:
             self.segment.is_being_replaced = False
             splice.abandon()
+
+    def replace_file(self, install: Callable[[], None]) -> bool:
+        """See `PartitionLog.replace_segment_file`. This also works for a log that is not loaded."""
+        log = self._logs.logs.get(self.name)
+        if log is not None:
+            return log.replace_segment_file(self.segment, install)
+        install()
+        return True

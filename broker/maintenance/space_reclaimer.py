@@ -24,7 +24,7 @@ async def reclaim_space(logs: LogDir, partition: Partition, flusher: Flusher, cl
         log.roll()
     log.delete_old_segments(clock.wall_ms(), partition.high_watermark)
     first = stored.segments.first
-    found = first.locate(log.log_start_offset) if first.base_offset < log.log_start_offset else None
+    found = first.locate(log.log_start_offset) if first.base_offset < log.log_start_offset and first.size else None
     if found is None:
         return
     position, kept = found
@@ -35,5 +35,5 @@ async def reclaim_space(logs: LogDir, partition: Partition, flusher: Flusher, cl
         _, oldest = next(first.walk(0, first.base_offset))
         # It must not cover the log start offset, whose leader epoch may be a later one.
         filler = build_empty_batch(first.base_offset, min(kept.base_offset, log.log_start_offset), oldest.leader_epoch)
-        logs.write_log_starts()
+        logs.write(logs.log_starts)
         await SegmentAccess(logs, log.partition, first).splice(0, position, filler, flusher, clock)

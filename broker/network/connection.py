@@ -186,6 +186,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._dispatched_s = 0.0
         self._request_throttle = throttle
         self._quotas = throttle.client_quotas
+        self._backpressure = throttle.backpressure
         #: Whether the client has exceeded a quota, so that no request is read for a while.
         self._is_throttled = False
         self._listener = listener
@@ -406,7 +407,10 @@ class ClientConnection(asyncio.BufferedProtocol):
                     self._take_token(view[frame.start : frame.end])
                     position = frame.end
                 else:
-                    position += self._dispatch(view[frame.start : frame.end], position)
+                    size = self._dispatch(view[frame.start : frame.end], position)
+                    position += size
+                    if self._backpressure.ms_per_byte:
+                        self._apply_backpressure(view[frame.start : frame.end], size)
         except Exception as error:
             self._on_failure(error)
         if self._closing:
@@ -576,6 +580,10 @@ class ClientConnection(asyncio.BufferedProtocol):
         if waits:
             self._throttle()
         return waits
+
+    def _apply_backpressure(self, frame: memoryview, size: int) -> None:
+        self._request_throttle.on_dispatched(int.from_bytes(frame[:2], "big"), size, self._clock.now_ms())
+        self._throttle()
 
     def _throttle(self) -> None:
         """Stop dispatching requests for the current throttle time."""

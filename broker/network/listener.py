@@ -11,6 +11,7 @@ from typing import Final, Protocol
 
 from broker.network.connection import ClientConnection, ConnectionLimits, Receive
 from broker.network.sasl_session import SaslAuthenticator
+from broker.quotas.backpressure import Backpressure
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.connection_quotas import ConnectionQuotas, ConnectionSource
 from broker.quotas.request_throttle import RequestThrottle
@@ -174,6 +175,7 @@ class ClientListener:
         clock: Clock,
         spawner: Spawner,
         client_quotas: ClientQuotas,
+        backpressure: Backpressure | None = None,
         secure_port: SecurePort | None = None,
         authenticator: SaslAuthenticator | None = None,
         latencies: RequestLatencies | None = None,
@@ -189,6 +191,7 @@ class ClientListener:
         self._listener = listener
         self._latencies = latencies
         self._client_quotas = client_quotas
+        self._backpressure = backpressure
         self._table = table
         self._connections = connections
         self._limits = limits
@@ -249,7 +252,7 @@ class ClientListener:
             owner=self._connections,
             clock=self._clock,
             spawner=self._spawner,
-            throttle=RequestThrottle(self._client_quotas),
+            throttle=RequestThrottle(self._client_quotas, self._backpressure),
             receive=self._receive,
             latencies=self._latencies,
         )

@@ -2,12 +2,14 @@
 
 A response is sent at once and carries the throttle time; the connection reads no request until that time has passed
 (KIP-219). A client with many connections could still exceed its quota by one request per connection. So while the quota
-is exceeded, produce requests are also delayed, though not long enough to time out, and fetches return no records.
+is exceeded, produce requests are also delayed, though not long enough to time out, and fetches return no records. A
+connection that writes is also throttled while the disk is behind.
 """
 
 import math
 from typing import Final
 
+from broker.quotas.backpressure import Backpressure, WriterPace
 from broker.quotas.client_quotas import UNLIMITED, ClientBuckets, ClientQuotas
 from broker.quotas.token_bucket import TokenBucket
 from broker.requests.responses import RequestContext
@@ -27,8 +29,10 @@ PRODUCE_DELAY_MS_MAX: Final = 15_000
 class RequestThrottle:
     """The throttle state of one connection."""
 
-    def __init__(self, client_quotas: ClientQuotas) -> None:
+    def __init__(self, client_quotas: ClientQuotas, backpressure: Backpressure | None = None) -> None:
         self.client_quotas = client_quotas
+        self.backpressure = Backpressure() if backpressure is None else backpressure
+        self._pace = WriterPace(self.backpressure)
         self._generation = -1
         self._context: RequestContext | None = None
         self._buckets: ClientBuckets = UNLIMITED
@@ -78,6 +82,11 @@ class RequestThrottle:
         """Charge `size` bytes of produce requests."""
         if buckets.produce is not None:
             self.throttle_for(buckets.produce.use(size, now_ms), now_ms)
+
+    def on_dispatched(self, api_key: int, size: int, now_ms: int) -> None:
+        """Slow the connection down for `size` bytes of requests, if they are writes and the disk is behind."""
+        if api_key == PRODUCE.key:
+            self.throttle_for(self._pace.pause_ms(size, now_ms), now_ms)
 
     def on_response(self, response: Response, buckets: ClientBuckets, now_ms: float) -> None:
         """Drop the fetched records if the quota is exceeded, and set the response's throttle time."""

@@ -6,16 +6,20 @@ log directory offline.
 """
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
 
-from broker.log.files import SyncFailed
+from broker.log.files import FileCache, SyncFailed
 from broker.log.partition_log import FlushPlan, PartitionLog
+from broker.log.steps import SyncDue
 from broker.replication.partition import Partition
-from cluster.seams import Disk, File
+from cluster.seams import Disk, Job
 
 #: Maximum number of concurrent syncs.
 CONCURRENT_SYNCS = 8
+#: A large backlog is written in pieces of this size, so that no other sync on the disk waits behind all of it.
+WRITE_BACK_BYTES = 8 * 2**20
 
 
 @dataclass(slots=True)
@@ -48,6 +52,8 @@ class Flusher:
                 # Another task's sync may have covered these records while this one waited.
                 if log.recovery_point < target_offset:
                     async with self._slots:
+                        for _ in range(log.unwritten_bytes // WRITE_BACK_BYTES):
+                            await self.write_back(log)
                         if not log.closed:
                             await self._execute(log, log.flush_plan())
         finally:
@@ -55,20 +61,44 @@ class Flusher:
             if not sync_lock.count:
                 del self._locks[log]
 
-    async def _execute(self, log: PartitionLog, plan: FlushPlan) -> None:
+    async def write_back(self, log: PartitionLog) -> int:
+        """Write the oldest piece of a log's backlog to the device, and return its size. Raises SyncFailed."""
+        segment = None if log.closed else log.oldest_unwritten()
+        if segment is None:
+            return 0
+        file, start = segment.file, segment.written_back
+        size = min(segment.size - start, WRITE_BACK_BYTES)
+        segment.written_back += size
         try:
-            await self.sync(plan.files, plan.paths, plan.directories)
+            await file.write_back(size, start)
         except OSError as error:
-            # Ignore errors of a closed log: its files were deleted or belong to a new log by now.
+            raise SyncFailed(*error.args) from error
+        return size
+
+    async def _execute(self, log: PartitionLog, plan: FlushPlan) -> None:
+        # Ignore errors of a closed log: its files were deleted or belong to a new log by now.
+        try:
+            await _wait_for_changes(log.files, log.directory, plan.jobs)
+        except OSError:
+            if not log.closed:
+                raise
+        try:
+            await self.sync(SyncDue(files=plan.files, paths=plan.paths, directories=plan.directories))
+        except FileNotFoundError:
+            if not log.closed:
+                raise
+        except OSError as error:
             if not log.closed:
                 raise SyncFailed(*error.args) from error
         log.mark_flushed(plan)
 
-    async def sync(self, files: Sequence[File], paths: Sequence[str], directories: Sequence[str]) -> None:
-        """Sync the open `files`, the files at `paths` that exist, and `directories`, in order. Raises OSError."""
-        for file in files:
+    async def sync(self, due: SyncDue) -> None:
+        """Wait for the jobs, and sync the open files, the paths that exist, and the directories. Raises OSError."""
+        for job in due.jobs:
+            await job.wait()
+        for file in due.files:
             await file.sync_async()
-        for path in paths:
+        for path in due.paths:
             try:
                 file = self._disk.open(path)
             except FileNotFoundError:
@@ -77,5 +107,20 @@ class Flusher:
                 await file.sync_async()
             finally:
                 file.close()
-        for directory in directories:
+        for directory in due.directories:
             await self._disk.fsync_dir_async(directory)
+
+    async def sync_directory(self, files: FileCache, directory: str) -> None:
+        """Make the changes in `directory` durable, also the deferred ones. Raises OSError."""
+        await _wait_for_changes(files, directory, files.deferred(directory))
+        await self._disk.fsync_dir_async(directory)
+
+
+async def _wait_for_changes(files: FileCache, directory: str, jobs: tuple[Job[None], ...]) -> None:
+    """Raise the first error of `jobs`. A later attempt does not get that error again."""
+    if jobs:
+        with suppress(OSError):
+            await jobs[-1].wait()
+        files.check_deferred(directory)
+        for job in jobs:
+            job.finish()

@@ -41,7 +41,8 @@ class FollowerSession:
     `retry_later(key)` must call `follow` after a delay. `on_bad_batches(partition, error)` reports batches that are
     corrupt or do not continue the log, and must also call `follow` after a delay. With `is_disk_full`, batches are
     reported in that way too, and only the leader's offsets are applied, so that deleted records are still removed.
-    `on_damage` is called if damage in the local log prevents a truncation.
+    `on_damage` is called if damage in the local log prevents a truncation. If `hold(handle, size, end_offset)` returns
+    True for an append, the caller acknowledges it later with `acknowledge`.
     """
 
     def __init__(
@@ -54,8 +55,10 @@ class FollowerSession:
         retry_later: Callable[[TopicIdPartition], None],
         on_bad_batches: Callable[[Partition, KafkaError], None],
         on_damage: Callable[[OSError], None],
+        hold: Callable[[int, int, int], bool] = lambda _handle, _size, _end_offset: False,
         is_disk_full: bool = False,
     ) -> None:
+        self._hold = hold
         self._on_damage = on_damage
         self._is_disk_full = is_disk_full
         self.leader_id = leader_id
@@ -70,7 +73,8 @@ class FollowerSession:
         )
         #: Set once the leader has sent a short frame. Leaders of earlier releases never do.
         self._leader_reads_short_frames = False
-        self._subscribe: list[Subscribe] = []
+        #: The subscriptions that have not been sent yet, by handle.
+        self._subscribe: dict[int, Subscribe] = {}
         self._unsubscribe: list[int] = []
         #: The pending acknowledgements: the end offset for each handle.
         self._acknowledge: dict[int, int] = {}
@@ -93,16 +97,14 @@ class FollowerSession:
         self._by_handle[subscription.handle] = subscription
         self._by_key[partition.key] = subscription
         log = partition.log
-        self._subscribe.append(
-            Subscribe(
-                handle=subscription.handle,
-                topic_id=partition.topic_id,
-                partition=partition.partition,
-                leader_epoch=role.leader_epoch,
-                end_offset=log.log_end_offset,
-                last_epoch=log.latest_epoch,
-                acked_offset=partition.acknowledgeable_end_offset,
-            )
+        self._subscribe[subscription.handle] = Subscribe(
+            handle=subscription.handle,
+            topic_id=partition.topic_id,
+            partition=partition.partition,
+            leader_epoch=role.leader_epoch,
+            end_offset=log.log_end_offset,
+            last_epoch=log.latest_epoch,
+            acked_offset=partition.acknowledgeable_end_offset,
         )
         if partition.acknowledgeable_end_offset < log.log_end_offset:
             self._unsynced[subscription.handle] = subscription
@@ -113,9 +115,7 @@ class FollowerSession:
         if subscription is None:
             return
         self._forget(subscription)
-        before = len(self._subscribe)
-        self._subscribe = [request for request in self._subscribe if request.handle != subscription.handle]
-        if len(self._subscribe) == before:
+        if self._subscribe.pop(subscription.handle, None) is None:
             self._unsubscribe.append(subscription.handle)
             self._wake()
 
@@ -156,7 +156,7 @@ class FollowerSession:
             self._on_bad_batches(partition, error)
             return
         if len(batches):
-            self._schedule_acknowledgement(subscription)
+            self._schedule_acknowledgement(subscription, len(batches))
 
     def next_frame(self) -> bytes | None:
         """Return a frame with everything that is pending, or None."""
@@ -169,13 +169,13 @@ class FollowerSession:
                 return encode_short_follower_frame(acknowledge)
         frame = FollowerFrame(
             hello=hello,
-            subscribe=self._subscribe,
+            subscribe=self._subscribe.values(),
             unsubscribe=self._unsubscribe,
             ack_handles=acknowledge.keys(),
             ack_offsets=acknowledge.values(),
             echo=self._echo,
         )
-        self._subscribe, self._unsubscribe, self._echo = [], [], 0
+        self._subscribe, self._unsubscribe, self._echo = {}, [], 0
         return encode_frame(frame)
 
     def take_unsynced(self) -> list[Partition]:
@@ -191,11 +191,19 @@ class FollowerSession:
         if self._acknowledge:
             self._wake()
 
-    def _schedule_acknowledgement(self, subscription: _Subscription) -> None:
-        if subscription.partition.config.group_commit:
-            self._unsynced[subscription.handle] = subscription
-        else:
-            self._acknowledge[subscription.handle] = subscription.partition.log.log_end_offset
+    def acknowledge(self, handle: int, end_offset: int) -> None:
+        """Acknowledge an append that was held."""
+        subscription = self._by_handle.get(handle)
+        if subscription is not None and self._is_current(subscription):
+            self._acknowledge[handle] = min(end_offset, subscription.partition.acknowledgeable_end_offset)
+            self._wake()
+
+    def _schedule_acknowledgement(self, subscription: _Subscription, size: int) -> None:
+        partition, handle = subscription.partition, subscription.handle
+        if partition.config.group_commit:
+            self._unsynced[handle] = subscription
+        elif not self._hold(handle, size, partition.log.log_end_offset):
+            self._acknowledge[handle] = partition.log.log_end_offset
 
     @staticmethod
     def _is_current(subscription: _Subscription) -> bool:

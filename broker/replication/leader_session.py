@@ -3,14 +3,17 @@
 This state machine consumes and produces frames; the caller reads and writes the stream. A frame is built only when the
 stream can take one, so it carries everything appended meanwhile, to any partition. After sending a small frame, the
 session delays the next until the follower acknowledges, for at most a few milliseconds. Many small requests then share
-one frame, one write on the follower and one acknowledgement.
+one frame, one write on the follower and one acknowledgement. While bulk data fills the window of unacknowledged bytes,
+partitions with little to send may still do so.
 """
 
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from broker.log.file_records import records_to_send
+from broker.log.reader import RecordsToSend
 from broker.quotas.token_bucket import TokenBucket
 from broker.replication.frames import (
     Acknowledgement,
@@ -26,7 +29,7 @@ from broker.replication.partition import Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
-from cluster.seams import Buffer, Payload, Unreadable
+from cluster.seams import Buffer, Payload, Unreadable, WouldBlock
 
 #: Maximum number of partitions that a follower may subscribe to on one stream.
 SUBSCRIPTIONS_MAX = 100_000
@@ -34,6 +37,8 @@ SUBSCRIPTIONS_MAX = 100_000
 PAUSE_MS_MAX = 1000
 #: A frame with less record data than this is mostly overhead, so the next frame waits for its acknowledgement.
 SMALL_FRAME_BYTES = 16 * 1024
+#: A partition may have this much in flight although the window is full, as long as all stay below twice the window.
+QUIET_BYTES = 64 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,6 +59,8 @@ class Subscription:
         "data_due",
         "handle",
         "high_watermark_sent",
+        "in_flight_bytes",
+        "is_loading",
         "log_start_sent",
         "next_offset",
         "partition",
@@ -79,6 +86,9 @@ class Subscription:
         self.data_due = False
         #: (end offset, bytes) of each send that is not acknowledged yet.
         self._in_flight: deque[tuple[int, int]] = deque()
+        self.in_flight_bytes = 0
+        #: Whether its next batches are being read into the page cache.
+        self.is_loading = False
 
     def on_append(self) -> None:
         if not self.data_due:
@@ -103,6 +113,7 @@ class Subscription:
     def sent(self, end_offset: int, size: int) -> None:
         self.next_offset = end_offset
         self._in_flight.append((end_offset, size))
+        self.in_flight_bytes += size
 
     def acknowledged(self, end_offset: int) -> int:
         """Record an acknowledgement, and return the bytes that are no longer in flight."""
@@ -110,10 +121,8 @@ class Subscription:
         in_flight = self._in_flight
         while in_flight and in_flight[0][0] <= end_offset:
             freed += in_flight.popleft()[1]
+        self.in_flight_bytes -= freed
         return freed
-
-    def unacknowledged_bytes(self) -> int:
-        return sum(size for _, size in self._in_flight)
 
 
 class LeaderSession:
@@ -157,6 +166,8 @@ class LeaderSession:
         #: The subscriptions that wait for an echo, by ascending number.
         self._awaiting_echo: deque[tuple[int, Subscription]] = deque()
         self._queue: deque[Subscription] = deque()
+        #: The queued subscriptions that got new records since the last frame, and may pass a full window.
+        self._quiet: list[Subscription] = []
         self._refusals: list[Refusal] = []
         #: When the timer set with `wake_after` fires.
         self._resume_at_ms = 0.0
@@ -228,6 +239,8 @@ class LeaderSession:
         if not subscription.queued:
             subscription.queued = True
             self._queue.append(subscription)
+        if subscription.in_flight_bytes < QUIET_BYTES:
+            self._quiet.append(subscription)
         if not self._awaits_acknowledgement:
             self._wake()
         elif not self._is_holding_records:
@@ -311,9 +324,7 @@ class LeaderSession:
             return None
         subscription.partition.watchers.pop(subscription, None)
         subscription.partition.on_unfollowed(self.broker_id, subscription.request_echo)
-        if subscription.queued:
-            self._queue.remove(subscription)
-        self._release(subscription.unacknowledged_bytes())
+        self._release(subscription.in_flight_bytes)
         return subscription
 
     # Acknowledgements.
@@ -347,15 +358,22 @@ class LeaderSession:
         """
         limits = self._limits
         self._is_holding_records = self._needs_sync = False
-        if self._in_flight_bytes >= limits.in_flight_bytes and not (self._refusals or self._echo_due):
-            return None
         rows: list[LeaderRow] = []
         payload: list[Payload] = []
         remaining_bytes = limits.frame_bytes
+        quiet, self._quiet = self._quiet, []
+        if self._in_flight_bytes >= limits.in_flight_bytes:
+            for subscription in quiet:
+                if self._in_flight_bytes < 2 * limits.in_flight_bytes and self._is_current(subscription):
+                    max_bytes = min(QUIET_BYTES - subscription.in_flight_bytes, remaining_bytes)
+                    remaining_bytes -= self._add_to_frame(rows, payload, subscription, max_bytes, now_ms, False)
         for _ in range(len(self._queue)):
-            if remaining_bytes <= 0:
+            if remaining_bytes <= 0 or not self._queue or self._in_flight_bytes >= limits.in_flight_bytes:
                 break
-            remaining_bytes -= self._add_to_frame(rows, payload, self._queue.popleft(), remaining_bytes, now_ms)
+            subscription = self._queue.popleft()
+            subscription.queued = False
+            if self._is_current(subscription):
+                remaining_bytes -= self._add_to_frame(rows, payload, subscription, remaining_bytes, now_ms, True)
         if not rows and not self._refusals and not self._echo_due:
             return None
         if self._queue:
@@ -381,11 +399,11 @@ class LeaderSession:
         rows: list[LeaderRow],
         payload: list[Payload],
         subscription: Subscription,
-        remaining_bytes: int,
+        max_bytes: int,
         now_ms: int,
+        min_one_batch: bool,
     ) -> int:
         """Add the pending data of `subscription` to the frame and return its size. Requeue it if more remains."""
-        subscription.queued = False
         partition = subscription.partition
         log = partition.log
         size = 0
@@ -394,7 +412,7 @@ class LeaderSession:
             self._end(subscription.handle, now_ms)
             self._reject(subscription.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log.log_start_offset)
             return 0
-        if subscription.data_due:
+        if subscription.data_due and not subscription.is_loading:
             throttles = self._throttles(partition.topic, partition.partition, self.broker_id)
             if throttles and self.broker_id in partition.leader_role().isr.maximal:
                 throttles = ()
@@ -402,12 +420,12 @@ class LeaderSession:
             if pause_ms > 0:
                 self._schedule_resume(now_ms, min(pause_ms, PAUSE_MS_MAX))
             else:
-                start, end = subscription.next_offset, log.log_end_offset
-                verify = start < subscription.verify_until or start < partition.high_watermark
                 try:
-                    result = records_to_send(
-                        log, start, remaining_bytes, end, min_one_batch=True, on_failure=self._on_failure, verify=verify
-                    )
+                    result = log.files.without_blocking(partial(self._read, subscription, max_bytes, min_one_batch))
+                except WouldBlock as blocked:
+                    subscription.is_loading = True
+                    blocked.job.on_done(partial(self._on_loaded, subscription))
+                    return 0
                 except Unreadable as error:
                     # The follower retries until the damage is repaired. Its other partitions are not affected.
                     self._on_failure(error)
@@ -422,11 +440,11 @@ class LeaderSession:
                 self._needs_sync |= partition.config.group_commit
                 for throttle in throttles:
                     throttle.use(size, now_ms)
-            if subscription.next_offset < log.log_end_offset:
+            if subscription.next_offset >= log.log_end_offset:
+                subscription.data_due = False
+            elif not subscription.queued:
                 subscription.queued = True
                 self._queue.append(subscription)
-            else:
-                subscription.data_due = False
         high_watermark = partition.high_watermark
         log_start = log.log_start_offset
         if size or high_watermark != subscription.high_watermark_sent or log_start != subscription.log_start_sent:
@@ -434,3 +452,24 @@ class LeaderSession:
             subscription.high_watermark_sent = high_watermark
             subscription.log_start_sent = log_start
         return size
+
+    def _read(self, subscription: Subscription, max_bytes: int, min_one_batch: bool) -> RecordsToSend:
+        partition, start = subscription.partition, subscription.next_offset
+        return records_to_send(
+            partition.log,
+            start,
+            max_bytes,
+            partition.log.log_end_offset,
+            min_one_batch=min_one_batch,
+            on_failure=self._on_failure,
+            verify=start < subscription.verify_until or start < partition.high_watermark,
+        )
+
+    def _on_loaded(self, subscription: Subscription) -> None:
+        subscription.is_loading = False
+        if self._is_current(subscription):
+            self.enqueue(subscription)
+
+    def _is_current(self, subscription: Subscription) -> bool:
+        """Return False for a subscription that has ended. It may still be in a queue."""
+        return self._subscriptions.get(subscription.handle) is subscription

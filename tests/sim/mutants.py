@@ -134,16 +134,17 @@ def names_of_new_files_are_not_synced(patch: Patch) -> None:
 
 
 def the_recovery_point_covers_unsynced_data(patch: Patch) -> None:
-    def write(self: LogDir) -> None:
-        self._write_offsets(
-            "recovery-point-offset-checkpoint", {partition: log.log_end_offset for partition, log in self.logs.items()}
-        )
+    right = LogDir.current_offsets
 
-    patch.setattr(LogDir, "write_recovery_points", write)
+    def current_offsets(self: LogDir, checkpoint: Any) -> Any:
+        end_offsets = {partition: log.log_end_offset for partition, log in self.logs.items()}
+        return end_offsets if checkpoint is self.recovery_points else right(self, checkpoint)
+
+    patch.setattr(LogDir, "current_offsets", current_offsets)
 
 
 def a_deleted_log_keeps_its_recovery_point(patch: Patch) -> None:
-    patch.setattr(LogDir, "forget_recovery_points", lambda _self, _partitions: None)
+    patch.setattr(LogDir, "_was_removed", lambda _self, _partition, _stems: False)
 
 
 def recovery_believes_every_checksum(patch: Patch) -> None:
@@ -736,7 +737,7 @@ MUTANTS: Final = (
     ),
     Mutant(
         a_deleted_log_keeps_its_recovery_point,
-        test="tests/unit/broker/log/test_log_dir.py::test_a_deleted_partition_is_no_lost_one_for_the_next_start",
+        test="tests/unit/broker/log/test_log_dir.py::test_a_deleted_partition_is_not_reported_missing_after_a_restart",
     ),
     Mutant(
         recovery_believes_every_checksum,

@@ -12,11 +12,14 @@ Versions 4-18.
 - v11 adds fetching from the closest replica (KIP-392). Followers serve records up to their high watermark, and with
   replica.selector.class a leader redirects consumers to a follower in their rack. An offset past a follower's log end
   is out of range. A request for an offset between the follower's high watermark and log end waits.
+- Records that are not in the page cache are read beside the loop. A request that has found no others waits for them,
+  even beyond `max_wait_ms`.
 - Records are empty rather than null, because librdkafka treats null as a malformed response.
 """
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 from typing import Final, Protocol, cast
 
 from broker.api.fetch.replica_selector import nearest_replica
@@ -31,7 +34,7 @@ from broker.requests.responses import DeferredResponse, HandlerResult, RequestCo
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.records.compression import CompressionType
-from cluster.seams import Buffer, Clock, Payload, Timer
+from cluster.seams import Buffer, Clock, Payload, Timer, WouldBlock
 from cluster.wire.messages.fetch import (
     FETCH,
     AbortedTransaction,
@@ -107,9 +110,9 @@ class FetchApi:
         capacity = max(UNSENT_BYTES_MAX - self._unsent_bytes(), SMALL_RESPONSE_BYTES)
         fetch = _Fetch(self, request, context, min(self._max_bytes, capacity))
         fetch.read_all()
-        if request.max_wait_ms <= 0 or fetch.is_ready:
+        if fetch.is_ready or (request.max_wait_ms <= 0 and not fetch.needs_the_disk):
             return fetch.response()
-        fetch.start_waiting(self._clock, min(request.max_wait_ms, WAIT_MS_MAX))
+        fetch.start_waiting(self._clock, min(max(request.max_wait_ms, 0), WAIT_MS_MAX))
         return fetch
 
     # Lookups and reads, used by `_Fetch`.
@@ -135,17 +138,15 @@ class FetchApi:
     def read(
         self, partition: Partition, offset: int, max_bytes: int, limit_offset: int, min_one_batch: bool
     ) -> RecordsToSend | None:
-        """Return the records, or None if there is nothing to read. Raises KafkaError."""
+        """Return the records, or None if there is nothing to read. Raises KafkaError and WouldBlock."""
         log = partition.log
         if limit_offset <= offset <= log.log_end_offset and offset >= log.log_start_offset:
             return None
         on_failure = self._replicas.on_storage_error
-        return read_or_fail(
-            self._replicas,
-            lambda: records_to_send(
-                log, offset, max_bytes, limit_offset, min_one_batch=min_one_batch, on_failure=on_failure
-            ),
+        read = partial(
+            records_to_send, log, offset, max_bytes, limit_offset, min_one_batch=min_one_batch, on_failure=on_failure
         )
+        return read_or_fail(self._replicas, lambda: log.files.without_blocking(read))
 
     def aborted(self, partition: Partition, first_offset: int, end_offset: int) -> list[AbortedTransaction]:
         """Return the aborted transactions of a range, sorted by first offset as some clients require.
@@ -229,6 +230,8 @@ class _Fetch(DeferredResponse[FetchResponse]):
         "_bytes_left",
         "_changed",
         "_context",
+        "_is_expired",
+        "_loading",
         "_loop",
         "_min_bytes",
         "_must_respond",
@@ -249,7 +252,9 @@ class _Fetch(DeferredResponse[FetchResponse]):
         self._bytes_left = min(max(request.max_bytes, 0), max_bytes)
         self._min_bytes = min(request.min_bytes, self._bytes_left)
         self._size = 0
-        self._must_respond = False
+        self._must_respond = self._is_expired = False
+        #: Partitions whose next records are being read into the page cache.
+        self._loading: set[_PartitionFetch] = set()
         self._timer: Timer | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
         #: Partitions that have changed since the last read. `_read_changed` is scheduled while there are any.
@@ -269,7 +274,15 @@ class _Fetch(DeferredResponse[FetchResponse]):
     @property
     def is_ready(self) -> bool:
         """Whether the response should be sent now."""
-        return self._must_respond or self._size >= self._min_bytes or not any(part for _, part in self._topics)
+        if self._must_respond:
+            return True
+        is_due = self._is_expired or self._size >= self._min_bytes or not any(part for _, part in self._topics)
+        return is_due and not self.needs_the_disk
+
+    @property
+    def needs_the_disk(self) -> bool:
+        """Whether a response would be empty only because records are not in the page cache yet."""
+        return bool(self._loading) and not self._size
 
     def read_all(self) -> None:
         for _, partitions in self._topics:
@@ -281,6 +294,10 @@ class _Fetch(DeferredResponse[FetchResponse]):
         """Read the records that follow those already read."""
         try:
             self._try_read(part)
+        except WouldBlock as blocked:
+            if part not in self._loading:
+                self._loading.add(part)
+                blocked.job.on_done(partial(self._on_loaded, part))
         except KafkaError as error:
             self._size -= part.size
             part.fail(error.code)
@@ -328,7 +345,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
 
     def start_waiting(self, clock: Clock, wait_ms: int) -> None:
         self._loop = asyncio.get_running_loop()
-        self._timer = clock.call_later_ms(wait_ms, self._finish)
+        self._timer = clock.call_later_ms(wait_ms, self._on_expiry)
         for _, partitions in self._topics:
             for part in partitions:
                 if part.partition is not None:
@@ -342,12 +359,23 @@ class _Fetch(DeferredResponse[FetchResponse]):
             self._loop.call_soon(self._read_changed)
         self._changed[part] = None
 
+    def _on_loaded(self, part: _PartitionFetch) -> None:
+        self._loading.discard(part)
+        if self._timer is not None:
+            self.on_change(part)
+
+    def _on_expiry(self) -> None:
+        self._is_expired = True
+        if self.is_ready and not self._changed:
+            self._finish()
+
     def _read_changed(self) -> None:
         changed, self._changed = self._changed, {}
         if self._timer is None:
             return
         for part in changed:
-            self._read(part)
+            if not part.is_done:
+                self._read(part)
             # The client of an isolated leader is sent to another broker with its next request.
             self._must_respond |= part.partition is not None and part.partition.is_isolated
         if self.is_ready:

@@ -8,21 +8,27 @@ tiered storage.
 - The latest offset is the high watermark, or the last stable offset for read_committed. While a new leader's high
   watermark may lag, the error is OFFSET_NOT_AVAILABLE, or LEADER_NOT_AVAILABLE before v5.
 - With the debugging replica id, the latest offset is the log end offset, and followers answer too.
-- A lookup by timestamp returns the first readable record at or after that time.
+- A lookup by timestamp returns the first readable record at or after that time. If it needs the disk, the response is
+  deferred.
 
 OffsetForLeaderEpoch, versions 2-4: where an epoch ends in the leader's log, so that a client can detect truncation
 (KIP-320). The latest epoch ends at the log end offset, not at the high watermark.
 """
 
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+from itertools import chain
 from typing import Final, Protocol
 
 from broker.api.log_access import read_or_fail
 from broker.log.lookup import TimestampOffset
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
+from cluster.seams import Job, WouldBlock
 from cluster.wire.messages.list_offsets import (
     DEBUGGING_REPLICA_ID,
     EARLIEST,
@@ -74,22 +80,29 @@ class OffsetsApi:
         self._replicas = replicas
 
     @serves(LIST_OFFSETS, "1-11")
-    def list_offsets(self, request: ListOffsetsRequest, context: RequestContext) -> ListOffsetsResponse:
+    def list_offsets(self, request: ListOffsetsRequest, context: RequestContext) -> HandlerResult[ListOffsetsResponse]:
+        response = ListOffsetsResponse(topics=[ListOffsetsTopicResponse(name=topic.name) for topic in request.topics])
+        steps = self._fill(request, context.api_version, response)
+        for job in steps:
+            return _wait_for_all(job, steps, response)
+        return response
+
+    def _fill(self, request: ListOffsetsRequest, version: int, response: ListOffsetsResponse) -> Iterator[Job[None]]:
+        """Add the result for each partition to `response`. Yield the jobs to wait for in between."""
         counts = Counter((topic.name, item.partition_index) for topic in request.topics for item in topic.partitions)
-        return ListOffsetsResponse(
-            topics=[
-                ListOffsetsTopicResponse(
-                    name=topic.name,
-                    partitions=[
-                        self._list_one(topic.name, item, request, context.api_version)
-                        if counts[topic.name, item.partition_index] == 1
-                        else _failed(item, ErrorCode.INVALID_REQUEST)
-                        for item in topic.partitions
-                    ],
+        for topic, topic_response in zip(request.topics, response.topics, strict=True):
+            results: list[ListOffsetsPartitionResponse] = []
+            topic_response.partitions = results
+            for item in topic.partitions:
+                result = (
+                    None if counts[topic.name, item.partition_index] == 1 else _failed(item, ErrorCode.INVALID_REQUEST)
                 )
-                for topic in request.topics
-            ]
-        )
+                while result is None:
+                    try:
+                        result = self._list_one(topic.name, item, request, version)
+                    except WouldBlock as blocked:
+                        yield blocked.job
+                results.append(result)
 
     def _list_one(
         self, topic: str, item: ListOffsetsPartition, request: ListOffsetsRequest, version: int
@@ -126,10 +139,10 @@ class OffsetsApi:
             latest = partition.latest_offset(item.current_leader_epoch)
             limit = log.last_stable_offset(latest) if read_committed else latest
             return TimestampOffset(limit, leader_epoch=role.leader_epoch)
-        if timestamp == MAX_TIMESTAMP:
-            found = read_or_fail(self._replicas, log.offset_of_max_timestamp)
-        else:
-            found = read_or_fail(self._replicas, lambda: log.offset_for_timestamp(timestamp))
+        look_up = (
+            log.offset_of_max_timestamp if timestamp == MAX_TIMESTAMP else partial(log.offset_for_timestamp, timestamp)
+        )
+        found = read_or_fail(self._replicas, lambda: log.files.without_blocking(look_up))
         high_watermark = partition.high_watermark
         limit = log.last_stable_offset(high_watermark) if read_committed else high_watermark
         if found is not None and found.offset < limit:
@@ -159,6 +172,16 @@ class OffsetsApi:
             return EpochEndOffset(error_code=error.code, partition=item.partition)
         epoch, end_offset = partition.log.end_offset_for_epoch(item.leader_epoch)
         return EpochEndOffset(partition=item.partition, leader_epoch=epoch, end_offset=end_offset)
+
+
+async def _wait_for_all(
+    first: Job[None], others: Iterator[Job[None]], response: ListOffsetsResponse
+) -> ListOffsetsResponse:
+    for job in chain((first,), others):
+        # The next attempt gets the error of a job that has failed.
+        with suppress(OSError):
+            await job.wait()
+    return response
 
 
 def _failed(item: ListOffsetsPartition, code: ErrorCode) -> ListOffsetsPartitionResponse:

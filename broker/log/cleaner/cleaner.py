@@ -1,45 +1,28 @@
 """Compacts one log: keeps the latest record of each key at its offset, and removes the others.
 
 This module decides which segments are read, in which order, and when the compacted segments replace them. It works in
-short steps and never blocks on a sync: it yields a `SyncDue` instead. Compaction stops if the log is truncated, deleted
-or loses segments meanwhile. Source: KIP-58 (compaction lag), KIP-354 (maximum lag), KIP-534 (tombstones).
+short steps and never waits for the disk: it yields a `SyncDue` instead. Compaction stops if the log is truncated,
+deleted or loses segments meanwhile. Source: KIP-58 (compaction lag), KIP-354 (maximum lag), KIP-534 (tombstones).
 """
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from functools import partial
 
 from broker.log import names
-from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.cleaner.offset_map import STEP_RECORDS, OffsetMap
 from broker.log.cleaner.policy import DirtyPart, SealedSegment, find_dirty_part, group_segments
-from broker.log.cleaner.records import iterate_keyed
-from broker.log.cleaner.rewrite import STEP_RECORDS, Rewriter, is_last_of_producer
+from broker.log.cleaner.rewrite import Rewriter, is_last_of_producer
 from broker.log.cleaner.swap import SegmentSwap, remove_unfinished
 from broker.log.cleaner.transactions import TransactionTracker
 from broker.log.config import LONG_MAX
 from broker.log.partition_log import PartitionLog
 from broker.log.scan import LogCorrupt, batch_error
 from broker.log.segment import Segment
+from broker.log.steps import CHUNK_BYTES, SYNC_BYTES, Step, SyncDue, load
 from cluster.errors import KafkaError
 from cluster.records.batch import HEADER, HEADER_SIZE, NO_TIMESTAMP, BatchHeader, checksum_matches
 from cluster.records.record import decode_records, parse_end_txn_marker, records_payload
-from cluster.seams import Buffer, File
-from cluster.value_class import value_class
-
-#: Bytes read from an old segment, or written to a new one, at a time.
-CHUNK_BYTES: Final = 128 * 1024
-
-
-@value_class(frozen=True, slots=True, kw_only=True)
-class SyncDue:
-    """What the caller must sync before the next step: open files, then files by path, then directories."""
-
-    files: tuple[File, ...] = ()
-    paths: tuple[str, ...] = ()
-    directories: tuple[str, ...] = ()
-
-
-#: None marks a point at which the caller may yield to other tasks.
-Step = SyncDue | None
+from cluster.seams import Buffer
 
 
 def dirty_part_of(log: PartitionLog, *, now_ms: int, high_watermark: int) -> DirtyPart | None:
@@ -116,15 +99,17 @@ class CompactionPass:
 
     def abandon(self) -> None:
         """Remove the files that were written but not swapped in. Idempotent."""
-        if self._new is not None:
-            self._new.release()
-            self._new = None
-        if not self._log.closed:
-            remove_unfinished(self._log.files, self._log.directory)
+        log, new, self._new = self._log, self._new, None
+        if new is not None:
+            new.release()
+        if not log.closed:
+            paths = () if new is None else new.companion_paths()
+            log.files.defer(log.directory, paths, partial(remove_unfinished, log.files.disk, log.directory))
 
     def _run(self) -> Iterator[Step]:
         log = self._log
-        remove_unfinished(log.files, log.directory)
+        self.abandon()
+        yield SyncDue(jobs=log.files.deferred(log.directory))
         sealed = [entry for entry in _sealed_segments(log) if entry[1].base_offset < self._dirty.end_offset]
         yield from self._build_map(sealed)
         end_offset = self._latest.end_offset
@@ -153,8 +138,8 @@ class CompactionPass:
         transactions = TransactionTracker(self._log.aborted_transactions(start_offset, self._dirty.end_offset))
         for segment in [segment for segment, info in sealed if info.next_offset > start_offset]:
             for item in self._read_batches(segment):
-                if item is None:
-                    yield None
+                if not isinstance(item, tuple):
+                    yield item
                     continue
                 header, data, _ = item
                 if header.last_offset < start_offset:
@@ -168,17 +153,12 @@ class CompactionPass:
                 latest.end_offset = header.next_offset
 
     def _map_keys(self, header: BatchHeader, data: Buffer) -> Iterator[Step]:
-        latest, base_offset, start_offset = self._latest, header.base_offset, self._dirty.start_offset
         try:
             payload = records_payload(data, header)
-            for number, record in enumerate(iterate_keyed(payload, header.record_count), 1):
-                if not number % STEP_RECORDS:
-                    yield None
-                if record.key is not None and base_offset + record.offset_delta >= start_offset:
-                    latest.put(record.key, base_offset + record.offset_delta)
         except KafkaError:
-            # A batch whose records cannot be decoded is kept, and does not supersede any key.
+            # A batch that cannot be decompressed is kept, and does not supersede any key.
             return
+        yield from self._latest.put_batch(header, payload, self._dirty.start_offset)
 
     # --- Writing the new segments
 
@@ -191,10 +171,11 @@ class CompactionPass:
         last = log.last_segment_with_batches
         out = bytearray()
         headers: list[BatchHeader] = []
+        synced_size = 0
         for segment in old:
             for item in self._read_batches(segment):
-                if item is None:
-                    yield None
+                if not isinstance(item, tuple):
+                    yield item
                     continue
                 header, data, ends_segment = item
                 kept = yield from rewriter.rewrite(data, header, is_last=ends_segment and segment is last)
@@ -210,13 +191,16 @@ class CompactionPass:
                     headers.append(BatchHeader._make(HEADER.unpack_from(kept)))
                 if len(out) >= CHUNK_BYTES:
                     self._write(new, out, headers)
+                if new.size - synced_size >= SYNC_BYTES:
+                    synced_size = new.size
+                    yield SyncDue(files=(new.file,))
         self._write(new, out, headers)
-        new.seal()
-        yield SyncDue(files=(new.file,), paths=new.companion_paths())
+        indexes = log.files.defer(log.directory, new.index_paths(), new.seal_in_memory())
+        yield SyncDue(jobs=(indexes,), files=(new.file,), paths=new.companion_paths())
         new.release()
         log.begin_swap(SegmentSwap(log.files, log.directory, new, old, end_offset))
         self._new = None
-        yield SyncDue(directories=(log.directory,))
+        yield SyncDue(jobs=log.files.deferred(log.directory), directories=(log.directory,))
         log.complete_swap()
 
     def _write(self, new: Segment, out: bytearray, headers: list[BatchHeader]) -> None:
@@ -231,8 +215,8 @@ class CompactionPass:
         new.index_batch(header, header.last_offset)
         self.bytes_written += header.size
 
-    def _read_batches(self, segment: Segment) -> Iterator[tuple[BatchHeader, Buffer, bool] | None]:
-        """Yield (header, bytes, is last) for each verified batch of a sealed segment, and None when a pause is due.
+    def _read_batches(self, segment: Segment) -> Iterator[tuple[BatchHeader, Buffer, bool] | Step]:
+        """Yield (header, bytes, is last) for each verified batch of a sealed segment, and the steps between them.
 
         The bytes are valid until the next step.
         """
@@ -251,6 +235,7 @@ class CompactionPass:
                 size = header.size
             if at + size > len(chunk):
                 length = min(max(size, CHUNK_BYTES), segment.size - position)
+                yield from load(segment, length, position)
                 chunk, at = memoryview(segment.file.pread(length, position)), 0
                 if len(chunk) < max(length, HEADER_SIZE):
                     raise LogCorrupt(segment.path(names.LOG_SUFFIX), position, expected_offset, "the file is too short")

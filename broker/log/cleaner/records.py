@@ -4,14 +4,14 @@ The new batch keeps base offset, last offset, producer id, epoch and sequence, s
 change. Lengths are checked before use. Source: KIP-534 (delete horizon).
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
 from cluster.records.batch import BatchHeader, TimestampType
 from cluster.records.compression import CompressionType, compress
-from cluster.records.record import RECORD_SIZE_MIN, assemble
+from cluster.records.record import assemble
 from cluster.records.varint import decode_varint, encode_varint
 from cluster.seams import Buffer
 
@@ -33,14 +33,23 @@ class KeyedRecord(NamedTuple):
     has_value: bool
 
 
+class KeptRecords(NamedTuple):
+    """The records of a batch that compaction keeps, unchanged and back to back."""
+
+    payload: Buffer
+    record_count: int
+    has_tombstones: bool
+    timestamp_delta_max: int
+
+
 def iterate_keyed(payload: Buffer, record_count: int) -> Iterator[KeyedRecord]:
     """Yield the `record_count` records of a decompressed payload, without parsing their headers.
 
     Raises KafkaError(INVALID_RECORD) unless the payload is exactly that many records.
     """
     size = len(payload)
-    if not 0 <= record_count * RECORD_SIZE_MIN <= size:
-        raise _invalid(f"{record_count} records do not fit in {size} bytes")
+    if record_count < 0:
+        raise _invalid(f"the record count is {record_count}")
     end = 0
     try:
         for _ in range(record_count):
@@ -63,6 +72,8 @@ def iterate_keyed(payload: Buffer, record_count: int) -> Iterator[KeyedRecord]:
                 key = bytes(payload[at : at + key_length])
                 at += key_length
             value_length, at = decode_varint(payload, at)
+            if not 0 <= offset_delta < 2**31:
+                raise _invalid(f"the record at byte {start} has the offset delta {offset_delta}")
             if at > end:
                 raise _invalid(f"the record at byte {start} ends too early")
             yield KeyedRecord(start, rest, end, timestamp_delta, offset_delta, key, value_length >= 0)
@@ -82,29 +93,31 @@ def empty_batch(header: BatchHeader) -> bytearray:
     return assemble(header._replace(attributes=attributes, base_timestamp=batch.NO_TIMESTAMP, record_count=0), b"")
 
 
-def shrunk_batch(header: BatchHeader, payload: Buffer, kept: Sequence[KeyedRecord], delete_horizon: int) -> bytearray:
+def shrunk_batch(header: BatchHeader, kept: KeptRecords, delete_horizon: int) -> bytearray:
     """Return the batch with `header`, reduced to the records in `kept`, of which there must be at least one.
 
     `delete_horizon` is the time from which its tombstones or its marker may be removed, or -1 for none.
     """
-    assert kept, "at least one record must be kept"
-    view = memoryview(payload)
-    records = bytearray()
-    for record in kept:
-        if delete_horizon < 0:
-            records += view[record.start : record.end]
-        else:
-            # The horizon replaces the base timestamp, so the record's timestamp delta must be recomputed.
-            timestamp = encode_varint(header.base_timestamp + record.timestamp_delta - delete_horizon)
-            records += encode_varint(1 + len(timestamp) + record.end - record.rest)
-            records.append(0)
-            records += timestamp
-            records += view[record.rest : record.end]
-    max_timestamp = header.max_timestamp
+    assert kept.record_count, "at least one record must be kept"
+    records, max_timestamp = kept.payload, header.max_timestamp
     if header.timestamp_type is TimestampType.CREATE_TIME:
-        max_timestamp = header.base_timestamp + max(record.timestamp_delta for record in kept)
-    changed = header._replace(max_timestamp=max_timestamp, record_count=len(kept))
+        max_timestamp = header.base_timestamp + kept.timestamp_delta_max
+    changed = header._replace(max_timestamp=max_timestamp, record_count=kept.record_count)
     if delete_horizon >= 0:
         attributes = header.attributes | batch.DELETE_HORIZON_BIT
         changed = changed._replace(attributes=attributes, base_timestamp=delete_horizon)
+        if delete_horizon != header.base_timestamp:
+            records = _with_shifted_timestamps(kept, header.base_timestamp - delete_horizon)
     return assemble(changed, compress(CompressionType(header.compression), records))
+
+
+def _with_shifted_timestamps(kept: KeptRecords, shift: int) -> bytearray:
+    """Add `shift` to each timestamp delta, because the delete horizon replaces the base timestamp."""
+    view, records = memoryview(kept.payload), bytearray()
+    for record in iterate_keyed(kept.payload, kept.record_count):
+        timestamp = encode_varint(record.timestamp_delta + shift)
+        records += encode_varint(1 + len(timestamp) + record.end - record.rest)
+        records.append(0)
+        records += timestamp
+        records += view[record.rest : record.end]
+    return records

@@ -10,7 +10,7 @@ from collections.abc import Generator, Mapping
 from typing import Final
 
 from broker.log.cleaner.offset_map import OffsetMap
-from broker.log.cleaner.records import KeyedRecord, empty_batch, iterate_keyed, shrunk_batch
+from broker.log.cleaner.records import KeptRecords, empty_batch, iterate_keyed, shrunk_batch
 from broker.log.cleaner.transactions import TransactionTracker
 from broker.log.producer_state import ProducerEntry
 from broker.log.txn_index import AbortedTxn
@@ -19,8 +19,6 @@ from cluster.records.batch import BatchHeader
 from cluster.records.record import decode_records, parse_end_txn_marker, records_payload
 from cluster.seams import Buffer
 
-#: Records processed between two pauses.
-STEP_RECORDS: Final = 256
 _NO_HORIZON: Final = -1
 
 #: Yields where the caller may pause, and returns the remaining batch or None.
@@ -91,38 +89,25 @@ class Rewriter:
         if not is_obsolete:
             return data
         if not header.has_delete_horizon:
-            return shrunk_batch(header, payload, list(iterate_keyed(payload, 1)), self._delete_horizon)
+            (record,) = iterate_keyed(payload, 1)
+            return shrunk_batch(header, KeptRecords(payload, 1, False, record.timestamp_delta), self._delete_horizon)
         return data if self._now_ms < header.base_timestamp else None
 
     def _rewrite_data(self, data: Buffer, header: BatchHeader) -> Rewritten:
         if self._transactions.on_data(header) or header.record_count == 0:
             return None
-        latest, base_offset = self._latest, header.base_offset
-        keep_tombstones = not header.has_delete_horizon or self._now_ms < header.base_timestamp
-        has_tombstones = False
-        kept: list[KeyedRecord] = []
+        keeps_tombstones = not header.has_delete_horizon or self._now_ms < header.base_timestamp
         try:
             payload = records_payload(data, header)
-            for number, record in enumerate(iterate_keyed(payload, header.record_count), 1):
-                if not number % STEP_RECORDS:
-                    yield
-                offset = base_offset + record.offset_delta
-                if offset < latest.end_offset and (
-                    record.key is None
-                    or not (record.has_value or keep_tombstones)
-                    or not latest.is_latest(record.key, offset)
-                ):
-                    continue
-                kept.append(record)
-                has_tombstones = has_tombstones or not record.has_value
         except KafkaError:
+            return data
+        kept = yield from self._latest.keep_latest(header, payload, keeps_tombstones=keeps_tombstones)
+        if kept is None:
             # A batch can have a valid checksum and undecodable records. Keep it unchanged.
             return data
-        if not kept:
+        if not kept.record_count:
             return None
-        horizon = self._delete_horizon if has_tombstones and not header.has_delete_horizon else _NO_HORIZON
-        if len(kept) == header.record_count and horizon == _NO_HORIZON:
+        horizon = self._delete_horizon if kept.has_tombstones and not header.has_delete_horizon else _NO_HORIZON
+        if kept.record_count == header.record_count and horizon == _NO_HORIZON:
             return data
-        if header.has_delete_horizon:
-            horizon = header.base_timestamp
-        return shrunk_batch(header, payload, kept, horizon)
+        return shrunk_batch(header, kept, header.base_timestamp if header.has_delete_horizon else horizon)

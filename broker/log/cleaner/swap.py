@@ -9,12 +9,15 @@ import errno
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import Final
 
 from broker.log import names
 from broker.log.files import FileCache
+from broker.log.removal import Removal
 from broker.log.scan import VERIFY_CHUNK, scan_batches
 from broker.log.segment import Segment
+from cluster.seams import Disk
 
 _SWAP_LOG_FILE: Final = re.compile(r"(?P<base>[0-9]{20})\.log(?P<extra_suffix>(\.(?P<end>[0-9]{20}))?\.swap)")
 #: The files of a segment that are rewritten. Its producer snapshot is kept.
@@ -41,10 +44,9 @@ class SegmentSwap:
     def prepare(self) -> None:
         """Rename the files to `.swap`. After the next directory sync, a restart would complete the swap.
 
-        Any OSError is raised with errno EIO, because only startup recovery can handle half-renamed files.
+        The renames are deferred. Any OSError has errno EIO, because only recovery can handle half-renamed files.
         """
-        with _as_fatal_error(self._directory):
-            self.segment.rename_files(f".{self._end_offset:020d}{names.SWAP_SUFFIX}")
+        self._defer((), self.segment.change_suffix(f".{self._end_offset:020d}{names.SWAP_SUFFIX}"))
 
     def abort(self) -> None:
         """Undo `prepare` because the replaced segments are about to change. Blocks until that is on disk."""
@@ -54,15 +56,25 @@ class SegmentSwap:
     def complete(self) -> list[str]:
         """Rename the old files, which must be released, out of the way, and the new files into their place.
 
-        Returns the new paths of the old files, to be unlinked later. Raises OSError as `prepare` does.
+        Returns the new paths of the old files, to be unlinked later. The renames are deferred, as in `prepare`.
         """
-        removed = []
+        removals = [
+            _removal(self._files, self._directory, old.base_offset, self.segment.base_offset)
+            for old in reversed(self.replaced)
+        ]
+        self._defer(removals, self.segment.change_suffix(""))
+        return [target for removal in removals for target in removal.targets]
+
+    def _defer(self, removals: Sequence[Removal], renames: Sequence[tuple[str, str]]) -> None:
+        paths = [path for removal in removals for path in removal.sources] + [path for pair in renames for path in pair]
+        self._files.defer(self._directory, paths, partial(self._rename, removals, renames))
+
+    def _rename(self, removals: Sequence[Removal], renames: Sequence[tuple[str, str]]) -> None:
         with _as_fatal_error(self._directory):
-            for segment in reversed(self.replaced):
-                is_first = segment.base_offset == self.segment.base_offset
-                removed += _rename_to_deleted(self._files, self._directory, segment.base_offset, keep_snapshot=is_first)
-            self.segment.rename_files("")
-        return removed
+            for removal in removals:
+                removal.run()
+            for source, target in renames:
+                self._files.disk.rename(source, target)
 
 
 @contextmanager
@@ -81,7 +93,7 @@ def finish_interrupted_swaps(files: FileCache, directory: str) -> list[str]:
     file_names = files.disk.listdir(directory)
     if not any(name.endswith((names.CLEANED_SUFFIX, names.SWAP_SUFFIX)) for name in file_names):
         return file_names
-    remove_unfinished(files, directory)
+    remove_unfinished(files.disk, directory)
     prepared = [match for name in file_names if (match := _SWAP_LOG_FILE.fullmatch(name)) is not None]
     for match in prepared:
         _finish(
@@ -95,11 +107,11 @@ def finish_interrupted_swaps(files: FileCache, directory: str) -> list[str]:
     return files.disk.listdir(directory)
 
 
-def remove_unfinished(files: FileCache, directory: str) -> None:
-    """Delete the files of an unfinished compaction."""
-    for name in files.disk.listdir(directory):
+def remove_unfinished(disk: Disk, directory: str) -> None:
+    """Delete the files of an unfinished compaction, which must be closed."""
+    for name in disk.listdir(directory):
         if name.endswith(names.CLEANED_SUFFIX):
-            _unlink(files, f"{directory}/{name}")
+            disk.unlink(f"{directory}/{name}")
 
 
 def _finish(files: FileCache, directory: str, base_offset: int, extra_suffix: str, end_offset: int | None) -> None:
@@ -120,7 +132,7 @@ def _finish(files: FileCache, directory: str, base_offset: int, extra_suffix: st
         parsed = names.parse_segment_file(name)
         # While the first old log file exists, its companion files are either old or already moved away.
         if parsed is not None and parsed[1] == names.LOG_SUFFIX and base_offset <= parsed[0] < end_offset:
-            _rename_to_deleted(files, directory, parsed[0], keep_snapshot=parsed[0] == base_offset)
+            _removal(files, directory, parsed[0], base_offset).run()
     for suffix in (*_REWRITTEN_SUFFIXES, names.LOG_SUFFIX):
         target = f"{directory}/{names.segment_file(base_offset, suffix)}"
         if files.disk.exists(target + extra_suffix):
@@ -128,17 +140,11 @@ def _finish(files: FileCache, directory: str, base_offset: int, extra_suffix: st
             files.disk.rename(target + extra_suffix, target)
 
 
-def _rename_to_deleted(files: FileCache, directory: str, base_offset: int, *, keep_snapshot: bool) -> list[str]:
-    """Rename the files of an old segment. The log file goes last, as its presence marks the others as old."""
-    companions = _REWRITTEN_SUFFIXES if keep_snapshot else names.COMPANION_SUFFIXES
-    moved = []
-    for suffix in (*companions, names.LOG_SUFFIX):
-        path = f"{directory}/{names.segment_file(base_offset, suffix)}"
-        files.discard(path)
-        if files.disk.exists(path):
-            files.disk.rename(path, path + names.DELETED_SUFFIX)
-            moved.append(path + names.DELETED_SUFFIX)
-    return moved
+def _removal(files: FileCache, directory: str, base_offset: int, new_base_offset: int) -> Removal:
+    """Return the removal of an old segment. The log file goes last, as its presence marks the others as old."""
+    is_replaced = base_offset == new_base_offset
+    companions = _REWRITTEN_SUFFIXES if is_replaced else names.COMPANION_SUFFIXES
+    return Removal(files, directory, base_offset, (*companions, names.LOG_SUFFIX), is_replaced=is_replaced)
 
 
 def _unlink(files: FileCache, path: str) -> None:

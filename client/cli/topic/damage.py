@@ -43,12 +43,15 @@ async def give_up(target: Target, name: str, partitions: Sequence[int], *, force
                 if (node_id, damage) in await _damage(admin, name, partitions):
                     raise
         deadline = Deadline(SystemClock(), target.timeout_ms)
-        while set(found).intersection(await _damage(admin, name, partitions)):
+        while set(found).intersection(remaining := await _damage(admin, name, partitions)):
             if not deadline.remaining_ms():
                 raise CommandFailed("the brokers are still rewriting their segments: see blumfeld cluster status")
             await asyncio.sleep(_CHECK_INTERVAL_MS / 1000)
     for damage in dict.fromkeys(damage for _, damage in found):
         echo(f"gave up {damage}")
+    if remaining:
+        node_id, damage = remaining[0]
+        raise CommandFailed(f"{damage} are still unavailable on broker {node_id}: run this command again")
 
 
 async def _damage(admin: Admin, name: str, partitions: Sequence[int]) -> list[tuple[int, DamagedOffsets]]:

@@ -13,7 +13,6 @@ from broker.log.config import LogConfig
 from broker.log.files import FileCache
 from broker.log.partition_log import AppendInfo
 from broker.log.reader import LogSlice
-from broker.log.recovery import create_log
 from broker.log.validator import AppendOrigin
 from broker.metadata.producer_ids import ProducerIds
 from broker.quotas.client_quotas import ClientQuotas
@@ -36,6 +35,7 @@ from cluster.records.record import NewRecord, build_batch
 from cluster.seams import Task
 from cluster.wire.schema import Request, Response
 from tests.fakes.clocks import WALL_MS, ManualClock
+from tests.unit.broker.log.logs import create_log
 
 ResultT = TypeVar("ResultT")
 

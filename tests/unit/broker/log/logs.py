@@ -6,6 +6,7 @@ from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
 from broker.log.producer_snapshot import render_snapshot
+from broker.log.recovery import create_files, empty_log
 from broker.log.replay import restore_producers
 from broker.log.segment import Segment
 from cluster.host.disk import HostDisk
@@ -35,6 +36,12 @@ def open_directory(root: Path) -> LogDir:
     return open_log_dir(HostDisk(str(root)), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
 
 
+def create_log(files, partition, topic_id, config, on_recovery_point_lowered):
+    """Return a new log that belongs to no `LogDir`."""
+    create_files(files.disk, partition, topic_id)
+    return empty_log(files, partition, topic_id, config, on_recovery_point_lowered)
+
+
 class Broker:
     """A log directory with a single log, across restarts of the process."""
 
@@ -57,7 +64,7 @@ class Broker:
 
     def flush(self) -> None:
         assert self.directory.flush(self.log, self.log.flush_plan())
-        self.directory.write_recovery_points()
+        self.directory.write(self.directory.recovery_points)
 
     def stop(self, broker_epoch: int | None = 5) -> None:
         self.directory.close({PARTITION: self.log.log_end_offset}, broker_epoch)

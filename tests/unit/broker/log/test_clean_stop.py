@@ -34,7 +34,7 @@ class CountingDisk(HostDisk):
 
     def open(self, path: str, *, create: bool = False) -> HostFile:
         plain_file = super().open(path, create=create)
-        file = _CountingFile(path, plain_file._descriptor, plain_file._threads)
+        file = _CountingFile(path, plain_file._descriptor, self)
         file.syncs = self.syncs
         return file
 
@@ -177,7 +177,8 @@ def test_idle_logs_need_no_sync_at_the_stop_after_an_unclean_start(tmp_path: Pat
         if partition.partition % 2:
             log.append_as_leader(plain(b"a"), 0, NOW)
             assert directory.flush(log, log.flush_plan())
-    directory.write_recovery_points()
+    directory.write(directory.recovery_points)
+    directory.write_manifest()
     directory.abandon()
     directory, disk = start(tmp_path)
     directory.close({}, 1)
@@ -222,7 +223,7 @@ def test_an_unclean_start_syncs_only_logs_that_need_recovery(tmp_path: Path) -> 
         log = directory.create_partition(partition, TOPIC_ID, SMALL)
         log.append_as_leader(plain(b"a"), 0, NOW)
         assert directory.flush(log, log.flush_plan())
-    directory.write_recovery_points()
+    directory.write(directory.recovery_points)
     directory.logs[partitions[3]].append_as_leader(plain(b"b"), 0, NOW)
     directory.abandon()
     disk = CountingDisk(str(tmp_path))
@@ -307,15 +308,3 @@ def test_summaries_that_do_not_fit_the_files_count_for_nothing(tmp_path: Path, c
     assert read_values(log)[:4] == [b"%d" % number * 30 for number in range(4)]
     assert len(read_values(log)) == log.log_end_offset
     assert_derived_state_matches_a_rebuild(broker)
-
-
-def test_segments_removed_by_hand_are_dropped_from_the_log(tmp_path: Path) -> None:
-    """Some operators free disk space this way while the node is stopped."""
-    broker = Broker(tmp_path)
-    for number in range(20):
-        broker.log.append_as_leader(plain(b"%02d" % number * 30), 0, NOW)
-    broker.stop()
-    broker.files(".log")[0].unlink()
-    log = broker.start()
-    assert 0 < log.log_start_offset < log.log_end_offset == 20
-    assert len(read_values(log)) == 20 - log.log_start_offset

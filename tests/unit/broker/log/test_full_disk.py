@@ -17,8 +17,8 @@ def append(log: PartitionLog, value: bytes) -> None:
 
 
 @pytest.mark.parametrize("clean", [True, False])
-def test_a_roll_that_finds_the_disk_full_leaves_no_segment_behind(clean: bool) -> None:
-    """Later appends may fit in the old segment. An empty segment within its range would truncate the log at startup."""
+def test_a_roll_that_finds_the_disk_full_loses_no_record(clean: bool) -> None:
+    """The sealed segment then has no indexes, and the new one no producer snapshot."""
     medium = Medium(seed=1)
     directory = open_directory(medium)
     log = directory.create_partition(PARTITION, TOPIC_ID, SMALL)
@@ -29,11 +29,11 @@ def test_a_roll_that_finds_the_disk_full_leaves_no_segment_behind(clean: bool) -
     with pytest.raises(OSError, match="space"):
         append(log, b"2" * 200)
     medium.health.full = False
-    assert log.segment_count == 1
+    assert read_values(log) == values
     for value in (b"fits", b"3" * 200, b"4" * 200, b"5" * 200):
         append(log, value)
         values.append(value)
-    assert log.segment_count > 1
+    assert len(log.segments) > 1
     assert read_values(log) == values
     if clean:
         directory.close({PARTITION: log.log_end_offset}, broker_epoch=1)

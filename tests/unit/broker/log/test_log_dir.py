@@ -101,7 +101,7 @@ def test_checkpoints_survive_a_stop(tmp_path: Path) -> None:
     directory = load(tmp_path)
     log = directory.logs[PARTITION]
     assert (log.log_start_offset, log.log_end_offset, log.recovery_point, log.topic_id) == (2, 4, 4, TOPIC_ID)
-    assert directory.high_watermarks == {PARTITION: 3}
+    assert directory.high_watermarks.stored == {PARTITION: 3}
 
 
 def test_partitions_are_found_by_directory_name_and_other_entries_are_ignored(tmp_path: Path) -> None:
@@ -129,11 +129,9 @@ def test_a_deleted_partition_is_gone_immediately_and_its_directory_later(tmp_pat
     directory = load(tmp_path)
     assert directory.logs == {}
     assert directory.deleted_directories() == [folder]
-    directory.remove_directory(folder)
-    assert directory.deleted_directories() == []
 
 
-def test_a_deleted_partition_is_no_lost_one_for_the_next_start(tmp_path: Path) -> None:
+def test_a_deleted_partition_is_not_reported_missing_after_a_restart(tmp_path: Path) -> None:
     """Otherwise the log of a topic recreated under the same name would be considered corrupt."""
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
@@ -150,7 +148,7 @@ def test_a_recovery_point_on_disk_claims_no_more_than_was_flushed(tmp_path: Path
     broker.log.append_as_leader(plain(b"flushed"), 0, NOW)
     broker.flush()
     broker.log.append_as_leader(plain(b"not flushed"), 0, NOW)
-    broker.directory.write_recovery_points()
+    broker.directory.write(broker.directory.recovery_points)
     broker.kill()
     assert broker.start().recovery_point == 1
 
@@ -162,11 +160,11 @@ def test_a_recreated_partition_inherits_nothing(tmp_path: Path) -> None:
         broker.log.append_as_leader(plain(b"old"), 3, NOW)
     broker.log.increment_log_start_offset(20)
     broker.flush()
-    broker.directory.write_log_starts()
-    broker.directory.write_high_watermarks({PARTITION: 30})
+    broker.directory.write(broker.directory.log_starts)
+    broker.directory.high_watermarks.update(lambda _: {PARTITION: 30})
     broker.directory.delete_partition(PARTITION, TOPIC_ID)
     broker.directory.create_partition(PARTITION, OTHER_ID, SMALL)
-    assert broker.directory.high_watermarks == {}
+    assert broker.directory.high_watermarks.stored == {}
     broker.log.append_as_leader(plain(b"new"), 0, NOW)
     broker.kill()
     log = broker.start()
@@ -210,7 +208,7 @@ def test_a_log_of_many_segments_is_read_through_few_files(tmp_path: Path) -> Non
         broker.log.append_as_leader(plain(b"%d" % number, timestamp=NOW + number), 0, NOW)
     broker.flush()
     broker.directory.files._capacity = 4
-    assert broker.log.segment_count > 10
+    assert len(broker.log.segments) > 10
     assert read_values(broker.log, 100) == [b"%d" % number for number in range(100)]
     for number in range(100):
         found = broker.log.offset_for_timestamp(NOW + number)
@@ -226,7 +224,7 @@ def test_a_missing_directory_is_not_treated_as_an_empty_log(tmp_path: Path) -> N
     shutil.rmtree(broker.folder)
     directory = load(tmp_path)
     assert not directory.logs
-    assert "the directory is missing" in str(directory.corrupt[PARTITION])
+    assert "orders-0 is missing" in str(directory.corrupt[PARTITION])
     directory.delete_partition(PARTITION, TOPIC_ID)
     directory.create_partition(PARTITION, TOPIC_ID, SMALL)
     assert PARTITION not in directory.corrupt

@@ -140,6 +140,10 @@ class LogAgainstList(RuleBasedStateMachine):
 
     def tear(self, before: list[Path], durable_end: int, chance: random.Random) -> None:
         bases = [int(path.stem) for path in before]
+        listed = [
+            0,
+            *(base for log in self.broker.directory.manifest.stored.logs.values() for base in log.base_offsets),
+        ]
         for number, base in enumerate(bases):
             path = self.broker.folder / before[number].name
             following = bases[number + 1] if number + 1 < len(bases) else self.end
@@ -148,8 +152,10 @@ class LogAgainstList(RuleBasedStateMachine):
             size = path.stat().st_size
             keep = self.bytes_below(before[number], durable_end)
             cut = chance.randint(keep, size)
-            if base >= durable_end and chance.random() < 0.3 and base > 0:
-                path.unlink()
+            # The manifest lists only segments whose names are durable.
+            if base >= durable_end and chance.random() < 0.3 and base > max(listed):
+                for each in path.parent.glob(f"{path.stem}.*"):
+                    each.unlink()
                 continue
             with path.open("r+b") as file:
                 file.truncate(cut)

@@ -29,7 +29,7 @@ def broker(tmp_path: Path) -> Broker:
     for offset in range(0, 40, 2):
         records = [NewRecord(None, b"x" * 50, NOW + 60_000 * number) for number in (offset, offset + 1)]
         broker.log.append_as_follower(unsaid(build_batch(records), offset))
-    assert broker.log.segment_count > 3
+    assert len(broker.log.segments) > 3
     return broker
 
 
@@ -80,7 +80,7 @@ def compacted_earlier(tmp_path: Path) -> Broker:
         broker.log.roll()
     broker.log.append_as_leader(compacted.keyed((b"new", b"x")), 0, NOW)
     broker.log.clean_end_offset = 30
-    broker.directory.write_clean_ends()
+    broker.directory.write(broker.directory.clean_ends)
     broker.flush()
     return broker
 

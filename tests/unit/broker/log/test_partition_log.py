@@ -70,7 +70,7 @@ def test_the_log_keeps_no_reference_to_the_buffer(broker: Broker) -> None:
 @pytest.mark.parametrize("max_bytes", [1, 80, 200, 1 << 20])
 def test_every_size_of_read_gives_the_same_log_over_many_segments(broker: Broker, max_bytes: int) -> None:
     values = fill(broker, 60)
-    assert broker.log.segment_count > 5
+    assert len(broker.log.segments) > 5
     assert read_values(broker.log, max_bytes) == values
 
 
@@ -178,7 +178,7 @@ def test_a_segment_rolls_when_its_records_span_too_much_time(tmp_path: Path) -> 
 def test_a_segment_rolls_when_its_index_is_full(tmp_path: Path) -> None:
     broker = Broker(tmp_path, LogConfig(index_interval_bytes=0, segment_index_bytes=48))
     fill(broker, 12)
-    assert broker.log.segment_count > 1
+    assert len(broker.log.segments) > 1
     assert all(path.stat().st_size <= 72 for path in broker.files("index"))
 
 
@@ -190,7 +190,7 @@ def test_a_batch_larger_than_a_segment_is_refused(broker: Broker) -> None:
 
 def test_rolling_an_empty_log_does_nothing(broker: Broker) -> None:
     broker.log.roll()
-    assert broker.log.segment_count == 1
+    assert len(broker.log.segments) == 1
 
 
 # --- Follower
@@ -212,7 +212,7 @@ def test_a_follower_spreads_one_message_over_its_own_segments(tmp_path: Path) ->
     leader, follower = Broker(tmp_path / "leader", LogConfig()), Broker(tmp_path / "follower")
     values = fill(leader, 40)
     follower.log.append_as_follower(leader.log.read(0, 1 << 20).data)
-    assert follower.log.segment_count > 3
+    assert len(follower.log.segments) > 3
     assert read_values(follower.log) == values
     assert_derived_state_matches_a_rebuild(follower)
 
@@ -523,8 +523,8 @@ def test_deleting_old_segments_advances_the_log_start(broker: Broker) -> None:
     assert read_values(broker.log) == [b"value-%d" % number for number in range(start, 40)]
     assert broker.log.epochs.entries == [(0, start)]
     paths = broker.log.take_removed_files()
-    assert paths
-    assert all((broker.root / path).exists() for path in paths)
+    assert len(broker.files(".log.deleted")) == removed
+    assert set(broker.files(".deleted")) <= {broker.root / path for path in paths}
     assert broker.log.take_removed_files() == []
 
 
@@ -540,7 +540,7 @@ def test_a_fully_expired_log_continues_empty_at_its_end_offset(broker: Broker) -
     broker.set_config(replace(SMALL, retention_ms=1_000))
     broker.log.delete_old_segments(NOW + 10_000, high_watermark=40)
     assert (broker.log.log_start_offset, broker.log.log_end_offset) == (40, 40)
-    assert broker.log.segment_count == 1
+    assert len(broker.log.segments) == 1
     assert broker.log.append_as_leader(plain(b"next"), 0, NOW).base_offset == 40
     broker.kill()
     assert read_values(broker.start()) == [b"next"]
@@ -579,7 +579,7 @@ def test_a_truncation_during_a_sync_invalidates_the_sync(broker: Broker) -> None
 def test_a_flush_plan_lists_sealed_segments_their_indexes_and_the_directory_once(broker: Broker) -> None:
     fill(broker, 20)
     plan = broker.log.flush_plan()
-    assert len(plan.files) == broker.log.segment_count
+    assert len(plan.files) == len(broker.log.segments)
     assert {Path(path).suffix for path in plan.paths} >= {".index", ".timeindex", ".snapshot"}
     assert set(plan.directories) == {"", "orders-0"}
     broker.directory.flush(broker.log, plan)
@@ -592,7 +592,7 @@ def test_a_segment_that_grew_and_was_sealed_during_a_sync_is_synced_again(broker
     fill(broker, 1)
     plan = broker.log.flush_plan()
     fill(broker, 20)
-    assert broker.log.segment_count > 1
+    assert len(broker.log.segments) > 1
     broker.directory.flush(broker.log, plan)
     assert plan.files[0].path in {file.path for file in broker.log.flush_plan().files}
 

@@ -101,7 +101,7 @@ def test_truncated_records_never_reappear_among_later_writes(first_seed: int) ->
                     epoch += 1
                 case "flush":
                     assert directory.flush(log, log.flush_plan())
-                    directory.write_recovery_points()
+                    directory.write(directory.recovery_points)
                     moments = [held]
                 case "full disk":
                     medium.health.full = True

@@ -44,7 +44,7 @@ def three_segments(root: Path) -> Broker:
         if number % 3 == 0:
             data = idempotent(7, number // 3, b"v%d" % number, timestamp=NOW + number)
         broker.log.append_as_leader(data, 1 if number < 4 else 2, NOW)
-    assert broker.log.segment_count >= 3
+    assert len(broker.log.segments) >= 3
     return broker
 
 
@@ -274,9 +274,9 @@ def test_an_empty_new_segment_and_stray_files_are_tolerated(tmp_path: Path) -> N
     assert "notes.txt" in left
     assert not left & {
         "00000000000000000099.index",
-        "00000000000000000000.log.deleted",
         "leader-epoch-checkpoint.tmp",
     }
+    assert broker.log.take_removed_files() == [f"{PARTITION}/00000000000000000000.log.deleted"]
 
 
 def test_a_stale_segment_after_a_torn_segment_is_dropped(tmp_path: Path) -> None:
@@ -329,7 +329,7 @@ def test_a_corrupt_log_is_still_rejected_after_another_restart(tmp_path: Path) -
 def test_a_log_that_ends_below_its_start_offset_recovers_empty_at_that_offset(tmp_path: Path) -> None:
     broker = three_segments(tmp_path / "log")
     broker.log.increment_log_start_offset(9)
-    broker.directory.write_log_starts()
+    broker.directory.write(broker.directory.log_starts)
     broker.kill()
     for path in broker.files(".log")[1:]:
         path.unlink()
@@ -417,7 +417,7 @@ def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(
     for number in range(20):
         if number == flushed:
             directory.flush(log, log.flush_plan())
-            directory.write_recovery_points()
+            directory.write(directory.recovery_points)
         log.append_as_leader(plain(b"%d" % number * 50), 0, NOW)
     medium.health.sync_fails, medium.health.loses_sectors = True, loses_sectors
     with pytest.raises(OSError):
@@ -426,7 +426,7 @@ def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(
     directory = start()
     log = directory.logs[PARTITION]
     directory.flush(log, log.flush_plan())
-    directory.write_recovery_points()
+    directory.write(directory.recovery_points)
     acknowledged = read_values(log)
     directory.abandon()
     medium.lose_power()
@@ -474,7 +474,7 @@ def test_an_aborted_transaction_is_listed_as_long_as_its_records_are_in_the_log(
     def flush(directory: LogDir) -> PartitionLog:
         log = directory.logs[PARTITION]
         directory.flush(log, log.flush_plan())
-        directory.write_recovery_points()
+        directory.write(directory.recovery_points)
         return log
 
     directory = start()

@@ -10,7 +10,9 @@ import pytest
 from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
 from broker.maintenance import log_maintenance
+from broker.maintenance.checkpointer import Checkpointer
 from broker.maintenance.log_maintenance import LogMaintenance
+from broker.quotas.backpressure import Backpressure
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
@@ -63,7 +65,7 @@ class SyncingDisk(HostDisk):
 
     def open(self, path: str, *, create: bool = False) -> HostFile:
         plain = super().open(path, create=create)
-        file = SyncingFile(path, plain._descriptor, plain._threads)
+        file = SyncingFile(path, plain._descriptor, self)
         file.disk = self
         return file
 
@@ -111,7 +113,13 @@ class House:
             exit_disk_full=lambda reason: None,
         )
         self.keeper = LogMaintenance(
-            logs=self.logs, replicas=self.replicas, flusher=flusher, clock=clock, properties=properties
+            logs=self.logs,
+            replicas=self.replicas,
+            flusher=flusher,
+            checkpointer=Checkpointer(self.logs, flusher),
+            backpressure=Backpressure(),
+            clock=clock,
+            properties=properties,
         )
         partition = PartitionRecord(topic_id=TOPIC_ID, partition=0, replicas=(1,), isr=(1,), leader=1, leader_epoch=0)
         self.replicas.on_image(MetadataImage().apply((TopicRecord(topic_id=TOPIC_ID, name="t"), partition), 1, 1))
@@ -129,7 +137,7 @@ class House:
 def test_a_dirty_log_is_compacted_and_the_progress_is_checkpointed(tmp_path: Path) -> None:
     async def scene() -> None:
         house = House(tmp_path)
-        task = asyncio.ensure_future(house.keeper.compact())
+        task = asyncio.ensure_future(house.keeper.compactor.run())
         await asyncio.sleep(1)
         house.fill()
         before, state = house.partition.log.size_bytes, house.state
@@ -153,7 +161,7 @@ def test_compaction_on_a_full_disk_waits_for_space_and_leaves_nothing_behind(tmp
         house.fill()
         house.disk.full = True
         before, state = house.partition.log.size_bytes, house.state
-        task = asyncio.ensure_future(house.keeper.compact())
+        task = asyncio.ensure_future(house.keeper.compactor.run())
         await asyncio.sleep(1)
         # Dropping a fully superseded segment needs no space.
         waiting = house.partition.log.size_bytes
@@ -177,7 +185,7 @@ def test_a_topic_that_is_deleted_while_it_is_compacted_is_no_failure(tmp_path: P
         house.fill()
         # Syncs take time here, so that the deletion comes before, during or after each of them.
         house.disk.sync_s = 0.003
-        task = asyncio.ensure_future(house.keeper.compact())
+        task = asyncio.ensure_future(house.keeper.compactor.run())
         await asyncio.sleep(after_ms / 1000)
         house.replicas.on_image(house.replicas.image.apply((RemoveTopicRecord(topic_id=TOPIC_ID),), 2, 1))
         await asyncio.sleep(1)
@@ -191,7 +199,7 @@ def test_a_topic_that_is_deleted_while_it_is_compacted_is_no_failure(tmp_path: P
 def test_compaction_can_be_switched_off(tmp_path: Path) -> None:
     async def scene() -> None:
         house = House(tmp_path, BrokerProperties.of({"log.cleaner.enable": "false"}))
-        await house.keeper.compact()
+        await house.keeper.compactor.run()
 
     run(scene)
 

@@ -4,7 +4,6 @@ from pathlib import Path
 
 from broker.log.config import LogConfig
 from broker.log.files import FileCache
-from broker.log.recovery import create_log
 from broker.quotas.token_bucket import TokenBucket
 from broker.replication.follower_session import FollowerSession
 from broker.replication.leader_session import LeaderSession, SessionLimits
@@ -15,6 +14,7 @@ from cluster.ids import TopicIdPartition, TopicPartition, Uuid
 from cluster.metadata.image import PartitionImage
 from cluster.records.record import NewRecord, build_batch
 from cluster.seams import Buffer
+from tests.unit.broker.log.logs import create_log
 
 TOPIC_ID = Uuid(b"t" * 16)
 WALL_MS = 1_700_000_000_000

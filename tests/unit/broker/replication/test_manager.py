@@ -296,7 +296,7 @@ def test_a_topic_is_deleted_even_when_file_descriptors_are_exhausted(tmp_path):
         replicas.append(replicas.partition("t", 0), records("a"), 1, WALL_MS)
         log = replicas.partition("t", 0).log
         logs.flush(log, log.flush_plan())
-        logs.write_recovery_points()
+        logs.write(logs.recovery_points)
         limits = resource.getrlimit(resource.RLIMIT_NOFILE)
         last = os.open(os.devnull, os.O_RDONLY)
         os.close(last)
@@ -346,7 +346,7 @@ def test_thousands_of_role_changes_are_summarized_in_one_log_line(tmp_path, capl
         partitions = [replace(partition, partition=number) for number in range(count)]
         first = MetadataImage().apply((topic, *partitions), 1, 1)
         replicas.on_image(first)
-        while replicas.create_deferred_logs():
+        while replicas.apply_deferred():
             pass
         assert len(caplog.messages) == manager_module.ROLES_LOGGED_MAX + 1
         caplog.clear()

@@ -47,7 +47,7 @@ def test_most_logs_of_a_large_topic_are_created_later_or_on_demand(tmp_path: Pat
         assert replicas.find(TopicIdPartition(TOPIC, MANY - 3)) is not None
         assert len(folders(tmp_path)) == at_first + 3
         rounds = 1
-        while replicas.create_deferred_logs():
+        while replicas.apply_deferred():
             rounds += 1
         assert rounds > 1
         assert len(list(replicas.partitions())) == len(folders(tmp_path)) == MANY
@@ -65,7 +65,7 @@ def test_a_leader_change_does_not_force_deferred_logs_to_be_created(tmp_path: Pa
         changes = [PartitionChangeRecord(topic_id=TOPIC, partition=number, leader=2) for number in range(MANY)]
         replicas.on_image(image.apply(changes, 2, 1))
         assert len(folders(tmp_path)) < MANY
-        while replicas.create_deferred_logs():
+        while replicas.apply_deferred():
             pass
         assert [partition.role for partition in replicas.partitions()] == [FollowerRole(1, 2)] * MANY
         assert ends == []
@@ -80,7 +80,7 @@ def test_a_topic_can_be_deleted_before_all_its_logs_are_created(tmp_path: Path) 
         image = MetadataImage().apply(topic(MANY), 1, 1)
         replicas.on_image(image)
         replicas.on_image(image.apply((RemoveTopicRecord(topic_id=TOPIC),), 2, 1))
-        assert not replicas.create_deferred_logs()
+        assert not replicas.apply_deferred()
         assert not list(replicas.partitions())
         assert [name for name in folders(tmp_path) if not name.endswith("-delete")] == []
         assert ends == []
@@ -107,7 +107,7 @@ def test_deleting_many_partitions_needs_as_many_syncs_as_deleting_one(tmp_path: 
             replicas, logs, _ = manager(tmp_path, disk)
             image = MetadataImage().apply(topic(count), 1, 1)
             replicas.on_image(image)
-            logs.write_high_watermarks(replicas.high_watermarks())
+            logs.high_watermarks.start_writing(replicas.high_watermarks())
             disk.folder_syncs.clear()
             image = image.apply((RemoveTopicRecord(topic_id=TOPIC),), 2, 1)
             replicas.on_image(image)

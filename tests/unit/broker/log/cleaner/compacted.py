@@ -2,10 +2,11 @@
 
 from dataclasses import replace
 
-from broker.log.cleaner.cleaner import CompactionPass, Step, dirty_part_of
+from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.config import CleanupPolicy, LogConfig
 from broker.log.partition_log import PartitionLog
+from broker.log.steps import Step
 from cluster.records.batch import NO_PRODUCER_ID, BatchHeader, iterate_batches
 from cluster.records.compression import CompressionType
 from cluster.records.record import (
@@ -51,6 +52,8 @@ def carry_out(disk: Disk, step: Step) -> None:
     """Perform the syncs that a cleaning step requests."""
     if step is None:
         return
+    for job in step.jobs:
+        job.finish()
     for file in step.files:
         file.sync()
     for path in step.paths:

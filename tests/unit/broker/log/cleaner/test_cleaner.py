@@ -4,14 +4,16 @@ from pathlib import Path
 
 import pytest
 
-from broker.log.cleaner.cleaner import CHUNK_BYTES, CompactionPass, SyncDue, dirty_part_of
+from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner.records import empty_batch, iterate_keyed
 from broker.log.config import CleanupPolicy
 from broker.log.scan import LogCorrupt
+from broker.log.steps import CHUNK_BYTES, SyncDue
 from broker.log.validator import AppendOrigin
 from cluster.errors import KafkaError
 from cluster.records import batch
+from cluster.records.batch import HEADER_SIZE, parse_header
 from cluster.records.compression import CompressionType
 from cluster.records.record import ControlType
 from tests.unit.broker.log.cleaner.compacted import (
@@ -101,7 +103,7 @@ def test_an_emptied_batch_is_dropped_unless_it_is_its_producers_last(broker: Bro
 def test_a_fully_superseded_segment_leaves_no_batches(broker: Broker) -> None:
     for _ in range(60):
         write(broker, (b"k", b"x" * 40))
-    segments = broker.log.segment_count
+    segments = len(broker.log.segments)
     clean(broker.log)
     first, *others = headers_of(broker.log)
     assert first.base_offset > 40
@@ -111,7 +113,7 @@ def test_a_fully_superseded_segment_leaves_no_batches(broker: Broker) -> None:
     write(broker, (b"l", b"x" * 400))
     broker.log.roll()
     clean(broker.log)
-    assert broker.log.segment_count < segments // 2
+    assert len(broker.log.segments) < segments // 2
     expected = headers_of(broker.log)
     for stop in (broker.stop, broker.kill):
         stop()
@@ -154,7 +156,7 @@ def test_a_new_leader_ends_its_log_with_a_batch(broker: Broker) -> None:
     write(broker, (b"m", b"1"))
     clean(broker.log)
     assert shapes(broker) == [(0, 0, 1), (3, 3, 1)]
-    broker.directory.write_clean_ends()
+    broker.directory.write(broker.directory.clean_ends)
     broker.flush()
     assert broker.log.truncate_to(3) == 3
     broker.log.start_epoch(4)
@@ -201,7 +203,7 @@ def test_segments_are_merged_up_to_the_segment_size(broker: Broker) -> None:
         write(broker, (b"%d" % (number % 20), b"x" * 20))
     broker.log.roll()
     clean(broker.log)
-    emptied = broker.log.segment_count
+    emptied = len(broker.log.segments)
     write(broker, (b"20", b"1"))
     broker.log.roll()
     state = final_state(broker.log)
@@ -232,7 +234,8 @@ def test_the_offset_maps_capacity_follows_its_byte_size() -> None:
     latest = OffsetMap.of_size(3 * ENTRY_BYTES)
     for number in range(3):
         assert not latest.full
-        latest.put(b"%d" % number, number)
+        batch = keyed((b"%d" % number, b"v"))
+        list(latest.put_batch(parse_header(batch), batch[HEADER_SIZE:], 0))
     assert latest.full
 
 
@@ -324,9 +327,9 @@ def test_a_segment_rolls_in_time_for_the_max_compaction_lag(broker: Broker) -> N
     broker.set_config(config(max_compaction_lag_ms=500))
     write(broker, (b"a", b"1"))
     write(broker, (b"a", b"2"), timestamp=NOW + 400)
-    assert broker.log.segment_count == 1
+    assert len(broker.log.segments) == 1
     write(broker, (b"a", b"3"), timestamp=NOW + 501)
-    assert broker.log.segment_count == 2
+    assert len(broker.log.segments) == 2
 
 
 # --- Transactions
@@ -397,7 +400,7 @@ def test_a_cleaning_yields_often_and_requests_the_syncs_that_it_needs(broker: Br
         carry_out(broker.log.files.disk, step)
         steps.append(step)
     assert steps.count(None) >= 2 * 5000 // 256
-    syncs = [step for step in steps if isinstance(step, SyncDue)]
+    syncs = [step for step in steps if isinstance(step, SyncDue) and (step.files or step.directories)]
     assert [(len(step.files), len(step.paths), step.directories) for step in syncs] == [
         (1, 2, ()),
         (0, 0, (broker.log.directory,)),
@@ -470,7 +473,7 @@ def test_a_cleaned_log_is_intact_after_any_kind_of_stop(broker: Broker) -> None:
     for number in range(30):
         write(broker, (b"%d" % (number % 4), b"%d" % number))
     clean(broker.log)
-    broker.directory.write_clean_ends()
+    broker.directory.write(broker.directory.clean_ends)
     before = read_bytes(broker.log)
     end = broker.log.clean_end_offset
     broker.kill()

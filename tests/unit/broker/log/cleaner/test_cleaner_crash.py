@@ -64,7 +64,7 @@ def filled(machine: Machine) -> PartitionLog:
             log.append_as_leader(marker(9, kind), 0, NOW, origin=AppendOrigin.COORDINATOR)
         log.roll()
     machine.directory.flush(log, log.flush_plan())
-    machine.directory.write_recovery_points()
+    machine.directory.write(machine.directory.recovery_points)
     log.on_high_watermark(log.log_end_offset)
     return log
 
@@ -75,7 +75,7 @@ def compact(log: PartitionLog, machine: Machine, now_ms: int = NOW) -> None:
     if dirty is not None:
         for step in CompactionPass(log, dirty, OffsetMap(100), now_ms).steps():
             carry_out(machine.disk, step)
-        machine.directory.write_clean_ends()
+        machine.directory.write(machine.directory.clean_ends)
 
 
 def records(log: PartitionLog) -> dict[int, Record]:
@@ -122,7 +122,8 @@ def test_a_crash_at_any_change_leaves_every_segment_old_or_new(seed: int, power_
         assert log.log_end_offset == end_offset
         assert not log.producers.is_in_transaction(9, 0)
         left = machine.disk.listdir(str(PARTITION))
-        assert not [name for name in left if name.endswith((".swap", ".cleaned", ".deleted"))]
+        assert not [name for name in left if name.endswith((".swap", ".cleaned"))]
+        assert {f"{PARTITION}/{name}" for name in left if name.endswith(".deleted")} <= set(log.take_removed_files())
         # Compaction resumes after the restart and reaches the same result.
         if rng.random() < 0.2:
             compact(log, machine)

@@ -110,7 +110,7 @@ class LogAgainstDictionary(RuleBasedStateMachine):
     def restart(self, flush: bool, clean_stop: bool) -> None:
         if flush:
             self.broker.flush()
-        self.broker.directory.write_clean_ends()
+        self.broker.directory.write(self.broker.directory.clean_ends)
         if clean_stop:
             self.broker.stop()
         else:

@@ -1,0 +1,67 @@
+"""The manifest: one file that lists the segments of all logs with records, so that a missing file is noticed.
+
+Without it, a missing first segment looks like retention, and any missing segment of a compacted log like compaction.
+The manifest follows the logs with a short delay. It lists a segment only once the segment's name is durable, and
+`removal` explains the listed segments that were removed on purpose since.
+"""
+
+import json
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from crc32c import crc32c
+
+from broker.log.segments import SegmentList
+from cluster.ids import TopicPartition, Uuid
+
+_VERSION: Final = 1
+
+
+class ListedLog(NamedTuple):
+    topic_id: Uuid
+    #: The log end offset when its segments were listed.
+    end_offset: int
+    base_offsets: tuple[int, ...]
+    #: The base offsets of the sealed segments that have an index of aborted transactions.
+    with_txn_index: tuple[int, ...]
+
+
+class Manifest(NamedTuple):
+    #: The number of the last removal that `logs` reflects.
+    removals: int
+    logs: Mapping[TopicPartition, ListedLog]
+
+
+def render_manifest(manifest: Manifest) -> bytes:
+    """Render a checksum, a line with the version and the number of removals, and one line of JSON for each log."""
+    lines = [json.dumps([_VERSION, manifest.removals])]
+    for (topic, number), listed in manifest.logs.items():
+        lines.append(json.dumps([topic, number, listed.topic_id.hex(), *listed[1:]], separators=(",", ":")))
+    body = "\n".join(lines).encode("ascii")
+    return b"%08x\n%s" % (crc32c(body), body)
+
+
+def parse_manifest(content: bytes) -> Manifest:
+    """The inverse of `render_manifest`. Raises ValueError."""
+    checksum, _, body = content.partition(b"\n")
+    if checksum != b"%08x" % crc32c(body):
+        raise ValueError("the checksum does not match")
+    (version, removals), *rows = json.loads(b"[%s]" % body.replace(b"\n", b","))
+    if version != _VERSION:
+        raise ValueError(f"unknown version {version!r}")
+    logs = {
+        TopicPartition(topic, number): ListedLog(Uuid(bytes.fromhex(topic_id)), end, tuple(bases), tuple(indexed))
+        for topic, number, topic_id, end, bases, indexed in rows
+    }
+    return Manifest(removals, logs)
+
+
+def relist(listed: ListedLog | None, topic_id: Uuid, end_offset: int, segments: SegmentList) -> ListedLog | None:
+    """Return the entry of a log that had the entry `listed`. A log that never had a record gets none."""
+    if not end_offset and not segments.first.is_missing:
+        return None
+    indexed = (each for each in segments if each.txn_index.exists and each is not segments.active)
+    base_offsets = tuple(segment.base_offset for segment in segments)
+    new = ListedLog(topic_id, end_offset, base_offsets, tuple(segment.base_offset for segment in indexed))
+    has_only_grown = listed is not None and listed.end_offset <= end_offset and listed[2:] == new[2:]
+    return listed if listed is not None and has_only_grown and listed.topic_id == topic_id else new

@@ -1,0 +1,82 @@
+"""Writes appended batches to the device steadily, and tells `Backpressure` how far the device is behind.
+
+Left alone, the kernel collects gigabytes, writes them in bursts that delay every sync on the disk, and finally stops
+the writing thread. Here one small piece is on its way at a time.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from broker.log.log_dir import LogDir
+from broker.log.partition_log import PartitionLog
+from broker.quotas.backpressure import Backpressure
+from broker.replication.flusher import WRITE_BACK_BYTES, Flusher
+from cluster.seams import Clock
+
+INTERVAL_MS: Final = 100
+#: Nothing is written while the backlog is below this part of its limit.
+_START: Final = 0.25
+
+
+class WriteBehind:
+    def __init__(
+        self,
+        *,
+        logs: LogDir,
+        flusher: Flusher,
+        backpressure: Backpressure,
+        clock: Clock,
+        on_storage_error: Callable[[OSError], None],
+    ) -> None:
+        self._logs = logs
+        self._flusher = flusher
+        self._backpressure = backpressure
+        self._clock = clock
+        self._on_storage_error = on_storage_error
+        #: The value of `FileCache.appended_bytes` at which the backlog would be 0.
+        self._written_bytes = 0
+
+    @property
+    def _backlog_bytes(self) -> int:
+        """An upper bound, as other syncs and removals are only noticed by `_unwritten`."""
+        return self._logs.files.appended_bytes - self._written_bytes
+
+    @property
+    def _is_due(self) -> bool:
+        return self._backlog_bytes > _START * self._backpressure.limit_bytes
+
+    async def run(self) -> None:
+        while True:
+            await self._clock.sleep_ms(INTERVAL_MS)
+            try:
+                while self._is_due and await self._write_round():
+                    pass
+            except OSError as error:
+                self._on_storage_error(error)
+
+    async def measure(self) -> None:
+        """Report the backlog regularly. This is a task of its own, because `run` may wait long for the disk."""
+        while True:
+            await self._clock.sleep_ms(INTERVAL_MS)
+            self._backpressure.on_backlog(self._backlog_bytes)
+
+    def _unwritten(self) -> list[PartitionLog]:
+        """Return the logs with a backlog, the largest first."""
+        sizes = [(log.unwritten_bytes, log) for log in self._logs.logs.values() if log.unflushed_records]
+        self._written_bytes = self._logs.files.appended_bytes - sum(size for size, _ in sizes)
+        return [log for size, log in sorted(sizes, key=lambda entry: -entry[0]) if size]
+
+    async def _write_round(self) -> bool:
+        """Write what the logs have now, for as long as that is due. Return whether anything was written."""
+        written_before = None
+        for log in self._unwritten():
+            written_before = self._written_bytes if written_before is None else written_before
+            remaining = log.unwritten_bytes
+            while remaining > 0 and self._is_due:
+                started_ms = self._clock.now_ms()
+                size = await self._flusher.write_back(log)
+                if size == WRITE_BACK_BYTES:
+                    self._backpressure.on_written(size, self._clock.now_ms() - started_ms)
+                self._written_bytes += size
+                remaining = remaining - size if size else 0
+        return written_before not in (None, self._written_bytes)

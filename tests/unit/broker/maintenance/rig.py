@@ -1,0 +1,229 @@
+"""Replicas of one partition with their scrubbers and repairs, on simulated disks in virtual time."""
+
+import asyncio
+
+import pytest
+
+from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
+from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.log_dir import open_log_dir
+from broker.maintenance.checkpointer import Checkpointer
+from broker.maintenance.repair import LogRepair
+from broker.maintenance.scrubber import Scrubber
+from broker.replication.flusher import Flusher
+from broker.replication.follower_streams import FollowerStreams
+from broker.replication.group_commit import GroupCommit
+from broker.replication.manager import ReplicaManager
+from broker.replication.topic_configs import TopicConfigs
+from cluster.config.properties import BrokerProperties
+from cluster.ids import TopicPartition, Uuid
+from cluster.records.batch import iterate_batches, stamp
+from cluster.seams import Unavailable
+from tests.fakes.clocks import LoopClock
+from tests.sim.disk import Medium, SimDisk
+from tests.sim.loop import Process, ProcessExit
+from tests.unit.broker.api.rig import cluster_image, partition_image
+from tests.unit.broker.log.cleaner.compacted import carry_out
+from tests.unit.broker.log.logs import NOW, plain, read_bytes, records_of
+from tests.unit.controller.fakes import FakeNet, Hub, Spawner
+
+NAME = TopicPartition("t", 0)
+PROPERTIES = BrokerProperties.of(
+    {
+        "log.segment.bytes": "1024",
+        "log.index.interval.bytes": "200",
+        "log.retention.ms": "-1",
+        "blumfeld.log.scrub.backoff.ms": "5000",
+    }
+)
+#: Batches of two records each.
+BATCHES = 30
+
+
+class Calls:
+    """The network of one broker, for calls only."""
+
+    def __init__(self, brokers):
+        self._brokers = brokers
+        self.handlers = {}
+
+    def serve_call(self, method, handler):
+        self.handlers[method] = handler
+
+    async def call(self, peer, method, request, _timeout_ms):
+        await asyncio.sleep(0.001)
+        for broker in self._brokers:
+            if broker.tasks and broker.image.brokers[broker.broker_id].node_endpoint == peer:
+                return await broker.net.handlers[method]("broker-0", request)
+        raise Unavailable("down")
+
+
+class Broker:
+    def __init__(self, broker_id, brokers, policy, state):
+        self.broker_id = broker_id
+        self.medium = Medium(broker_id)
+        self.net = Calls(brokers)
+        self.image = cluster_image({"t": [state]}, topic_configs={"t": {"cleanup.policy": policy}})
+        self.restarts = []
+        self.tasks = []
+
+    def start(self):
+        self.process = Process("broker", "machine")
+        disk, clock = SimDisk(self.medium, self.process), LoopClock()
+        self.flusher, configs = Flusher(disk), TopicConfigs(PROPERTIES, self.broker_id)
+        self.logs = open_log_dir(disk, cluster_id="c", node_id=self.broker_id, new_directory_id=Uuid(b"d" * 16))
+        self.logs.load(lambda _: configs.log_config(self.image, "t"))
+        followers = FollowerStreams(
+            net=FakeNet(Hub(), "broker"),
+            clock=clock,
+            spawner=Spawner(),
+            flusher=self.flusher,
+            broker_id=self.broker_id,
+            broker_epoch=lambda: 1,
+            endpoint_of=lambda _: None,
+            on_storage_error=pytest.fail,
+        )
+        self.replicas = ReplicaManager(
+            broker_id=self.broker_id,
+            logs=self.logs,
+            configs=configs,
+            clock=clock,
+            followers=followers,
+            group_commit=GroupCommit(self.flusher, clock, pytest.fail),
+            fail_stop=pytest.fail,
+            on_disk_full=pytest.fail,
+            on_damage=lambda error: self.repair.on_unreadable(error),
+            exit_disk_full=pytest.fail,
+        )
+        self.repair = LogRepair(
+            broker_id=self.broker_id,
+            logs=self.logs,
+            replicas=self.replicas,
+            net=self.net,
+            flusher=self.flusher,
+            checkpointer=Checkpointer(self.logs, self.flusher),
+            clock=clock,
+            restart=self.restarts.append,
+        )
+        scrubber = Scrubber(
+            logs=self.logs,
+            clock=clock,
+            properties=PROPERTIES,
+            on_damage=self.repair.on_damage,
+            on_storage_error=self.replicas.on_storage_error,
+        )
+        self.replicas.on_image(self.image)
+        self.tasks = [asyncio.ensure_future(task) for task in (*dict(self.repair.tasks()).values(), scrubber.run())]
+
+    def kill(self):
+        self.check_tasks()
+        for task in self.tasks:
+            task.cancel()
+        self.tasks = []
+        self.logs.abandon()
+        self.process.alive = False
+
+    async def lose_power(self):
+        """End the process at once, with its jobs undone."""
+        self.check_tasks()
+        self.process.alive = False
+        for task in self.tasks:
+            task.cancel()
+        await asyncio.wait(self.tasks)
+        for task in self.tasks:
+            assert task.cancelled() or isinstance(task.exception(), ProcessExit)
+        self.tasks = []
+        self.medium.lose_power()
+
+    def stop(self):
+        self.logs.close(self.replicas.high_watermarks(), 1)
+        self.kill()
+
+    def remove(self, *suffixes, base_offset=None):
+        """Delete files of the log behind the broker's back, by default all."""
+        folder = self.medium.find(str(NAME))
+        stem = "" if base_offset is None else f"{base_offset:020d}."
+        for name in [name for name in folder.entries if name.startswith(stem) and name.endswith(suffixes or "")]:
+            folder.change({name: None})
+        folder.sync(folder.made)
+
+    def remove_folder(self):
+        self.medium.root.change({str(NAME): None})
+
+    @property
+    def base_offsets(self):
+        return [segment.base_offset for segment in self.log.segments]
+
+    def check_tasks(self):
+        for task in self.tasks:
+            assert not task.done(), task.exception()
+
+    @property
+    def log(self):
+        return self.logs.logs[NAME]
+
+    def append(self, batches):
+        self.log.append_as_follower(batches)
+        self.replicas.partition(*NAME).high_watermark = self.log.log_end_offset
+        self.logs.flush(self.log, self.log.flush_plan())
+        self.logs.write(self.logs.recovery_points)
+        self.logs.write_manifest()
+        self.logs.high_watermarks.update(lambda _: self.replicas.high_watermarks())
+
+    def files(self, suffix):
+        return [inode for path, inode in sorted(self.medium.files().items()) if path.endswith(suffix)]
+
+    def flip(self, offset, within=70, bit=0):
+        """Flip a bit of the batch that starts at `offset`."""
+        for inode in self.files(".log"):
+            for position, header in iterate_batches(bytes(inode.content)):
+                if header.base_offset == offset:
+                    inode.rot[position + within] = 1 << bit
+
+    def read(self, offset):
+        partition = self.replicas.partition(*NAME)
+        return self.replicas.read(partition, offset, 1 << 20, self.log.log_end_offset, min_one_batch=True).data
+
+    def offsets(self):
+        return [record.offset for record in records_of(read_bytes(self.log))]
+
+    def compact(self):
+        dirty = dirty_part_of(self.log, now_ms=NOW, high_watermark=self.log.log_end_offset)
+        for step in CompactionPass(self.log, dirty, OffsetMap.of_size(1 << 16), NOW).steps():
+            carry_out(self.logs.disk, step)
+
+
+def stamped(batch, offset, epoch=0):
+    stamp(batch, offset, epoch)
+    return bytes(batch)
+
+
+def three_replicas(policy="delete", replicas=(1, 2, 3)):
+    """Return brokers with equal logs, and their batches. Every third batch has a key that no later batch has."""
+    brokers = []
+    brokers += [
+        Broker(each, brokers, policy, partition_image(leader=-1, replicas=replicas, isr=replicas)) for each in replicas
+    ]
+    batches = [
+        stamped(plain(b"a" * 20, b"b" * 20, key=b"%02d" % (n if n % 3 == 0 else 99), timestamp=NOW + n), 2 * n, n // 7)
+        for n in range(BATCHES)
+    ]
+    for broker in brokers:
+        broker.start()
+        broker.append(b"".join(batches))
+        if policy == "compact":
+            broker.log.allow_gaps()
+    return brokers, b"".join(batches)
+
+
+async def settle(brokers):
+    await asyncio.sleep(12)
+    for broker in brokers:
+        broker.check_tasks()
+
+
+def assert_whole(brokers, expected):
+    for broker in brokers:
+        assert broker.repair.damaged_ranges() == []
+        assert not any(inode.rot for inode in broker.files(".log"))
+        assert read_bytes(broker.log) == expected

@@ -1,0 +1,374 @@
+"""No record is lost with a file or a directory while one sound copy exists, and what is lost is named."""
+
+import asyncio
+import random
+
+import pytest
+
+from broker.log import rebuild
+from broker.log.config import LogConfig
+from broker.maintenance.lost_ranges import DamagedRange
+from cluster.errors import KafkaError
+from cluster.records.record import ControlType
+from tests.fakes.virtual_loop import run
+from tests.unit.broker.api.rig import cluster_image, partition_image
+from tests.unit.broker.log.logs import NOW, idempotent, marker, plain, read_bytes, records_of
+from tests.unit.broker.maintenance.rig import BATCHES, NAME, assert_whole, settle, stamped, three_replicas
+
+END = 2 * BATCHES
+
+
+def lose(broker, what, bases):
+    """Delete `what` of a log whose segments start at `bases`, and return the offsets that it held."""
+    if what == "folder":
+        broker.remove_folder()
+    elif what == "all files":
+        broker.remove()
+    else:
+        place, _, how = what.partition(" ")
+        number = {"first": 0, "middle": 2, "last": len(bases) - 1}[place]
+        if how == "emptied":
+            broker.medium.find(f"{NAME}/{bases[number]:020d}.log").change(0, None)
+        else:
+            broker.remove(*((".log",) if how == "log" else ()), base_offset=bases[number])
+        return range(bases[number], (*bases, END)[number + 1])
+    return range(END)
+
+
+def interrupt(broker, how):
+    if how == "stopped":
+        broker.stop()
+    elif how != "running":
+        if how == "killed before a recovery point":
+            broker.logs.recovery_points.update(lambda _: {})
+            broker.remove("leader-epoch-checkpoint")
+        broker.kill()
+
+
+def resume(broker):
+    if not broker.tasks:
+        broker.start()
+
+
+LOSSES = [
+    "first log",
+    "first segment",
+    "middle log",
+    "middle segment",
+    "last log",
+    "last segment",
+    "all files",
+    "folder",
+]
+INTERRUPTIONS = ["stopped", "killed", "killed before a recovery point", "running"]
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+@pytest.mark.parametrize("how", INTERRUPTIONS)
+@pytest.mark.parametrize("what", LOSSES)
+def test_whatever_one_replica_loses_is_restored_without_a_restart(what, how, policy):
+    async def scene():
+        brokers, expected = three_replicas(policy)
+        broker, bases = brokers[0], brokers[0].base_offsets
+        interrupt(broker, how)
+        lose(broker, what, bases)
+        resume(broker)
+        await settle(brokers)
+        assert_whole(brokers, expected)
+        assert (broker.log.log_start_offset, broker.restarts) == (0, [])
+        assert broker.log.epochs.entries == brokers[1].log.epochs.entries
+        for other in brokers:
+            other.kill()
+        broker.start()
+        assert read_bytes(broker.log) == expected
+
+    run(scene)
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+@pytest.mark.parametrize("how", ["stopped", "killed"])
+@pytest.mark.parametrize("what", ["first emptied", "middle emptied", "last emptied"])
+def test_an_emptied_file_counts_as_missing(what, how, policy):
+    async def scene():
+        brokers, expected = three_replicas(policy)
+        bases = brokers[0].base_offsets
+        interrupt(brokers[0], how)
+        lose(brokers[0], what, bases)
+        brokers[0].start()
+        await settle(brokers)
+        assert_whole(brokers, expected)
+
+    run(scene)
+
+
+@pytest.mark.parametrize("how", ["stopped", "killed"])
+@pytest.mark.parametrize("place", ["first log", "middle segment"])
+def test_a_missing_segment_of_a_compacted_log_is_never_served_as_a_gap(place, how):
+    async def scene():
+        brokers, _ = three_replicas("compact")
+        for broker in brokers:
+            broker.log.update_config(LogConfig(segment_bytes=1, cleanup_policy=broker.log.config.cleanup_policy))
+            broker.compact()
+        first, kept, bases = brokers[0], brokers[0].offsets(), brokers[0].base_offsets
+        for broker in brokers:
+            interrupt(broker, how)
+        lost = lose(first, place, bases)
+        first.start()
+        with pytest.raises(KafkaError):
+            first.read(lost[0])
+        assert records_of(first.read(lost[-1] + 1))
+        brokers[1].start()
+        await settle(brokers)
+        assert first.offsets() == kept
+
+    run(scene)
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+@pytest.mark.parametrize("seed", range(12))
+def test_logs_end_whole_although_every_segment_is_missing_on_two_of_three_replicas(seed, policy, monkeypatch):
+    monkeypatch.setattr(rebuild, "SEGMENT_BYTES", 1 if seed % 2 else rebuild.SEGMENT_BYTES)
+    monkeypatch.setattr("broker.log.damage.COPY_BYTES", 300)
+
+    async def scene():
+        (brokers, expected), rng = three_replicas(policy), random.Random(seed)
+        bases = brokers[0].base_offsets
+        for broker in brokers:
+            interrupt(broker, rng.choice(INTERRUPTIONS))
+        for base_offset in bases:
+            for broker in rng.sample(brokers, 2):
+                broker.remove(*rng.choice(((), (".log",))), base_offset=base_offset)
+        for broker in brokers:
+            resume(broker)
+        await asyncio.sleep(30)
+        await settle(brokers)
+        assert_whole(brokers, expected)
+
+    run(scene)
+
+
+@pytest.mark.parametrize("how", INTERRUPTIONS[:3])
+@pytest.mark.parametrize("what", LOSSES)
+def test_with_one_replica_the_rest_is_served_and_the_missing_offsets_are_named_and_can_be_given_up(what, how):
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        bases = broker.base_offsets
+        interrupt(broker, how)
+        lost = lose(broker, what, bases)
+        broker.start()
+        await settle([broker])
+        kept, ranges = [offset for offset in range(END) if offset not in lost], broker.repair.damaged_ranges()
+        assert [offset for each in ranges for offset in range(*each[1:3])] == list(lost)
+        assert all(each.is_lost for each in ranges)
+        assert all(records_of(broker.read(offset))[0].offset == offset for offset in kept[::2])
+        broker.append(stamped(plain(b"new", key=b"k"), END, 9))
+        for each in ranges:
+            broker.repair.give_up(NAME, each.first_offset, each.next_offset)
+        await settle([broker])
+        for _ in range(2):
+            assert broker.repair.damaged_ranges() == []
+            assert broker.offsets() == [*kept, END]
+            broker.kill()
+            broker.start()
+
+    run(scene)
+
+
+def test_a_log_whose_end_is_missing_waits_for_a_replica_that_may_have_more():
+    async def scene():
+        brokers, expected = three_replicas()
+        first, _, ahead = brokers
+        bases, last = first.base_offsets, stamped(plain(b"acknowledged"), END, 7)
+        ahead.append(last)
+        first.log.append_as_follower(last)
+        first.kill()
+        ahead.kill()
+        lose(first, "last segment", bases)
+        first.start()
+        await settle(brokers)
+        assert NAME not in first.logs.logs
+        assert [each.is_lost for each in first.repair.damaged_ranges()] == [False]
+        ahead.start()
+        await settle(brokers)
+        assert_whole([first, ahead], expected + last)
+
+    run(scene)
+
+
+def test_a_missing_end_is_not_copied_from_a_replica_that_has_diverged_before_it():
+    async def scene():
+        brokers, expected = three_replicas()
+        first, diverged, alike = brokers
+        tail = [stamped(plain(bytes(1000)), END + number, 5) for number in range(2)]
+        for broker in (first, alike):
+            broker.append(b"".join(tail))
+        diverged.append(b"".join(stamped(plain(b"other"), END + number, 6) for number in range(3)))
+        first.kill()
+        first.remove(base_offset=END + 1)
+        first.start()
+        await settle(brokers)
+        assert_whole([first], expected + b"".join(tail))
+
+    run(scene)
+
+
+def with_leader(broker, leader):
+    state = partition_image(leader=leader, isr=(leader,), epoch=9)
+    broker.image = cluster_image({"t": [state]})
+
+
+def test_a_follower_that_lacks_its_last_segment_keeps_the_others():
+    async def scene():
+        brokers, expected = three_replicas()
+        follower, bases = brokers[0], brokers[0].base_offsets
+        follower.stop()
+        lose(follower, "last log", bases)
+        with_leader(follower, 2)
+        brokers[1].flip(8)
+        brokers[2].kill()
+        follower.start()
+        await settle(brokers)
+        assert follower.offsets() == list(range(bases[-1]))
+        assert_whole([brokers[1]], expected)
+
+    run(scene)
+
+
+def test_a_log_that_is_fetched_again_serves_copies_until_its_replica_is_in_sync():
+    async def scene():
+        brokers, expected = three_replicas()
+        follower, leader, third = brokers
+        follower.append(stamped(plain(b"diverged"), END, 5))
+        follower.flip(END)
+        follower.kill()
+        third.kill()
+        with_leader(follower, 2)
+        follower.start()
+        await settle(brokers)
+        assert follower.log.log_end_offset == 0
+        follower.kill()
+        follower.start()
+        leader.flip(8)
+        await settle(brokers)
+        assert_whole([leader], expected)
+        follower.kill()
+        follower.image = cluster_image({"t": [partition_image(leader=2, epoch=9)]})
+        follower.start()
+        await settle(brokers)
+        assert follower.logs.replaced.directories == {}
+        assert len(follower.logs.deleted_directories()) == 1
+
+    run(scene)
+
+
+def test_offsets_that_retention_has_deleted_on_the_other_replicas_are_not_reported_as_lost():
+    async def scene():
+        brokers, _ = three_replicas()
+        bases = brokers[0].base_offsets
+        brokers[0].stop()
+        lose(brokers[0], "first segment", bases)
+        for broker in brokers[1:]:
+            broker.log.increment_log_start_offset(bases[2])
+        brokers[0].start()
+        await settle(brokers)
+        assert brokers[0].repair.damaged_ranges() == []
+        assert brokers[0].offsets() == list(range(bases[1], END))
+
+    run(scene)
+
+
+def with_an_abort_in_its_own_segment(replicas):
+    brokers, _ = three_replicas(replicas=replicas)
+    batches = (idempotent(7, 0, b"x", transactional=True), marker(7, ControlType.ABORT), plain(b"later"))
+    for broker in brokers:
+        for number, batch in enumerate(batches):
+            broker.log.roll()
+            broker.append(stamped(batch, END + number, 5))
+    return brokers
+
+
+@pytest.mark.parametrize("how", INTERRUPTIONS)
+@pytest.mark.parametrize("suffixes", [(), (".txnindex",)])
+def test_records_whose_abort_marker_is_missing_never_count_as_committed(suffixes, how):
+    async def scene():
+        brokers = with_an_abort_in_its_own_segment((1, 2, 3))
+        first = brokers[0]
+        interrupt(first, how)
+        first.remove(*suffixes, base_offset=END + 1)
+        resume(first)
+        for _ in range(2):
+            try:
+                assert [each.producer_id for each in first.log.aborted_transactions(END, END + 1)] == [7]
+            except (OSError, KeyError):
+                assert first.repair.damaged_ranges()
+            else:
+                assert first.log.aborted_transactions(0, 2) == []
+            await settle(brokers)
+        assert first.repair.damaged_ranges() == []
+        first.kill()
+        first.start()
+        assert [each.producer_id for each in first.log.aborted_transactions(END, END + 1)] == [7]
+
+    run(scene)
+
+
+def test_a_lookup_by_time_does_not_skip_a_missing_segment():
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        bases = broker.base_offsets
+        broker.stop()
+        lost = lose(broker, "first segment", bases)
+        broker.start()
+        with pytest.raises(OSError, match="missing"):
+            broker.log.offset_for_timestamp(NOW + 1)
+        assert broker.log.offset_for_timestamp(NOW + 20).offset == 40
+        await settle([broker])
+        assert broker.repair.damaged_ranges() == [DamagedRange(NAME, 0, lost[-1] + 1, is_lost=True)]
+
+    run(scene)
+
+
+@pytest.mark.parametrize("what", ["last log", "folder"])
+def test_the_only_copy_of_a_deleted_segment_is_saved_from_the_open_file(what):
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        bases = broker.base_offsets
+        lose(broker, what, bases)
+        broker.log.append_as_follower(stamped(plain(b"acknowledged after the loss"), END, 5))
+        await settle([broker])
+        broker.kill()
+        broker.start()
+        await settle([broker])
+        assert records_of(broker.read(bases[-1]))[-1].offset == END
+
+    run(scene)
+
+
+@pytest.mark.parametrize("what", ["middle segment", "last segment", "folder"])
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_a_power_cut_at_any_moment_of_a_restoration_loses_nothing(what, policy, monkeypatch):
+    monkeypatch.setattr(rebuild, "SEGMENT_BYTES", 1)
+    monkeypatch.setattr("broker.log.damage.COPY_BYTES", 500)
+
+    async def scene():
+        for after_ms in range(2, 1000, 3 if what != "folder" else 13):
+            brokers, expected = three_replicas(policy)
+            broker, bases = brokers[0], brokers[0].base_offsets
+            broker.stop()
+            lose(broker, what, bases)
+            broker.medium.root.sync(broker.medium.root.made)
+            broker.start()
+            await asyncio.sleep(after_ms / 1000)
+            was_done = not broker.repair.damaged_ranges()
+            await broker.lose_power()
+            broker.start()
+            await asyncio.sleep(2)
+            assert_whole(brokers, expected)
+            for each in brokers:
+                each.kill()
+            if was_done:
+                assert after_ms > 10
+                return
+        raise AssertionError("the restoration never ended")
+
+    run(scene, limit_s=10_000)
