@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
+from tests.sim import lost_files
 from tests.sim.run import Result
 from tests.sim.schedule import FaultKind
 
@@ -13,6 +14,7 @@ SEEDS_MIN: Final = 100
 REQUIRED: Final = (
     *(f"fault {kind}" for kind in FaultKind),
     *(f"automatic moves {what}" for what in ("completed", "off a broker that is gone", "to a broker that joined")),
+    *lost_files.COVERAGE,
     "chore configuration changed",
     "chore leader elected",
     "chore shifting topic written",

@@ -250,6 +250,7 @@ class Injector:
             return
         health = [medium.health for medium in machine.media.values()]
         if fault.kind is FaultKind.SLOW_DISK:
+            machine.media["broker"].evict()
             for each in health:
                 each.slowness = SLOWNESS
             await asyncio.sleep(fault.duration_s)

@@ -316,8 +316,11 @@ class Observer:
         return link.broker_epoch == registered.broker_epoch
 
     def _current_leader(self, key: TopicIdPartition, state: PartitionImage) -> LeaderRole | None:
-        watched = self._replica(state.leader, key)
-        role = None if watched is None else watched.partition.role
+        # Not through `_replica`, which leaves out the topics whose logs are not observed.
+        broker = self.brokers.get(state.leader)
+        replicas = broker.server._replicas if broker is not None and self.is_registered(broker) else None
+        partition = None if replicas is None else replicas._partitions.get(key)
+        role = None if partition is None else partition.role
         return role if isinstance(role, LeaderRole) and role.leader_epoch == state.leader_epoch else None
 
     def _check_maximal(self, role: LeaderRole, state: PartitionImage) -> None:

@@ -24,6 +24,7 @@ from tests.sim.counters import leaks
 from tests.sim.faults import Injector
 from tests.sim.groups import REST_S
 from tests.sim.loop import Violation
+from tests.sim.lost_files import LostFiles
 from tests.sim.rot import changed_batches, remaining_rot
 from tests.sim.scenario import Scenario
 from tests.sim.unclean_elections import UncleanElections
@@ -124,6 +125,7 @@ def _run(scenario: Scenario) -> Result:
 
 
 async def _story(world: World, workload: Workload) -> None:
+    lost_files = LostFiles(world, workload)
     world.start()
     watching = world.act(world.watch_bounds(), "bounds")
     if not await workload.create_topics(START_S):
@@ -133,7 +135,7 @@ async def _story(world: World, workload: Workload) -> None:
     workload.start()
     workload.groups.start(injector)
     workload.copying.start(injector)
-    scripts = (Balancing(world, workload), UncleanElections(world, workload))
+    scripts = (Balancing(world, workload), UncleanElections(world, workload), lost_files)
     for script in scripts:
         script.start(injector)
     await injector.run()
@@ -148,7 +150,7 @@ async def _story(world: World, workload: Workload) -> None:
     workload.end_chores()
     for script in scripts:
         await script.finish(2 * RECOVERY_S)
-    await _recover(world, workload)
+    await recover(world, workload)
     workload.leave()
     if not await world.wait_for(lambda: _is_idle(world), RECOVERY_S):
         tasks = {process.name: running_tasks(process) for process in world.processes()}
@@ -158,7 +160,8 @@ async def _story(world: World, workload: Workload) -> None:
     watching.cancel()
 
 
-async def _recover(world: World, workload: Workload) -> None:
+async def recover(world: World, workload: Workload) -> None:
+    """Check that the cluster becomes whole now that the faults are over. Raises Violation."""
     healed_s = world.loop.time()
     observer = world.observer
 

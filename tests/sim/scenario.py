@@ -162,6 +162,8 @@ class Scenario:
     raft_heartbeat_ms: int = 100
     #: Whether a script brings about unclean elections in a topic of its own.
     unclean_elections: bool = False
+    #: Whether a script deletes files of logs, which are compacted and trimmed meanwhile.
+    lost_files: bool = False
 
     def describe(self) -> str:
         lines = [
@@ -176,6 +178,8 @@ class Scenario:
 
 def draw(seed: int, duration_s: float = 40.0) -> Scenario:
     """The scenario of a seed. Every third has a share group, which is drawn apart from the rest."""
+    if seed % 9 == 7:
+        return draw_with_lost_files(seed, duration_s)
     drawn = _with_disk_faults(draw_without_share_group(seed, duration_s), _disk_faults(seed, duration_s))
     drawn = _with_balancing(drawn) if seed % 4 == 2 else drawn
     drawn = replace(drawn, unclean_elections=seed % 7 == 6)
@@ -281,6 +285,29 @@ def draw_with_unclean_elections(seed: int, duration_s: float = 40.0) -> Scenario
     """The scenario of a seed with unclean elections, and little other load."""
     drawn = draw_without_share_group(seed, duration_s)
     return replace(drawn, unclean_elections=True, groups=(), copying=None, committers=0)
+
+
+def draw_with_lost_files(seed: int, duration_s: float = 40.0) -> Scenario:
+    """The scenario of a seed with compaction, retention and lost files, and without groups or transactions."""
+    drawn = draw_without_share_group(seed, duration_s)
+    properties = {
+        **OFFSETS_PROPERTIES,
+        "log.cleaner.enable": "true",
+        "log.cleaner.backoff.ms": "500",
+        "log.retention.check.interval.ms": "1000",
+        "offsets.topic.segment.bytes": "1024",
+    }
+    return replace(
+        drawn,
+        properties=drawn.properties | properties,
+        lost_files=True,
+        groups=(),
+        copying=None,
+        committers=2,
+        pause_s=_SLOW_DISK_PAUSE_S,
+        # Files are deleted only from partitions whose replicas are all in sync.
+        faults=drawn.faults[::2],
+    )
 
 
 def _with_voter_changes(drawn: Scenario) -> Scenario:

@@ -1,0 +1,89 @@
+"""The event loop does not wait for a slow disk, which costs no record and no lease. A hung one costs leaderships."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from tests.sim.lost_files import LostFiles
+from tests.sim.run import RECOVERY_S, START_S, recover, run_story
+from tests.sim.scenario import draw_with_lost_files
+from tests.sim.wire import Weather
+from tests.sim.workload import Workload
+from tests.sim.world import World
+
+
+def calm_world(seed):
+    drawn = draw_with_lost_files(seed)
+    topics = tuple(replace(topic, group_commit=False, segment_bytes=1500) for topic in drawn.topics)
+    properties = drawn.properties | {"leader.imbalance.check.interval.seconds": "300"}
+    return World(replace(drawn, weather=Weather(), faults=(), chores_s=None, topics=topics, properties=properties))
+
+
+async def under_load(world):
+    """Start the cluster and its clients, also those of a compacted and a trimmed topic."""
+    workload = Workload(world)
+    more = LostFiles(world, workload)
+    world.start()
+    assert await workload.create_topics(START_S)
+    workload.start()
+    more.start_clients()
+    await asyncio.sleep(8)
+    return workload, more
+
+
+def leaders(image):
+    return {(topic.name, number): (state.leader, state.leader_epoch) for topic, number, state in image.partitions()}
+
+
+@pytest.mark.parametrize("seed", range(1, 4))
+def test_brokers_whose_disks_take_seconds_for_every_call_stay_in_service_and_lose_nothing(seed):
+    world = calm_world(seed)
+    media = [machine.media["broker"] for machine in world.machines.values()]
+
+    async def story():
+        workload, more = await under_load(world)
+        before, acknowledged = world.observer.image, workload.history.acknowledged
+        for medium in media:
+            medium.health.delay_s = 3.0
+            medium.blocking_calls.clear()
+        for _ in range(10):
+            for medium in media:
+                medium.evict()
+            await asyncio.sleep(4)
+        assert world.observer.image.brokers == before.brokers
+        assert leaders(world.observer.image) == leaders(before)
+        assert workload.history.acknowledged > acknowledged
+        assert [medium.blocking_calls for medium in media] == [{}] * len(media)
+        for medium in media:
+            medium.health.delay_s = 0.0
+        await asyncio.sleep(5)
+        more.calm()
+        await more.finish(RECOVERY_S)
+        await recover(world, workload)
+
+    run_story(world, story())
+
+
+def test_a_broker_whose_disk_hangs_hands_over_its_leaderships_and_comes_back_with_the_disk():
+    world = calm_world(1)
+
+    async def story():
+        workload, more = await under_load(world)
+        node = next(iter(leaders(world.observer.image).values()))[0]
+        machine = world.machines[node]
+        machine.media["broker"].health.delay_s = 40.0
+        machine.disk_trouble_until_s = world.loop.time() + 120
+
+        def is_in_an_isr():
+            return any(node in state.isr for _, _, state in world.observer.image.partitions())
+
+        assert await world.wait_for(lambda: not is_in_an_isr(), 25)
+        assert all(leader not in (node, -1) for leader, _ in leaders(world.observer.image).values())
+        machine.media["broker"].health.delay_s = 0.0
+        assert await world.wait_for(is_in_an_isr, 60)
+        more.calm()
+        await more.finish(RECOVERY_S)
+        await recover(world, workload)
+
+    run_story(world, story())
