@@ -130,9 +130,9 @@ interop: $(VENV)/development   ## test with clients in other languages, Kafka's 
 compose: $(VENV)/development   ## docker-compose: three containers, one killed under load; COMPILED=1
 	PYTHON=$(BIN)/python BLUMFELD_COMPILE=$(if $(COMPILED),1,0) deploy/test-compose.sh
 
-bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## compare with Apache Kafka; QUICK=1, PICK=app,latency ROUNDS=n ONLY=blumfeld ADD=1 COMPILED=1 PAGE=1
+bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## compare with Apache Kafka; QUICK=1, PICK=app,latency ROUNDS=n DURATION=s ONLY=blumfeld ADD=1 COMPILED=1 PAGE=1
 	@$(MEASURE) bench/compare.py $(if $(QUICK),--quick) $(if $(PICK),--pick $(PICK)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
-		$(if $(ONLY),--only $(ONLY)) $(if $(ADD),--add) $(if $(PAGE),--page)
+		$(if $(DURATION),--duration $(DURATION)) $(if $(ONLY),--only $(ONLY)) $(if $(ADD),--add) $(if $(PAGE),--page)
 
 bench-smoke: $(VENV)/development $(MEASURED)/ready ## a quick throughput measurement; COMPILED=1
 	@$(MEASURE) bench/smoke.py

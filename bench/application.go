@@ -36,6 +36,7 @@ var (
 	seconds   = flag.Float64("seconds", 2.5, "how long to write")
 	maxBytes  = flag.Int64("max-bytes", 1<<62, "stop writing after so many bytes of values")
 	read      = flag.Int64("read", 0, "read so many records from the beginning, instead of writing")
+	readLimit = flag.Float64("read-seconds", 1e6, "stop reading after this time")
 )
 
 // The distinct values are large enough in total that no batch repeats one, which would inflate compression.
@@ -127,8 +128,13 @@ func call(client *kgo.Client, pool []kgo.Record, first int, over *atomic.Bool, d
 
 func readAll(done *tally) {
 	client := connect(kgo.ConsumeTopics(*topic))
+	limit, cancel := context.WithTimeout(context.Background(), time.Duration(*readLimit*float64(time.Second)))
+	defer cancel()
 	for done.records.Load() < *read {
-		fetches := client.PollFetches(context.Background())
+		fetches := client.PollFetches(limit)
+		if limit.Err() != nil {
+			return
+		}
 		check(fetches.Err())
 		fetches.EachRecord(done.add)
 	}

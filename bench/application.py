@@ -1,16 +1,17 @@
-"""Runs the client of application.go, and reads its result."""
+"""Runs the clients of application.go and sustained.go, and reads their results."""
 
 import json
 import subprocess
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import NamedTuple
+from pathlib import Path
+from typing import Any, NamedTuple
 
 import tools
 from clusters import Cluster
 
-_TIMEOUT_S = 120
+TIMEOUT_S = 120
 
 
 class Done(NamedTuple):
@@ -24,8 +25,17 @@ class Done(NamedTuple):
 
 @contextmanager
 def connected(cluster: Cluster, topic: str, *options: str) -> Iterator[Callable[[], Done]]:
+    """Like `started`, for application.go."""
+    with started(tools.APPLICATION, cluster, topic, options, TIMEOUT_S) as work:
+        yield lambda: Done(**work())
+
+
+@contextmanager
+def started(
+    program: Path, cluster: Cluster, topic: str, options: Sequence[str], timeout_s: float
+) -> Iterator[Callable[[], dict[str, Any]]]:
     """Start a client and yield a function that runs its workload. Both raise RuntimeError if the client fails."""
-    command = [str(tools.APPLICATION), f"-brokers={cluster.bootstrap}", f"-topic={topic}", *options]
+    command = [str(program), f"-brokers={cluster.bootstrap}", f"-topic={topic}", *options]
     if cluster.authority is not None:
         command.append(f"-ca={cluster.authority}")
     pipe = subprocess.PIPE
@@ -34,16 +44,16 @@ def connected(cluster: Cluster, topic: str, *options: str) -> Iterator[Callable[
         def read_line(beginning: str) -> str:
             line = client.stdout.readline()
             if not line.startswith(beginning):
-                raise RuntimeError(f"the client says: {line.strip() or f'nothing within {_TIMEOUT_S} s'}")
+                raise RuntimeError(f"the client says: {line.strip() or f'nothing within {timeout_s:g} s'}")
             return line
 
-        def work() -> Done:
+        def work() -> dict[str, Any]:
             print("go", file=client.stdin, flush=True)
-            done = Done(**json.loads(read_line("{")))
+            done = json.loads(read_line("{"))
             client.wait()
             return done
 
-        watchdog = threading.Timer(_TIMEOUT_S, client.kill)
+        watchdog = threading.Timer(timeout_s, client.kill)
         watchdog.start()
         try:
             read_line("ready")

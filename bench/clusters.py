@@ -97,8 +97,9 @@ class Servers(ABC):
 
     name: str
 
-    def __init__(self, directory: Path, port: int, *, tls: bool) -> None:
+    def __init__(self, directory: Path, port: int, settings: Mapping[str, str], *, tls: bool) -> None:
         self.folder = directory
+        self._more_settings = settings
         self.authority = directory / "ca.pem" if tls else None
         self._port = port
         self._nodes: dict[int, subprocess.Popen[bytes]] = {}
@@ -161,6 +162,7 @@ class Servers(ABC):
         yield "listener.security.protocol.map", f"{protocol}:{protocol},CONTROLLER:{protocol}"
         yield "log.dirs", str(self.folder / f"node-{node}")
         yield "group.initial.rebalance.delay.ms", "0"
+        yield from self._more_settings.items()
         if self.authority is not None:
             yield "security.inter.broker.protocol", "SSL"
             yield "ssl.keystore.type", "PEM"
@@ -243,9 +245,9 @@ def blumfeld() -> Iterator[Cluster]:
 
 
 @contextmanager
-def servers(kind: type[Servers], *, tls: bool) -> Iterator[Cluster]:
+def servers(kind: type[Servers], *, tls: bool = False, settings: Mapping[str, str] | None = None) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as directory:
-        cluster = kind(Path(directory), _free_ports(), tls=tls)
+        cluster = kind(Path(directory), _free_ports(), settings or {}, tls=tls)
         try:
             cluster.start()
             yield cluster
@@ -256,7 +258,7 @@ def servers(kind: type[Servers], *, tls: bool) -> Iterator[Cluster]:
 Opener = Callable[[], AbstractContextManager[Cluster]]
 
 #: Cluster name -> a function that starts it on free ports.
-OPENERS: Mapping[str, Opener] = {Blumfeld.name: blumfeld, Kafka.name: partial(servers, Kafka, tls=False)}
+OPENERS: Mapping[str, Opener] = {Blumfeld.name: blumfeld, Kafka.name: partial(servers, Kafka)}
 TLS_OPENERS: Mapping[str, Opener] = {kind.name: partial(servers, kind, tls=True) for kind in (BlumfeldServers, Kafka)}
 
 
@@ -316,17 +318,23 @@ def _all_in_sync(admin: AdminClient, topic: str | None) -> bool:
     )
 
 
-def discard(cluster: Cluster, topic: str, timeout_s: float = 10.0) -> None:
+def discard(cluster: Cluster, topic: str, timeout_s: float = 60.0) -> None:
     """Discard a deleted topic's data. Nodes keep its files for a minute, during which they would be written to disk."""
     deadline = time.monotonic() + timeout_s
     while not all(directory.name.endswith("-delete") for directory in _folders_of(cluster.folder, topic)):
         if time.monotonic() > deadline:
             raise RuntimeError(f"{cluster.name}: {topic} was not deleted within {timeout_s:.0f} s")
         time.sleep(0.05)
+    for records in segment_files(cluster, topic):
+        with suppress(FileNotFoundError):
+            os.truncate(records, 0)
+
+
+def segment_files(cluster: Cluster, topic: str) -> Iterator[Path]:
+    """Yield the files that hold the records of `topic`, on all nodes."""
     for directory in _folders_of(cluster.folder, topic):
-        for records in directory.glob("*.log"):
-            with suppress(FileNotFoundError):
-                os.truncate(records, 0)
+        with suppress(FileNotFoundError):
+            yield from directory.glob("*.log")
 
 
 def _folders_of(directory: Path, topic: str) -> Iterator[Path]:

@@ -1,9 +1,10 @@
 """Compares Blumfeld with Apache Kafka: the same clients on the same machine, one cluster at a time.
 
-    make bench                                    everything, about 40 minutes
+    make bench                                    everything, about 55 minutes
     make bench PICK=app                           the application workloads, also with TLS, about 12 minutes
     make bench PICK=share ROUNDS=1                share groups, about 7 minutes
-    make bench QUICK=1                            one short round of those
+    make bench PICK=sustained,replay,cold         a minute of each long workload; DURATION=600 for ten minutes
+    make bench QUICK=1                            one short round of the application workloads
     make bench PICK=app-2,latency ROUNDS=1        the workloads with these name prefixes, one round of each
     make bench ONLY=blumfeld                      one of the two clusters
     make bench PAGE=1                             write the latest results into docs/performance.md and README.md
@@ -32,6 +33,7 @@ import confluent_kafka
 import pages
 import plots
 import results
+import sustained
 import tools
 import usage
 from clusters import OPENERS, TLS_OPENERS, Cluster, Opener
@@ -48,6 +50,9 @@ RESULTS = FOLDER / "results.json"
 #: The duration of a normal run and of a quick run.
 FULL_S, QUICK_S = 2.5, 1.5
 ROUNDS = 3
+#: The default duration of a sustained workload, and how long at most Apache Kafka runs one first, to warm up.
+SUSTAINED_S, _SUSTAINED_WARM_UP_S = 60, 45
+_SUSTAINED = tuple(workload.name for workload in sustained.WORKLOADS)
 _ORDINARY = tuple(workload.name for workload in (*ORDINARY, *WITH_TLS))
 _SHARE_GROUPS = tuple(workload.name for workload in SHARE_GROUPS)
 
@@ -131,6 +136,23 @@ class Session:
         if START.name in picked:
             self._measure(START.name, lambda name: START.run(OPENERS[name]))
 
+    def run_sustained(self, picked: Sequence[str], rounds: int, seconds: float) -> None:
+        """Measure one cluster after the other, and repeat no run.
+
+        Suspending a cluster would fence its brokers, and their leaders would move back during a later run.
+        """
+        workloads = [workload for workload in sustained.WORKLOADS if workload.name in picked]
+        for name in self._names if workloads else ():
+            with sustained.OPENERS[name]() as cluster:
+                clusters.wait_in_sync(cluster)
+                if name == THEIRS:
+                    progress(f"{name}: warming up")
+                    sustained.FLAT_OUT.run(cluster, min(seconds, _SUSTAINED_WARM_UP_S))
+                for workload in workloads * rounds:
+                    progress(f"{_title(workload.name, name)} runs for {seconds:g} s")
+                    run = partial(workload.run, cluster, seconds)
+                    self._record(workload.name, name, partial(_run_and_report, _title(workload.name, name), run))
+
     def _compare(self, openers: Mapping[str, Opener], warm_up: WarmUp, workloads: Sequence[Workload]) -> None:
         """Measure `workloads` on one pair of clusters."""
         if not workloads:
@@ -145,16 +167,22 @@ class Session:
         return workload.run(cluster_set.switch_to(name), self._seconds)
 
     def _measure(self, workload: str, run: Callable[[str], Figures], unpaused: str = "") -> None:
-        """Run all rounds on all clusters. A failed run is reported, and the others continue."""
+        """Run all rounds on all clusters."""
         for name in turns(self._names, self._rounds, unpaused):
-            title = f"{workload:18} {name:14}"
-            try:
-                figures = least_disturbed(partial(_run_and_report, title, partial(run, name)))
-            except Exception as error:
-                self.found.failures.append(f"{workload}, {name}: {error}")
-                progress(f"{title} FAILED: {error}")
-            else:
-                self.found.add(workload, name, figures)
+            attempt = partial(_run_and_report, _title(workload, name), partial(run, name))
+            self._record(workload, name, partial(least_disturbed, attempt))
+
+    def _record(self, workload: str, name: str, run: Callable[[], Figures]) -> None:
+        """Keep the figures of one run. A failed run is reported, and the others continue."""
+        try:
+            self.found.add(workload, name, run())
+        except Exception as error:
+            self.found.failures.append(f"{workload}, {name}: {error}")
+            progress(f"{_title(workload, name)} FAILED: {error}")
+
+
+def _title(workload: str, cluster: str) -> str:
+    return f"{workload:18} {cluster:14}"
 
 
 def _run_and_report(title: str, run: Callable[[], Figures]) -> Figures:
@@ -187,11 +215,12 @@ def describe_run(rounds: int, seconds: float) -> str:
     return f"{time.strftime('%Y-%m-%d')}, {how}; {cores}, {memory_gb:.0f} GB, {python}, {clients}; {build}."
 
 
-def parse(workloads: Mapping[str, str]) -> argparse.Namespace:
+def parse(workloads: Sequence[str]) -> argparse.Namespace:
     """Parse the options. `picked` holds the names of the workloads to run."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas")
-    parser.add_argument("--rounds", type=int, help=f"how often each is measured ({ROUNDS})")
+    parser.add_argument("--rounds", type=int, help=f"how often each is measured ({ROUNDS}; a sustained one once)")
+    parser.add_argument("--duration", type=int, default=SUSTAINED_S, help="seconds of a sustained run (%(default)s)")
     parser.add_argument("--quick", action="store_true", help="one short round of the ordinary ones, or of those picked")
     parser.add_argument("--only", choices=("blumfeld", "kafka"), help="one of the clusters")
     parser.add_argument("--add", action="store_true", help="keep earlier results of what is not measured now")
@@ -200,6 +229,8 @@ def parse(workloads: Mapping[str, str]) -> argparse.Namespace:
     options = parser.parse_args()
     if options.rounds is not None and not 1 <= options.rounds <= 100:
         parser.error(f"--rounds is from 1 to 100, not {options.rounds}")
+    if options.duration < 1:
+        parser.error(f"--duration is at least 1 second, not {options.duration}")
     beginnings = tuple(word.strip() for word in options.pick.split(",") if word.strip())
     unknown = [each for each in beginnings if not any(name.startswith(each) for name in workloads)]
     if unknown:
@@ -219,30 +250,38 @@ def load_earlier() -> Results:
 
 def main() -> None:
     workloads = {workload.name: workload.about for workload in (*ORDINARY, *WITH_TLS, *OTHERS, *SHARE_GROUPS, START)}
-    options = parse(workloads)
+    options = parse([*workloads, *_SUSTAINED])
+    workloads |= {workload.name: f"{workload.about} for {options.duration} s" for workload in sustained.WORKLOADS}
     if options.list:
         print("\n".join(f"{name:18} {about}" for name, about in workloads.items()))
         return
     if options.page:
-        for page in pages.update(load_earlier(), _ORDINARY, _SHARE_GROUPS, tools.ROOT):
+        for page in pages.update(load_earlier(), _ORDINARY, _SHARE_GROUPS, _SUSTAINED, tools.ROOT):
             print(f"wrote {page}")
         return
     before = load_earlier() if options.add else Results((OURS, THEIRS))
     chosen = [name for name in OPENERS if options.only is None or name.lower().endswith(options.only)]
+    has_short = not set(options.picked) <= set(_SUSTAINED)
 
     signal.signal(signal.SIGTERM, end)
     try:
-        tools.provide(with_kafka=THEIRS in chosen)
+        tools.provide(with_kafka=THEIRS in chosen, with_librdkafka=has_short)
     except tools.Missing as missing:
         sys.exit(f"cannot measure: {missing}")
     os.environ["RDKAFKA_PERFORMANCE"] = str(tools.PERFORMANCE)
     started = time.monotonic()
     rounds, seconds = (options.rounds or 1, QUICK_S) if options.quick else (options.rounds or ROUNDS, FULL_S)
     session = Session(chosen, rounds, seconds)
-    session.found.made = describe_run(rounds, seconds)
-    session.found.about = workloads
+    if has_short:
+        session.found.made = describe_run(rounds, seconds)
+    if set(options.picked) & set(_SUSTAINED):
+        session.found.made_sustained = describe_run(options.rounds or 1, options.duration)
+    # Results that are kept may be of another duration.
+    kept = before.rounds.keys() - set(options.picked)
+    session.found.about = {name: about for name, about in workloads.items() if name not in kept}
     try:
         session.run(options.picked)
+        session.run_sustained(options.picked, options.rounds or 1, options.duration)
     except (RuntimeError, subprocess.SubprocessError) as error:
         session.found.failures.append(f"the clusters, both: {error}")
     finally:

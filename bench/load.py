@@ -53,11 +53,15 @@ def program() -> str | None:
 
 
 @contextmanager
-def topic(bootstrap: str, partitions: int, security: Settings | None = None) -> Iterator[str]:
+def topic(
+    bootstrap: str, partitions: int, security: Settings | None = None, config: Settings | None = None
+) -> Iterator[str]:
     """Create a topic with three replicas and min.insync.replicas=2."""
     name = f"bench-{uuid.uuid4().hex[:8]}"
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0, **(security or {})})
-    new = NewTopic(name, num_partitions=partitions, replication_factor=3, config={"min.insync.replicas": "2"})
+    new = NewTopic(
+        name, num_partitions=partitions, replication_factor=3, config={"min.insync.replicas": "2", **(config or {})}
+    )
     admin.create_topics([new])[name].result(20)
     try:
         yield name

@@ -1,6 +1,7 @@
 """Renders the results as Markdown into docs/performance.md and README.md."""
 
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from statistics import median
 
@@ -8,28 +9,58 @@ from results import SECTIONS, Results, Row, heads, number, rows
 
 BEGIN = "<!-- `make bench PAGE=1` writes from here -->"
 BEGIN_SHARE_GROUPS = "<!-- `make bench PAGE=1` writes share groups from here -->"
+BEGIN_SUSTAINED = "<!-- `make bench PAGE=1` writes sustained load from here -->"
 END = "<!-- to here -->"
+_FLAT_OUT = "sustained-max"
+_SUSTAINED_ROW = "| sustained: "
 
 
-def update(results: Results, ordinary: Collection[str], share_groups: Collection[str], root: Path) -> list[Path]:
+def update(
+    results: Results, ordinary: Collection[str], share_groups: Collection[str], sustained: Collection[str], root: Path
+) -> list[Path]:
     """Replace the text between the markers in both pages, and return the paths that were written.
 
-    `ordinary` workloads come first. `share_groups` have a table of their own. A part without results is kept.
+    `ordinary` workloads come first. `share_groups` and `sustained` have tables of their own. A part without results is
+    kept, and so are the README's short rows and its sustained row.
     """
-    performance = root / "docs" / "performance.md"
-    shared, others = results.only(share_groups), results.only(results.rounds.keys() - set(share_groups))
+    performance, readme = root / "docs" / "performance.md", root / "README.md"
+    shared, long = results.only(share_groups), replace(results.only(sustained), made=results.made_sustained)
+    others = results.only(results.rounds.keys() - {*share_groups, *sustained})
     parts = []
     if others.rounds:
-        parts += [(performance, BEGIN, full(others, ordinary)), (root / "README.md", BEGIN, short(others, ordinary))]
+        parts.append((performance, BEGIN, full(others, ordinary)))
     if shared.rounds:
         parts.append((performance, BEGIN_SHARE_GROUPS, one_table(shared)))
+    if long.rounds:
+        parts.append((performance, BEGIN_SUSTAINED, one_table(long)))
+    new_row = sustained_row(long)
+    if others.rounds or new_row:
+        old_table, _, old_row = _split(readme, BEGIN)[1].partition(f"\n{_SUSTAINED_ROW}")
+        table = short(others, ordinary) if others.rounds else old_table
+        parts.append((readme, BEGIN, f"{table}\n{new_row or (old_row and _SUSTAINED_ROW + old_row)}".rstrip()))
     for page, begin, content in parts:
-        before, _, rest = page.read_text().partition(begin)
-        _, end, behind = rest.partition(END)
-        if not end:
-            raise ValueError(f"{page} lacks the marks {begin} and {END}")
+        before, _, behind = _split(page, begin)
         page.write_text(f"{before}{begin}\n{content}\n{END}{behind}")
     return list(dict.fromkeys(page for page, _, _ in parts))
+
+
+def _split(page: Path, begin: str) -> tuple[str, str, str]:
+    """Return the text before, between and behind the markers."""
+    before, _, rest = page.read_text().partition(begin)
+    between, end, behind = rest.partition(END)
+    if not end:
+        raise ValueError(f"{page} lacks the marks {begin} and {END}")
+    return before, between.strip(), behind
+
+
+def sustained_row(results: Results) -> str:
+    """Return the README's row for writing flat out, or nothing unless both clusters ran it."""
+    for row in rows(results, "Throughput"):
+        if (row.workload, row.figure) == (_FLAT_OUT, "mb_s") and row.ratio is not None:
+            rate = number(median(results.values(_FLAT_OUT, results.clusters[0], "bulk_records_s")))
+            about = f"{results.about[_FLAT_OUT]}, about 2 KB, with retention and compaction"
+            return f"{_SUSTAINED_ROW}{about} | {rate} ({number(median(row.ours))} MB/s) | {row.ratio:.1f} x | - |"
+    return ""
 
 
 def one_table(results: Results) -> str:

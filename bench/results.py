@@ -8,7 +8,12 @@ from statistics import median
 
 #: Table heading -> figure name -> label. The JSON output also has the figures that are not listed here.
 SECTIONS: Mapping[str, Mapping[str, str]] = {
-    "Throughput": {"records_s": "records/s", "mb_s": "MB/s", "transactions_s": "transactions/s"},
+    "Throughput": {
+        "records_s": "records/s",
+        "mb_s": "MB/s",
+        "transactions_s": "transactions/s",
+        "cold_mb_s": "MB/s from the cold log",
+    },
     "Latency": {
         "acknowledged_p50_ms": "ms acknowledged, p50",
         "acknowledged_p99_ms": "ms acknowledged, p99",
@@ -18,6 +23,14 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "read_p99.9_ms": "ms read, p99.9",
         "committed_p50_ms": "ms committed, p50",
         "committed_p99_ms": "ms committed, p99",
+        "quiet_p50_ms": "ms in the quiet topic, p50",
+        "quiet_p99_ms": "ms in the quiet topic, p99",
+        "quiet_longest_ms": "ms in the quiet topic, longest",
+    },
+    "Stability": {
+        "fenced": "brokers fenced",
+        "leader_changes": "changes of leader",
+        "table_mb": "MB of the compacted topic at the end",
     },
     "Start, memory, a killed leader": {
         "first_record_s": "s to the first acknowledged record",
@@ -29,6 +42,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
     },
 }
 _RATES = SECTIONS["Throughput"]
+_COUNTS = ("fenced", "leader_changes")
 _COST = "nodes_cpu_us_record"
 
 Figures = Mapping[str, float]
@@ -47,6 +61,8 @@ class Results:
     failures: list[str] = field(default_factory=list)
     #: The machine and date of the measurement.
     made: str = ""
+    #: The same for the sustained workloads, which have other rounds.
+    made_sustained: str = ""
 
     def add(self, workload: str, cluster: str, figures: Figures) -> None:
         self.rounds.setdefault(workload, {}).setdefault(cluster, []).append(dict(figures))
@@ -62,7 +78,8 @@ class Results:
         """Return these results, with the workloads in `newer` replacing the old ones."""
         rounds, about = {**self.rounds, **newer.rounds}, {**self.about, **newer.about}
         failures = [each for each in self.failures if each.partition(",")[0] not in newer.rounds]
-        return Results(self.clusters, rounds, about, failures + newer.failures, newer.made)
+        made = (newer.made or self.made, newer.made_sustained or self.made_sustained)
+        return Results(self.clusters, rounds, about, failures + newer.failures, *made)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +106,7 @@ class Row:
         """Return one cell for each column in `heads`."""
         ratio, cost_ratio = ("" if each is None else number(each) for each in (self.ratio, self.cost_ratio))
         costs = " / ".join(number(median(each)) if each else "-" for each in self.costs) if any(self.costs) else ""
-        return spread(self.ours), spread(self.theirs), ratio, costs, cost_ratio
+        return spread(self.figure, self.ours), spread(self.figure, self.theirs), ratio, costs, cost_ratio
 
 
 def _ratio(ours: Sequence[float], theirs: Sequence[float]) -> float | None:
@@ -128,12 +145,16 @@ def table(results: Results) -> str:
     )
 
 
-def spread(values: Sequence[float]) -> str:
+def spread(figure: str, values: Sequence[float]) -> str:
     """Format the median, followed by the minimum and maximum if there are several values."""
     if not values:
         return "-"
-    middle = number(median(values))
-    return middle if len(values) == 1 else f"{middle} ({number(min(values))}-{number(max(values))})"
+    middle, low, high = (_value(figure, pick(values)) for pick in (median, min, max))
+    return middle if len(values) == 1 else f"{middle} ({low}-{high})"
+
+
+def _value(figure: str, value: float) -> str:
+    return f"{value:g}" if figure in _COUNTS else number(value)
 
 
 def number(value: float) -> str:
@@ -161,4 +182,4 @@ def load(path: Path) -> Results:
 def glance(figures: Figures) -> str:
     """Summarize one run in one line."""
     units = {figure: unit for section in SECTIONS.values() for figure, unit in section.items()}
-    return ", ".join(f"{number(figures[figure])} {unit}" for figure, unit in units.items() if figure in figures)
+    return ", ".join(f"{_value(figure, figures[figure])} {unit}" for figure, unit in units.items() if figure in figures)

@@ -1,4 +1,4 @@
-"""Fetches or builds the tools for `make bench` into .tools/, once: the clients in application.go and pace.c,
+"""Fetches or builds the tools for `make bench` into .tools/, once: the clients in Go and in pace.c,
 librdkafka's `rdkafka_performance`, and Apache Kafka's jars.
 
 Everything comes from package registries. Missing system packages are reported, not installed.
@@ -32,6 +32,7 @@ _TIMEOUT_S = 900
 
 APPLICATION = TOOLS / "application"
 WORKERS = TOOLS / "workers"
+SUSTAINED = TOOLS / "sustained"
 PERFORMANCE = TOOLS / "rdkafka_performance"
 PACE = TOOLS / "pace"
 
@@ -57,20 +58,20 @@ class _Tool:
     make: Callable[[], None]
 
 
-def provide(with_kafka: bool) -> None:
+def provide(with_kafka: bool, with_librdkafka: bool = True) -> None:
     """Install the clients and, if `with_kafka`, Apache Kafka. Raises Missing."""
     if not Path("/proc/self/smaps_rollup").exists():
         raise Missing("the nodes' resource use is read from /proc, which only Linux has")
     library = _library()
     source = Path(__file__).with_name("pace.c")
     example = _LIBRDKAFKA / "examples" / "rdkafka_performance.c"
-    wanted = [
-        _go_program(APPLICATION),
-        _go_program(WORKERS),
-        _Tool("librdkafka's source", ("npm", "cc"), example.exists, _fetch_librdkafka),
-        _program(PERFORMANCE, example, library),
-        _program(PACE, source, library),
-    ]
+    wanted = [_go_program(program) for program in (APPLICATION, WORKERS, SUSTAINED)]
+    if with_librdkafka:
+        wanted += [
+            _Tool("librdkafka's source", ("npm", "cc"), example.exists, _fetch_librdkafka),
+            _program(PERFORMANCE, example, library),
+            _program(PACE, source, library),
+        ]
     if with_kafka:
         wanted.append(_Tool(f"Apache Kafka {KAFKA_VERSION}", ("mvn",), _has_kafka, _fetch_kafka))
     absent = [tool for tool in wanted if not tool.is_there()]

@@ -392,9 +392,9 @@ START = Start()
 
 
 @contextmanager
-def new_topic(cluster: Cluster, partitions: int) -> Iterator[str]:
+def new_topic(cluster: Cluster, partitions: int, config: Settings | None = None) -> Iterator[str]:
     """Create a topic and wait until its replicas are in sync. On exit, delete it and discard its data."""
-    with load.topic(cluster.bootstrap, partitions, clusters.security(cluster)) as topic:
+    with load.topic(cluster.bootstrap, partitions, clusters.security(cluster), config) as topic:
         clusters.wait_in_sync(cluster, topic)
         yield topic
     clusters.discard(cluster, topic)

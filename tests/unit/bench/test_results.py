@@ -62,7 +62,7 @@ def test_results_replace_only_the_text_between_the_markers(tmp_path: Path) -> No
     (tmp_path / "docs").mkdir()
     for name in ("README.md", "docs/performance.md"):
         (tmp_path / name).write_text(f"before\n{pages.BEGIN}\nold\n{pages.END}\nbehind\n")
-    for page in pages.update(measured(), ["write-1k"], [], tmp_path):
+    for page in pages.update(measured(), ["write-1k"], [], [], tmp_path):
         text = page.read_text()
         assert text.startswith(f"before\n{pages.BEGIN}\n")
         assert text.endswith(f"|\n{pages.END}\nbehind\n")
@@ -78,7 +78,7 @@ def test_results_of_share_groups_alone_keep_the_other_tables(tmp_path: Path) -> 
     found = Results(("Ours", "Theirs"), made="Later.")
     for name in ("share-1", "share-10"):
         found.add(name, "Ours", {"records_s": 7, "read_p50_ms": 2})
-    assert pages.update(found, ["write-1k"], ["share-1", "share-10"], tmp_path) == [page]
+    assert pages.update(found, ["write-1k"], ["share-1", "share-10"], [], tmp_path) == [page]
     assert page.read_text() == (
         f"{others}Later.\n\n"
         "|  |  | Ours | Theirs |\n"
@@ -88,6 +88,23 @@ def test_results_of_share_groups_alone_keep_the_other_tables(tmp_path: Path) -> 
         "| share-10 | records/s | 7.00 | - |\n"
         f"|  | ms read, p50 | 2.00 | - |\n{pages.END}\n"
     )
+
+
+def test_the_sustained_row_and_the_short_rows_of_the_readme_are_replaced_independently(tmp_path: Path) -> None:
+    readme, page = tmp_path / "README.md", tmp_path / "docs" / "performance.md"
+    page.parent.mkdir()
+    readme.write_text(f"{pages.BEGIN}\n| short |\n| sustained: old |\n{pages.END}\n")
+    page.write_text(f"{pages.BEGIN}\n{pages.END}\n{pages.BEGIN_SUSTAINED}\n{pages.END}\n")
+    found = Results(("Ours", "Theirs"), about={"sustained-max": "a minute"}, made_sustained="Long.")
+    for cluster, rate in {"Ours": 80, "Theirs": 40}.items():
+        found.add("sustained-max", cluster, {"mb_s": rate, "bulk_records_s": 500 * rate, "fenced": 0})
+    new_row = "| sustained: a minute, about 2 KB, with retention and compaction | 40,000 (80.0 MB/s) | 2.0 x | - |"
+    pages.update(found, ["write-1k"], [], ["sustained-max"], tmp_path)
+    assert readme.read_text() == f"{pages.BEGIN}\n| short |\n{new_row}\n{pages.END}\n"
+    pages.update(measured(), ["write-1k"], [], ["sustained-max"], tmp_path)
+    assert readme.read_text().endswith(f"| 1 KiB | 400 | 5.0 x | 0.25 x |\n{new_row}\n{pages.END}\n")
+    assert f"{pages.BEGIN_SUSTAINED}\nLong.\n" in page.read_text()
+    assert "|  | brokers fenced | 0 | 0 |  |" in page.read_text()
 
 
 def test_saved_results_are_read_back(tmp_path: Path) -> None:
