@@ -23,7 +23,7 @@ E2E      := $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder tests/e2e
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
 
-$(VENV)/runtime: pyproject.toml setup.py cluster/records/_survey.c cluster/records/_codec.c
+$(VENV)/runtime: pyproject.toml setup.py $(wildcard cluster/records/*.c)
 	@# Replace an environment that an old Python has left, such as the 3.9 of macOS.
 	@$(BIN)/python $(IS_SUPPORTED) 2>/dev/null || { $(PYTHON) $(IS_SUPPORTED) && $(PYTHON) -m venv --clear $(VENV); }
 	@echo "installing blumfeld into $(VENV) ..."
