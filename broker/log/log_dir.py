@@ -141,7 +141,7 @@ class LogDir:
     def _was_removed(self, partition: TopicPartition, deleted_stems: set[str]) -> bool:
         """Return whether the directory of a log is absent on purpose, although the files here still name the log."""
         listed = self.manifest.stored.logs.get(partition)
-        if listed is None:
+        if listed is None or listed.topic_id == ZERO_UUID:
             return names.deleted_directory_stem(names.deleted_directory(partition, ZERO_UUID)) in deleted_stems
         is_stray = (partition.partition, listed.topic_id) in self.strays
         return is_stray or names.deleted_directory(partition, listed.topic_id) in self._deleted

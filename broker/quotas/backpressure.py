@@ -14,7 +14,7 @@ MEMORY_FRACTION: Final = 24
 #: Writers are slowed from this part of the limit on.
 _START: Final = 0.5
 #: Well below the request timeout of clients.
-PAUSE_MS_MAX: Final = 5000
+PAUSE_MS_MAX: Final = 10_000
 #: The weight of a new measurement of the disk's rate.
 _RATE_WEIGHT: Final = 0.1
 

@@ -15,6 +15,7 @@ from cluster.errors import KafkaError
 from cluster.records.record import ControlType, NewRecord, build_batch
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
+from tests.sim.disk import SimDisk
 from tests.unit.broker.log.logs import NOW, idempotent, marker, plain, read_bytes, records_of
 from tests.unit.broker.maintenance.rig import BATCHES, NAME, assert_whole, settle, stamped, three_replicas
 
@@ -407,6 +408,67 @@ def test_a_segment_is_not_rewritten_by_two_tasks_at_once():
             for replacement in (expected[:size], bytes(10))
         ]
         assert await asyncio.gather(*tasks) == [True, False]
+        assert read_bytes(broker.log) == expected
+
+    run(scene)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_aborts_that_are_appended_at_any_moment_of_a_pass_of_the_scrubber_stay_in_the_index(seed, caplog):
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        log, rng = broker.log, random.Random(seed)
+        log.update_config(LogConfig(segment_bytes=20_000))
+        await asyncio.sleep(4.8)
+        for producer_id in range(300):
+            for batch in (idempotent(producer_id, 0, b"x", transactional=True), marker(producer_id, ControlType.ABORT)):
+                log.append_as_follower(stamped(batch, log.log_end_offset, 5))
+            await asyncio.sleep(rng.uniform(0, 0.01))
+        await settle([broker])
+        assert [each.producer_id for each in log.aborted_transactions(0, log.log_end_offset)] == list(range(300))
+
+    run(scene)
+    assert "damaged" not in caplog.text
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_power_cut_at_any_moment_of_a_rewrite_leaves_the_old_segment_or_the_new(seed):
+    async def scene():
+        for after_ms in range(1000):
+            (broker,), expected = three_replicas(replicas=(1,))
+            broker.medium._random.seed(seed * 1000 + after_ms)
+            size = len(expected) // BATCHES
+            access = SegmentAccess(broker.logs, NAME, broker.log.segments.first)
+            rewrite = access.splice(size, 2 * size, expected[size : 2 * size], broker.flusher, LoopClock())
+            broker.tasks.append(task := asyncio.ensure_future(rewrite))
+            await asyncio.sleep(after_ms / 2000)
+            if was_done := task.done():
+                assert broker.tasks.pop().result()
+            await broker.lose_power()
+            broker.start()
+            assert read_bytes(broker.log) == expected
+            broker.kill()
+            if was_done:
+                return
+        raise AssertionError("the rewrite never ended")
+
+    run(scene)
+
+
+def test_damage_on_the_device_is_rewritten_from_the_page_cache_although_there_is_no_other_replica(monkeypatch):
+    async def scene():
+        (broker,), expected = three_replicas(replicas=(1,))
+        inode = broker.files(".log")[1]
+
+        def read_device(_disk, path, length, offset):
+            found = broker.medium.find(path)
+            return bytes((found.content if found.pending else found.durable)[offset : offset + length])
+
+        monkeypatch.setattr(SimDisk, "read_uncached", read_device)
+        inode.durable[200] ^= 1
+        await settle([broker])
+        await broker.lose_power()
+        broker.start()
         assert read_bytes(broker.log) == expected
 
     run(scene)

@@ -3,8 +3,10 @@
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
 from broker.replication.partition import ACKS_ALL, DISCONNECTED_MS, FollowerRole, LeaderRole
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.image import MetadataImage
@@ -156,5 +158,56 @@ def test_only_active_partitions_are_ticked(tmp_path: Path) -> None:
         assert isinstance(role, LeaderRole)
         assert role.disconnected == 1
         logs.close({}, None)
+
+    run(scene)
+
+
+def test_most_of_many_leader_changes_are_applied_later_or_on_demand(tmp_path, monkeypatch):
+    monkeypatch.setattr("broker.replication.manager.UPDATE_BATCH", 10)
+
+    async def scene():
+        replicas, logs, ends = manager(tmp_path)
+        image = MetadataImage().apply(topic(MANY), 1, 1)
+        replicas.on_image(image)
+        while replicas.prepare_deferred_logs() is not None:
+            replicas.apply_deferred()
+        changes = [PartitionChangeRecord(topic_id=TOPIC, partition=number, leader=2) for number in range(MANY)]
+        replicas.on_image(image.apply(changes, 2, 1))
+        assert len(list(replicas.leaders())) == MANY - 10
+        assert (
+            replicas.partition("t", MANY - 1).role
+            == replicas.partition_by_id(TOPIC, MANY - 2).role
+            == FollowerRole(1, 2)
+        )
+        while replicas.apply_deferred():
+            assert replicas.prepare_deferred_logs() is None
+        assert [partition.role for partition in replicas.partitions()] == [FollowerRole(1, 2)] * MANY
+        assert ends == []
+        logs.close({}, None)
+
+    run(scene)
+
+
+class CaseIgnoringDisk(HostDisk):
+    def _absolute(self, path):
+        return super()._absolute(path.lower())
+
+
+def test_a_replica_whose_directory_is_that_of_another_topic_stays_offline_and_harms_nothing(tmp_path):
+    async def scene():
+        replicas, _, ends = manager(tmp_path, CaseIgnoringDisk(str(tmp_path)))
+        other = Uuid(b"T" * 16)
+        image = MetadataImage().apply(topic(1), 1, 1)
+        replicas.on_image(image)
+        replicas.partition("t", 0).append(records("kept"), 1, WALL_MS)
+        image = image.apply((TopicRecord(topic_id=other, name="T"), topic(1, other)[1]), 2, 1)
+        replicas.on_image(image)
+        replicas.retry_unopened()
+        with pytest.raises(KafkaError, match="ignores case"):
+            replicas.partition("T", 0)
+        assert replicas.offline_count == 1
+        replicas.on_image(image.apply((RemoveTopicRecord(topic_id=other),), 3, 1))
+        assert (replicas.offline_count, ends) == (0, [])
+        assert b"kept" in next((tmp_path / "t-0").glob("*.log")).read_bytes()
 
     run(scene)

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from cluster.host.disk import HostDisk, HostFileRange
-from cluster.seams import Buffer, Disk, Payload, Unreadable
+from cluster.seams import Buffer, Disk, Payload, Unreadable, WouldBlock
 from cluster.storage import TEMPORARY_SUFFIX, free_files, read_file, replace_file
 from tests.sim.disk import Health, Medium, SimDisk
 
@@ -369,3 +369,69 @@ def test_a_freed_file_takes_no_space_although_it_is_still_open(tmp_path):
     free_files(disk, "", ["a", "missing"])
     assert held.size() == 0
     held.close()
+
+
+def test_ordered_jobs_run_in_order_and_deliver_their_results_and_errors(disk):
+    async def scene():
+        disk.open("0", create=True).close()
+        renames = [disk.start_in_order(partial(disk.rename, str(n), str(n + 1))) for n in range(50)]
+        failing, listing = (
+            disk.start_in_order(partial(disk.unlink, "0")),
+            disk.start_in_order(partial(disk.listdir, "")),
+        )
+        is_done = asyncio.Event()
+        renames[20].on_done(is_done.set)
+        renames[10].finish()
+        assert all(job.done() for job in renames[:11])
+        assert await listing.wait() == ["50"]
+        await is_done.wait()
+        with pytest.raises(FileNotFoundError):
+            await failing.wait()
+        assert disk.longest_job_ms() == 0
+
+    asyncio.run(scene())
+
+
+def test_a_job_runs_at_once_without_an_event_loop(disk):
+    assert disk.start(partial(disk.mkdir, "a")).done()
+    assert disk.is_dir("a")
+
+
+@pytest.mark.parametrize(
+    ("length", "offset"), [(0, 0), (1, 0), (5000, 4095), (4096, 4096), (100_000, 9000), (5, 20_000)]
+)
+def test_a_read_past_the_cache_returns_what_any_read_does(disk, length, offset):
+    file = disk.open("a", create=True)
+    file.pwrite([random.Random(1).randbytes(10_000)], 0)
+    assert disk.read_uncached("a", length, offset) == file.pread(length, offset)
+
+
+def test_a_read_that_must_not_block_succeeds_once_its_range_is_loaded(disk):
+    async def scene():
+        content, file = random.Random(1).randbytes(3_000_000), disk.open("a", create=True)
+        file.pwrite([content], 0)
+        await file.write_back(len(content), 0)
+        file.sync_and_drop_cache()
+        if isinstance(disk, SimDisk):
+            disk.medium.evict()
+        disk.reads_may_block = False
+        try:
+            file.pread(1_000_000, 1_500_000)
+        except WouldBlock as blocked:
+            await blocked.job.wait()
+        else:
+            pytest.skip("this file system does not drop its cache, or does not tell what is cached")
+        assert file.pread(1_000_000, 1_500_000) == content[1_500_000:2_500_000]
+
+    asyncio.run(scene())
+
+
+def test_space_is_allocated_on_a_file_system_without_fallocate(tmp_path, monkeypatch):
+    """glibc then writes the bytes itself, but musl reports the error."""
+
+    def unsupported(*_arguments):
+        raise OSError(errno.EOPNOTSUPP, "Operation not supported")
+
+    monkeypatch.setattr(os, "posix_fallocate", unsupported, raising=False)
+    assert HostDisk(str(tmp_path)).allocate("a", 2**20)
+    assert (tmp_path / "a").stat().st_size == 2**20
