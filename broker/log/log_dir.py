@@ -126,17 +126,19 @@ class LogDir:
         """
         clean = self.previous_broker_epoch is not None
         summaries = _take_summaries(self.disk, self.previous_broker_epoch)
-        for name in self.disk.listdir(""):
-            partition = names.parse_partition_directory(name)
-            if partition is None or not self.disk.is_dir(name):
-                continue
+        parsed = ((names.parse_partition_directory(name), name) for name in self.disk.listdir(names.ROOT))
+        found = [partition for partition, name in parsed if partition is not None and self.disk.is_dir(name)]
+        for partition in found:
             self._load(partition, config_for(partition), clean=clean, summary=summaries.get(partition))
         flushed = (partition for partition, offset in self.recovery_points.stored.items() if offset > 0)
         deleted_stems = set(map(names.deleted_directory_stem, self._deleted))
-        for partition in sorted({*flushed, *self.manifest.stored.logs} - self.logs.keys() - self.corrupt.keys()):
+        for partition in sorted({*flushed, *self.manifest.stored.logs}.difference(found)):
             if not self._was_removed(partition, deleted_stems):
                 # Do not create an empty log here: it would be mistaken for the complete one.
                 self._load(partition, config_for(partition), clean=False)
+        for partition in found:
+            if not self.has(partition):
+                self._forget_earlier_logs(partition)
 
     def _was_removed(self, partition: TopicPartition, deleted_stems: set[str]) -> bool:
         """Return whether the directory of a log is absent on purpose, although the files here still name the log."""

@@ -22,7 +22,7 @@ from broker.share.settings import DeliveryDefaults, DeliverySettings
 from broker.share.window import DeliveryWindow
 from cluster.config.offset_reset import reset_duration_ms
 from cluster.errors import ErrorCode, KafkaError
-from cluster.seams import Buffer, Clock, Spawner, Timer
+from cluster.seams import Buffer, Clock, Spawner, Timer, WouldBlock
 from cluster.wire.messages.share_fetch import AcquiredRecords
 from cluster.wire.messages.share_state import NO_START_OFFSET, WriteStatePartition
 
@@ -304,7 +304,11 @@ class SharePartition:
         wanted, end_offset = window.next_fetch(budget.records_left), self._readable_end(window)
         if not wanted or wanted.start >= end_offset or budget.is_spent:
             return False
-        scan = self._scan(window, wanted, end_offset, budget)
+        try:
+            scan = self.partition.log.files.without_blocking(lambda: self._scan(window, wanted, end_offset, budget))
+        except WouldBlock as blocked:
+            blocked.job.on_done(self.wake)
+            return False
         for first, last in scan.skipped:
             window.skip(first, last)
         if not scan.batches:

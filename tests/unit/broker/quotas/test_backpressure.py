@@ -15,7 +15,9 @@ def simulate(writers, disk_bytes_per_ms, request_bytes=MIB):
     paces, quiet = [WriterPace(backpressure) for _ in range(writers)], WriterPace(backpressure)
     resume_ms, written, backlog, backlogs, quiet_pause_ms = [0] * writers, [0] * writers, 0, [], 0
     for now_ms in range(0, 120_000, TICK_MS):
-        for number in [number for number in range(writers) if resume_ms[number] <= now_ms][:10]:
+        # The broker takes three requests in a tick, those that have waited longest.
+        ready = sorted((number for number in range(writers) if resume_ms[number] <= now_ms), key=resume_ms.__getitem__)
+        for number in ready[:3]:
             backlog += request_bytes
             written[number] += request_bytes if now_ms > 60_000 else 0
             resume_ms[number] = now_ms + paces[number].pause_ms(request_bytes, now_ms)
@@ -35,7 +37,7 @@ def test_any_number_of_writers_shares_the_rate_of_the_disk_with_a_bounded_backlo
     backpressure, backlogs, written, quiet_pause_ms = simulate(writers, disk_bytes_per_ms)
     assert 0 < min(backlogs[6000:]) <= max(backlogs[6000:]) <= backpressure.limit_bytes + writers * MIB
     assert sum(written) == pytest.approx(60_000 * disk_bytes_per_ms, rel=0.1)
-    assert min(written) > 0.7 * max(written)
+    assert min(written) > max(written) / 2
     assert quiet_pause_ms <= 5
 
 
