@@ -27,7 +27,8 @@ _BROKER_TIMEOUT_MS_MIN: Final = 3000
 #: How long one broker gets to describe the quorum before the others are asked.
 _QUORUM_TIMEOUT_MS: Final = 1500
 NO_RESPONSE: Final = (ErrorCode.NETWORK_EXCEPTION, ErrorCode.REQUEST_TIMED_OUT)
-_NO_COPY: Final = "and no replica has a sound copy: see blumfeld topic give-up --help"
+_NO_COPY: Final = "no replica has the records, see blumfeld topic give-up --help"
+_COPYING: Final = "the broker is trying to copy the records from another replica"
 #: Errors that mean a check was impossible, not that the cluster is unhealthy, with the reason to display.
 _UNCHECKED_REASONS: Final = {
     ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "this user may not describe the cluster",
@@ -262,8 +263,8 @@ class Health:
                 message = f"broker {node_id} keeps {count(strays, 'log')} that the metadata does not know"
                 yield f"{message}: see blumfeld salvage --help"
             for damage in (damage for each in dirs for damage in each.damage):
-                state = _NO_COPY if damage.is_lost else "which is looking for a sound copy"
-                yield f"{damage} are damaged on broker {node_id}, {state}"
+                outlook = _NO_COPY if damage.is_lost else _COPYING
+                yield f"{damage} are corrupt or missing on broker {node_id}: {outlook}"
             yield from (f"the disk of broker {node_id} is full" for each in dirs if is_full(each))
             yield from (f"the disk of broker {node_id} fails: {each.error}" for each in dirs if each.error is not None)
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from client.admin.cluster import ClusterDescription, LogDir
+from client.admin.cluster import ClusterDescription, DamagedOffsets, LogDir
 from client.admin.health import Health
 from client.admin.quorum import QuorumDescription, Voter
 from client.network.metadata import Broker, PartitionMetadata, TopicMetadata
@@ -201,3 +201,18 @@ def test_config_warns_of_a_key_that_brokers_do_not_know(fake, run, key, hint):
     result = run("cluster", "config", "--set", f"{key}=2")
     assert (result.exit_code, "warning" in result.stderr) == (0, bool(hint))
     assert hint in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("is_lost", "outlook"),
+    [
+        (False, "the broker is trying to copy the records from another replica"),
+        (True, "no replica has the records, see blumfeld topic give-up --help"),
+    ],
+)
+def test_offsets_that_a_replica_cannot_serve_are_reported(is_lost: bool, outlook: str) -> None:
+    damage = DamagedOffsets(partition=TopicPartition("t", 0), first_offset=3, last_offset=9, is_lost=is_lost)
+    log_dir = LogDir(path="/d", error=None, total_bytes=-1, usable_bytes=-1, replicas={}, damage=(damage,))
+    assert replace(health(), log_dirs={1: [log_dir]}).problems() == [
+        f"offsets 3 to 9 of t/0 are corrupt or missing on broker 1: {outlook}"
+    ]
