@@ -6,13 +6,16 @@ from client.admin.groups import GroupDescription
 from client.admin.share_groups import ShareProgress
 from client.cli.group.view import format_members
 from client.cli.output import table
-from client.reports.groups import SHARE_COUNTS, totals
+from client.reports.groups import SHARE_COUNTS, is_partial, totals
 from client.reports.groups import share_group_json as share_group_json
 from cluster.printable import one_line
 
 
 def format_share_group(group: GroupDescription, progress: Sequence[ShareProgress], *, with_members: bool) -> str:
-    counts = "  ".join(f"{name.replace('_', ' ')} {_number(total)}" for name, total in totals(progress).items())
+    sums = totals(progress)
+    counts = "  ".join(f"{name.replace('_', ' ')} {_number(total)}" for name, total in sums.items())
+    if is_partial(progress) and sums["lag"] is not None:
+        counts += " (partial)"
     parts = [
         one_line(
             f"GROUP {group.group_id}  state {group.state}  type share  "
