@@ -9,7 +9,6 @@ manifest therefore always describes a complete backup.
 """
 
 import asyncio
-import errno
 import fcntl
 import hashlib
 import os
@@ -32,6 +31,7 @@ from client.backup.manifest import (
     render_manifest,
 )
 from cluster.errors import KafkaError
+from cluster.host.disk import sync_descriptor
 from cluster.ids import TopicPartition
 from cluster.records.batch import HEADER_SIZE, LOG_OVERHEAD, BatchHeader, iterate_batches
 from cluster.seams import Buffer
@@ -72,7 +72,7 @@ class BatchWriter:
         """Sync and close the file."""
         with self._file:
             self._file.flush()
-            await asyncio.to_thread(_sync, self._file.fileno())
+            await asyncio.to_thread(sync_descriptor, self._file.fileno())
         return BatchFile(
             name=self._name,
             size_bytes=self.size_bytes,
@@ -165,7 +165,7 @@ class Folder:
         with _create(self.path / _NEW_MANIFEST) as file:
             file.write(render_manifest(manifest))
             file.flush()
-            _sync(file.fileno())
+            sync_descriptor(file.fileno())
         (self.path / _NEW_MANIFEST).replace(self.path / _MANIFEST)
         self._remove_unused(manifest)
 
@@ -263,7 +263,7 @@ def _link_or_copy(source: Path, target: Path) -> None:
         with source.open("rb") as original, _create(target) as copy:
             shutil.copyfileobj(original, copy)
             copy.flush()
-            _sync(copy.fileno())
+            sync_descriptor(copy.fileno())
 
 
 def _make_directory(path: Path) -> None:
@@ -281,21 +281,6 @@ def _create(path: Path) -> BinaryIO:
 def _sync_directory(path: Path) -> None:
     descriptor = os.open(path, os.O_RDONLY)
     try:
-        _sync(descriptor)
+        sync_descriptor(descriptor)
     finally:
         os.close(descriptor)
-
-
-def _sync(descriptor: int) -> None:
-    """Make a file or directory durable. On macOS, fsync leaves the data in the drive's cache."""
-    full_sync: int | None = getattr(fcntl, "F_FULLFSYNC", None)
-    if full_sync is not None:
-        try:
-            fcntl.fcntl(descriptor, full_sync)
-        except OSError as error:
-            # Network file systems may not support it.
-            if error.errno not in (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY):
-                raise
-        else:
-            return
-    os.fsync(descriptor)
