@@ -1,11 +1,13 @@
 """Compares the files in a log's directory with the segments that the log is known to have had."""
 
-from collections.abc import Set
+from collections.abc import Mapping, Set
 from typing import Final, NamedTuple
 
 from broker.log import names
 from broker.log.files import FileCache
+from broker.log.manifest import ListedSegment
 from broker.log.removal import parse_removed_log_file
+from broker.log.scan import LogCorrupt
 from broker.log.segment import Segment
 from broker.log.segments import SegmentList
 from cluster.storage import TEMPORARY_SUFFIX
@@ -17,7 +19,7 @@ class Expected(NamedTuple):
     """What is known about a log from outside its directory."""
 
     #: The segments that exist unless a removal with a number above `removals` says otherwise.
-    base_offsets: Set[int]
+    segments: Mapping[int, ListedSegment]
     removals: int
     start_offset: int
     recovery_point: int
@@ -34,6 +36,8 @@ class Inventory(NamedTuple):
     snapshots: list[int]
     #: The paths of removed files that are still to be unlinked.
     removed: list[str]
+    #: The base offsets of the segments whose index of aborted transactions has lost entries.
+    short_txn_indexes: list[int]
 
 
 def take_inventory(files: FileCache, directory: str, file_names: list[str], expected: Expected) -> Inventory:
@@ -41,23 +45,28 @@ def take_inventory(files: FileCache, directory: str, file_names: list[str], expe
     found: dict[int, set[str]] = {}
     #: For each base offset, the number of its latest removal.
     removals: dict[int, int] = {}
+    last_change = 0
     for name in file_names:
         if name.endswith(TEMPORARY_SUFFIX):
             files.disk.unlink(f"{directory}/{name}")
         elif (parsed := names.parse_segment_file(name)) is not None:
             found.setdefault(parsed[0], set()).add(parsed[1])
         elif (removal := parse_removed_log_file(name)) is not None:
-            removals[removal[0]] = max(removals.get(removal[0], 0), removal[1])
-            files.removals = max(files.removals, removal[1])
+            base_offset, number, is_replaced = removal
+            last_change = max(last_change, number)
+            if not is_replaced:
+                removals[base_offset] = max(removals.get(base_offset, 0), number)
+    files.removals = max(files.removals, last_change)
+    sizes = expected.segments if last_change <= expected.removals else {}
     present = {base for base, suffixes in found.items() if names.LOG_SUFFIX in suffixes}
-    listed = {base for base in expected.base_offsets if removals.get(base, -1) <= expected.removals}
+    listed = {base for base in expected.segments if removals.get(base, -1) <= expected.removals}
     # Indexes without their log file are the only sign of a segment that the manifest does not list.
     known_until = max((*present, expected.recovery_point))
     indexed = {
         base for base, suffixes in found.items() if base < known_until and suffixes.intersection(_INDEX_SUFFIXES)
     }
     base_offsets = sorted(present | listed | (indexed - removals.keys()))
-    segments = SegmentList()
+    segments, short_txn_indexes = SegmentList(), []
     for base_offset, next_offset in zip(base_offsets, (*base_offsets[1:], None), strict=False):
         suffixes = found.get(base_offset, set())
         segment = unopened_segment(files, directory, base_offset, expected, suffixes)
@@ -72,8 +81,32 @@ def take_inventory(files: FileCache, directory: str, file_names: list[str], expe
         else:
             continue
         segments.append(segment)
+        listed_sizes = sizes.get(base_offset)
+        if listed_sizes is not None and not segment.is_missing:
+            if segment.txn_index.size < listed_sizes.txn_index_size:
+                short_txn_indexes.append(base_offset)
+            if next_offset is not None and segment.size < listed_sizes.size:
+                _on_short_file(segments, next_offset, expected)
     removed = [f"{directory}/{name}" for name in file_names if name.endswith(names.DELETED_SUFFIX)]
-    return Inventory(segments, _unlink_leftovers(files, directory, found, segments), removed)
+    return Inventory(segments, _unlink_leftovers(files, directory, found, segments), removed, short_txn_indexes)
+
+
+def _on_short_file(segments: SegmentList, next_offset: int, expected: Expected) -> None:
+    """Record what the last of `segments`, a sealed one, lacks at its end. In a compacted log nothing else shows it."""
+    segment = segments.active
+    try:
+        last_batch = segment.last_batch
+    except LogCorrupt:
+        # The file ends within a batch, which any read finds.
+        return
+    end_offset = segment.base_offset if last_batch is None else last_batch.next_offset
+    if end_offset >= expected.recovery_point:
+        segment.is_torn = True
+    elif last_batch is None:
+        segment.mark_missing(next_offset)
+    elif end_offset < next_offset:
+        segments.append(segment.sibling(end_offset))
+        segments.active.mark_missing(next_offset)
 
 
 def _was_emptied(files: FileCache, segment: Segment, next_offset: int, suffixes: Set[str], expected: Expected) -> bool:
@@ -98,8 +131,8 @@ def _unlink_leftovers(files: FileCache, directory: str, found: dict[int, set[str
 def unopened_segment(
     files: FileCache, directory: str, base_offset: int, expected: Expected, suffixes: Set[str] = frozenset()
 ) -> Segment:
-    """Return a segment without opening its files. `suffixes` lists the files that it has."""
-    return Segment(
+    """Return a segment without opening its files. `suffixes` lists the files that it has. Raises OSError."""
+    segment = Segment(
         files,
         directory,
         base_offset,
@@ -109,3 +142,6 @@ def unopened_segment(
         interval_bytes=expected.index_interval_bytes,
         dense=expected.dense,
     )
+    if segment.txn_index.exists:
+        segment.txn_index.size = files.disk.file_size(segment.txn_index.path)
+    return segment

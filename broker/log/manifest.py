@@ -17,13 +17,20 @@ from cluster.ids import TopicPartition, Uuid
 _VERSION: Final = 1
 
 
+class ListedSegment(NamedTuple):
+    """The least that a segment's files hold, unless a later removal in its log shows that they were changed."""
+
+    base_offset: int
+    #: 0 while the segment is active.
+    size: int
+    txn_index_size: int
+
+
 class ListedLog(NamedTuple):
     topic_id: Uuid
     #: The log end offset when its segments were listed.
     end_offset: int
-    base_offsets: tuple[int, ...]
-    #: The base offsets of the sealed segments that have an index of aborted transactions.
-    with_txn_index: tuple[int, ...]
+    segments: tuple[ListedSegment, ...]
 
 
 class Manifest(NamedTuple):
@@ -46,12 +53,14 @@ def parse_manifest(content: bytes) -> Manifest:
     checksum, _, body = content.partition(b"\n")
     if checksum != b"%08x" % crc32c(body):
         raise ValueError("the checksum does not match")
-    (version, removals), *rows = json.loads(b"[%s]" % body.replace(b"\n", b","))
+    (version, removals), *lines = json.loads(b"[%s]" % body.replace(b"\n", b","))
     if version != _VERSION:
         raise ValueError(f"unknown version {version!r}")
     logs = {
-        TopicPartition(topic, number): ListedLog(Uuid(bytes.fromhex(topic_id)), end, tuple(bases), tuple(indexed))
-        for topic, number, topic_id, end, bases, indexed in rows
+        TopicPartition(topic, number): ListedLog(
+            Uuid(bytes.fromhex(topic_id)), end, tuple(map(ListedSegment._make, rows))
+        )
+        for topic, number, topic_id, end, rows in lines
     }
     return Manifest(removals, logs)
 
@@ -60,8 +69,7 @@ def relist(listed: ListedLog | None, topic_id: Uuid, end_offset: int, segments: 
     """Return the entry of a log that had the entry `listed`. A log that never had a record gets none."""
     if not end_offset and not segments.first.is_missing:
         return None
-    indexed = (each for each in segments if each.txn_index.exists and each is not segments.active)
-    base_offsets = tuple(segment.base_offset for segment in segments)
-    new = ListedLog(topic_id, end_offset, base_offsets, tuple(segment.base_offset for segment in indexed))
-    has_only_grown = listed is not None and listed.end_offset <= end_offset and listed[2:] == new[2:]
+    rows = (ListedSegment(each.base_offset, 0 if each.active else each.size, each.txn_index.size) for each in segments)
+    new = ListedLog(topic_id, end_offset, tuple(rows))
+    has_only_grown = listed is not None and listed.end_offset <= end_offset and listed.segments == new.segments
     return listed if listed is not None and has_only_grown and listed.topic_id == topic_id else new

@@ -13,7 +13,7 @@ from broker.log import names
 from broker.log.files import FileCache
 
 #: Releases before 0.4.0 wrote no number.
-_REMOVED_LOG_FILE: Final = re.compile(r"([0-9]{20})(?:-([0-9]{1,19}))?\.log\.deleted")
+_REMOVED_LOG_FILE: Final = re.compile(r"([0-9]{20})(?:-([0-9]{1,19}))?(-replaced)?\.log\.deleted")
 #: The log file comes first, as the other files are ignored without it.
 ALL_SUFFIXES: Final = (names.LOG_SUFFIX, *names.COMPANION_SUFFIXES)
 
@@ -51,7 +51,14 @@ class Removal:
                     self._disk.open(target, create=True).close()
 
 
-def parse_removed_log_file(name: str) -> tuple[int, int] | None:
-    """Return the base offset and the number of the removal, or None for any other file."""
+def record_replacement(files: FileCache, directory: str, base_offset: int) -> str:
+    """Record that a segment's log file is about to be replaced, as its size may change. Return the path to unlink."""
+    (path,) = Removal(files, directory, base_offset, (names.LOG_SUFFIX,), is_replaced=True).targets
+    files.disk.open(path, create=True).close()
+    return path
+
+
+def parse_removed_log_file(name: str) -> tuple[int, int, bool] | None:
+    """Return the base offset, the number of the removal and `is_replaced`, or None for any other file."""
     match = _REMOVED_LOG_FILE.fullmatch(name)
-    return None if match is None else (int(match[1]), int(match[2] or 0))
+    return None if match is None else (int(match[1]), int(match[2] or 0), bool(match[3]))

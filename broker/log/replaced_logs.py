@@ -14,6 +14,7 @@ from broker.log.damage import StoredLog
 from broker.log.epochs import LeaderEpochs
 from broker.log.files import FileCache
 from broker.log.inventory import Expected
+from broker.log.manifest import ListedSegment
 from broker.log.recovery import open_unloaded
 from cluster.ids import TopicIdPartition, TopicPartition, Uuid
 from cluster.storage import read_optional_file, replace_file
@@ -51,7 +52,8 @@ class ReplacedLogs:
             start, end, dense, base_offsets = json.loads(content or b"")
         except ValueError:
             return None
+        segments = {base_offset: ListedSegment(base_offset, 0, 0) for base_offset in base_offsets}
         # The description has all segments, so no removal matters.
-        expected = Expected(frozenset(base_offsets), self._files.removals, start, end, end, dense, 4096)
+        expected = Expected(segments, self._files.removals, start, end, end, dense, 4096)
         # The replica that asks for a copy checks the leader epochs, and the checkpoint here may be out of date.
         return replace(open_unloaded(self._files, directory, expected, None), epochs=LeaderEpochs())

@@ -77,6 +77,8 @@ class Segment:
         self.damage: list[Damage] = []
         #: Whether the log file is lost. All offsets of the segment are then damage of size 0.
         self.is_missing = False
+        #: Whether the file lacks batches at its end that were never known to be synced, so that the log ends there.
+        self.is_torn = False
         #: The bytes from the start of the file that are known to have been written to the device.
         self.written_back = size
         #: Incremented when the log file is replaced, which moves its batches.

@@ -33,6 +33,8 @@ class TxnIndex:
         self._files = files
         self.path = path
         self.exists = exists
+        #: The size of the entries. For those that are not read yet, whoever has found the file sets it.
+        self.size = 0
         #: The whole entries of the file. None until they are read.
         self._content: bytearray | None = None if exists else bytearray()
 
@@ -59,6 +61,7 @@ class TxnIndex:
             self._files.get(self.path).pwrite((entry,), len(content))
         self.exists = True
         content += entry
+        self.size = len(content)
 
     @property
     def is_available(self) -> bool:
@@ -76,13 +79,14 @@ class TxnIndex:
             size = sum(entry.last_offset < offset for entry in self.entries()) * _ENTRY.size
             self._files.get(self.path).truncate(size)
             del self._load()[size:]
+            self.size = size
 
     def rewrite(self, entries: list[AbortedTxn]) -> None:
         """Durably replace all entries."""
         content = b"".join(_ENTRY.pack(_VERSION, *entry) for entry in entries)
         self._files.discard(self.path)
         replace_file(self._files.disk, self.path, content)
-        self.exists, self._content = True, bytearray(content)
+        self.exists, self.size, self._content = True, len(content), bytearray(content)
 
     def remove(self) -> None:
         """Delete the index and its file."""
@@ -90,5 +94,5 @@ class TxnIndex:
             self._files.discard(self.path)
             with suppress(FileNotFoundError):
                 self._files.disk.unlink(self.path)
-            self.exists = False
+            self.exists, self.size = False, 0
             self._content = bytearray()

@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from broker.log.damage import Checked, StoredLog, check_batches
 from broker.log.log_dir import LogDir
+from broker.log.removal import record_replacement
 from broker.log.segment import Segment
 from broker.log.splice import Splice
 from broker.maintenance.pacing import Pacer
@@ -55,6 +56,9 @@ class SegmentAccess:
                     await flusher.sync(step)
                 if self.current() is None:
                     return False
+            marker = record_replacement(self._logs.files, str(self.name), self.segment.base_offset)
+            if log is not None:
+                log.add_removed_file(marker)
             return self.replace_file(splice.install)
         finally:
             self.segment.is_being_replaced = False
@@ -62,7 +66,9 @@ class SegmentAccess:
 
     def replace_file(self, install: Callable[[], None]) -> bool:
         """See `PartitionLog.replace_segment_file`. This also works for a log that is not loaded."""
-        log = self._logs.logs.get(self.name)
+        log, stored = self._logs.logs.get(self.name), self._logs.stored(self.name)
+        if stored is not None:
+            stored.segments.is_listed = False
         if log is not None:
             return log.replace_segment_file(self.segment, install)
         install()

@@ -17,6 +17,10 @@ _START: Final = 0.5
 PAUSE_MS_MAX: Final = 10_000
 #: The weight of a new measurement of the disk's rate.
 _RATE_WEIGHT: Final = 0.1
+#: How fast the pauses may change in one update, and below what part of the disk's own time they end.
+_RISE: Final = 1.2
+_FALL: Final = 0.95
+_SLOWDOWN_MIN: Final = 0.05
 
 
 class Backpressure:
@@ -27,6 +31,8 @@ class Backpressure:
         self._ms_per_byte_on_disk = BACKLOG_MS / self._backlog_bytes_max
         #: The bytes that are appended but not written to the device yet.
         self.backlog_bytes = 0
+        #: The pause for a byte, as a multiple of the time that the disk needs for it.
+        self._slowdown = 0.0
         #: How long a writer pauses for each byte. 0 while the disk keeps up.
         self.ms_per_byte = 0.0
 
@@ -39,10 +45,15 @@ class Backpressure:
         self._ms_per_byte_on_disk += _RATE_WEIGHT * (max(elapsed_ms, 1) / size - self._ms_per_byte_on_disk)
 
     def on_backlog(self, backlog_bytes: int) -> None:
+        """Call this about ten times a second."""
         self.backlog_bytes = backlog_bytes
-        pressure = min(max((backlog_bytes / self.limit_bytes - _START) / (1 - _START), 0), 2)
+        pressure = min(max((backlog_bytes / self.limit_bytes - _START) / (1 - _START), 0), 1)
         # One writer alone gets the disk's rate at a pressure of 0.3, and a thousand do at 1.
-        self.ms_per_byte = self._ms_per_byte_on_disk * (2 ** (14 * pressure) - 1) / 16
+        wanted = (2 ** (14 * pressure) - 1) / 16
+        # Long pauses take effect late. Following the backlog at once would make all writers stop and start together.
+        self._slowdown = min(max(wanted, self._slowdown * _FALL), (self._slowdown + 1) * _RISE)
+        self._slowdown = self._slowdown if self._slowdown > _SLOWDOWN_MIN else 0
+        self.ms_per_byte = self._ms_per_byte_on_disk * self._slowdown
 
 
 class WriterPace:

@@ -226,7 +226,7 @@ class LostFiles:
         listed = parse_manifest(content).logs.get(name) if content else None
         if folder is None or listed is None or any(each.endswith(names.SWAP_SUFFIX) for each in folder.entries):
             return False
-        bases = [base for base in listed.base_offsets if names.segment_file(base, names.LOG_SUFFIX) in folder.entries]
+        bases = [base for base, _, _ in listed.segments if names.segment_file(base, names.LOG_SUFFIX) in folder.entries]
         if not bases:
             return False
         place = rng.choice(_PLACES)

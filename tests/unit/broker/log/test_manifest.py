@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.log.log_dir import open_log_dir
-from broker.log.manifest import ListedLog, Manifest, parse_manifest, render_manifest
+from broker.log.manifest import ListedLog, ListedSegment, Manifest, parse_manifest, render_manifest
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium, SimDisk
 from tests.sim.loop import Process
@@ -25,7 +25,7 @@ from tests.unit.broker.log.logs import (
     read_values,
 )
 
-MANIFEST = Manifest(7, {PARTITION: ListedLog(TOPIC_ID, 90, (0, 40, 80), (40,))})
+MANIFEST = Manifest(7, {PARTITION: ListedLog(TOPIC_ID, 90, (ListedSegment(0, 500, 34), ListedSegment(40, 0, 0)))})
 
 
 @given(st.integers(0, 200), st.integers(0, 3), st.binary(max_size=3))

@@ -142,7 +142,7 @@ class LogAgainstList(RuleBasedStateMachine):
         bases = [int(path.stem) for path in before]
         listed = [
             0,
-            *(base for log in self.broker.directory.manifest.stored.logs.values() for base in log.base_offsets),
+            *(base for log in self.broker.directory.manifest.stored.logs.values() for base, _, _ in log.segments),
         ]
         for number, base in enumerate(bases):
             path = self.broker.folder / before[number].name

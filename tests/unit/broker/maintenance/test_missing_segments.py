@@ -9,6 +9,7 @@ from broker.log import rebuild
 from broker.log.config import LogConfig
 from broker.maintenance.lost_ranges import DamagedRange
 from cluster.errors import KafkaError
+from cluster.records.batch import iterate_batches
 from cluster.records.record import ControlType
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import cluster_image, partition_image
@@ -27,8 +28,10 @@ def lose(broker, what, bases):
     else:
         place, _, how = what.partition(" ")
         number = {"first": 0, "middle": 2, "last": len(bases) - 1}[place]
-        if how == "emptied":
-            broker.medium.find(f"{NAME}/{bases[number]:020d}.log").change(0, None)
+        if how in ("emptied", "shortened"):
+            inode = broker.medium.find(f"{NAME}/{bases[number]:020d}.log")
+            last_position, _ = list(iterate_batches(bytes(inode.content)))[-1]
+            inode.change(0 if how == "emptied" else last_position, None)
         else:
             broker.remove(*((".log",) if how == "log" else ()), base_offset=bases[number])
         return range(bases[number], (*bases, END)[number + 1])
@@ -87,8 +90,10 @@ def test_whatever_one_replica_loses_is_restored_without_a_restart(what, how, pol
 
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 @pytest.mark.parametrize("how", ["stopped", "killed"])
-@pytest.mark.parametrize("what", ["first emptied", "middle emptied", "last emptied"])
-def test_an_emptied_file_counts_as_missing(what, how, policy):
+@pytest.mark.parametrize(
+    "what", [f"{place} {how}" for place in ("first", "middle", "last") for how in ("emptied", "shortened")]
+)
+def test_what_a_file_has_lost_at_its_end_counts_as_missing(what, how, policy):
     async def scene():
         brokers, expected = three_replicas(policy)
         bases = brokers[0].base_offsets
@@ -308,6 +313,31 @@ def test_records_whose_abort_marker_is_missing_never_count_as_committed(suffixes
         first.kill()
         first.start()
         assert [each.producer_id for each in first.log.aborted_transactions(END, END + 1)] == [7]
+
+    run(scene)
+
+
+@pytest.mark.parametrize("has_summary", [True, False])
+@pytest.mark.parametrize("size", [None, 0, 34])
+@pytest.mark.parametrize("is_sealed", [True, False])
+def test_an_index_of_aborted_transactions_that_lost_entries_is_rebuilt_at_the_start(is_sealed, size, has_summary):
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        broker.log.roll()
+        for producer_id in (7, 8):
+            for batch in (idempotent(producer_id, 0, b"x", transactional=True), marker(producer_id, ControlType.ABORT)):
+                broker.append(stamped(batch, broker.log.log_end_offset, 5))
+        if is_sealed:
+            broker.log.roll()
+        broker.stop()
+        if size is None:
+            broker.remove(".txnindex")
+        else:
+            broker.files(".txnindex")[0].change(size, None)
+        if not has_summary:
+            broker.medium.root.change({".blumfeld-logs": None})
+        broker.start()
+        assert [each.producer_id for each in broker.log.aborted_transactions(0, END + 4)] == [7, 8]
 
     run(scene)
 

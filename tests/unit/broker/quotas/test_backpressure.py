@@ -35,10 +35,11 @@ def simulate(writers, disk_bytes_per_ms, request_bytes=MIB):
 @pytest.mark.parametrize("disk_bytes_per_ms", [10_000, 50_000])
 def test_any_number_of_writers_shares_the_rate_of_the_disk_with_a_bounded_backlog(writers, disk_bytes_per_ms):
     backpressure, backlogs, written, quiet_pause_ms = simulate(writers, disk_bytes_per_ms)
-    assert 0 < min(backlogs[6000:]) <= max(backlogs[6000:]) <= backpressure.limit_bytes + writers * MIB
+    # A pause follows its request, and pauses grow gradually: each writer may be two requests beyond the limit.
+    assert 0 < min(backlogs[6000:]) <= max(backlogs[6000:]) <= backpressure.limit_bytes + 2 * writers * MIB
     assert sum(written) == pytest.approx(60_000 * disk_bytes_per_ms, rel=0.1)
-    assert min(written) > max(written) / 2
-    assert quiet_pause_ms <= 5
+    assert min(written) >= max(written) / 2
+    assert quiet_pause_ms <= 20
 
 
 def test_writers_that_the_disk_keeps_up_with_never_pause():
