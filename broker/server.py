@@ -210,6 +210,14 @@ class BrokerServer:
         no_image = MetadataImage()
         logs.load(lambda partition: self._configs.log_config(no_image, partition.topic))
         log.info("%d logs loaded from %s, %d are damaged", len(logs.logs), self._config.log_dir, len(logs.corrupt))
+        for name, (end_offset, high_watermark) in logs.shortened.items():
+            log.warning(
+                "%s: the log ends at offset %d, but its high watermark was %d. The records in between were not synced, "
+                "and are lost unless the next leader has them",
+                name,
+                end_offset,
+                high_watermark,
+            )
         identity = BrokerIdentity(
             broker_id=self._config.node_id,
             incarnation_id=self._rng.uuid(),

@@ -97,7 +97,7 @@ def _on_short_file(segments: SegmentList, next_offset: int, expected: Expected) 
     try:
         last_batch = segment.last_batch
     except LogCorrupt:
-        # The file ends within a batch, which any read finds.
+        segment.is_torn = True
         return
     end_offset = segment.base_offset if last_batch is None else last_batch.next_offset
     if end_offset >= expected.recovery_point:

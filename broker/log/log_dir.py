@@ -82,6 +82,8 @@ class LogDir:
         self.corrupt: dict[TopicPartition, LogCorrupt] = {}
         #: Their segments.
         self._unloaded: dict[TopicPartition, StoredLog] = {}
+        #: The end offset and the checkpointed high watermark of each log that was loaded without committed records.
+        self.shortened: dict[TopicPartition, tuple[int, int]] = {}
         #: The corrupt logs to load although segments are missing, because no replica has those.
         self._accepts_missing: set[TopicPartition] = set()
         #: Called when a checkpoint cannot be written because the disk is full. It may free space for a second attempt.
@@ -191,6 +193,8 @@ class LogDir:
             self.files.discard_directory(log.directory)
             remove_directory(self.disk, log.directory)
             return
+        if log.log_end_offset < context.high_watermark:
+            self.shortened[partition] = (log.log_end_offset, context.high_watermark)
         self.logs[partition] = log
         log.close_idle_file()
 

@@ -69,7 +69,11 @@ def relist(listed: ListedLog | None, topic_id: Uuid, end_offset: int, segments: 
     """Return the entry of a log that had the entry `listed`. A log that never had a record gets none."""
     if not end_offset and not segments.first.is_missing:
         return None
-    rows = (ListedSegment(each.base_offset, 0 if each.active else each.size, each.txn_index.size) for each in segments)
+    # A torn segment stays listed as longer than its file, so that the next start notices it too.
+    rows = (
+        ListedSegment(each.base_offset, 0 if each.active else each.size + each.is_torn, each.txn_index.size)
+        for each in segments
+    )
     new = ListedLog(topic_id, end_offset, tuple(rows))
     has_only_grown = listed is not None and listed.end_offset <= end_offset and listed.segments == new.segments
     return listed if listed is not None and has_only_grown and listed.topic_id == topic_id else new

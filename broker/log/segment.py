@@ -77,7 +77,7 @@ class Segment:
         self.damage: list[Damage] = []
         #: Whether the log file is lost. All offsets of the segment are then damage of size 0.
         self.is_missing = False
-        #: Whether the file lacks batches at its end that were never known to be synced, so that the log ends there.
+        #: Whether the sealed file is shorter than it was. The log ends there if those batches were not synced yet.
         self.is_torn = False
         #: The bytes from the start of the file that are known to have been written to the device.
         self.written_back = size
@@ -158,7 +158,7 @@ class Segment:
         if self.is_missing:
             self.remove_indexes()
             self.create()
-        self._last_batch = None
+        self._last_batch, self.is_torn = None, False
         file = self.keep_open()
         if file.size() != end:
             self.has_unsynced_truncation = True
@@ -396,7 +396,7 @@ class Segment:
         """Forget what was known about the batches of this sealed segment."""
         assert not self.active
         self.size = self.written_back = size
-        self.damage = []
+        self.damage, self.is_torn = [], False
         self.file_version += 1
         self._last_batch = self._max_timestamp = self.first_timestamp = None
 

@@ -81,6 +81,13 @@ class TxnIndex:
             del self._load()[size:]
             self.size = size
 
+    def forget(self, first_offset: int, next_offset: int) -> None:
+        """Forget the transactions that lie within these offsets. Without its marker, a client never ends an abort."""
+        entries = self.entries()
+        kept = [each for each in entries if each.first_offset < first_offset or each.last_offset >= next_offset]
+        if kept != entries:
+            self.rewrite(kept)
+
     def rewrite(self, entries: list[AbortedTxn]) -> None:
         """Durably replace all entries."""
         content = b"".join(_ENTRY.pack(_VERSION, *entry) for entry in entries)

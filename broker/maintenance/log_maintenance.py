@@ -138,15 +138,16 @@ class LogMaintenance:
                 last_full_ms = self._clock.now_ms()
                 await self._flush([each for each in self._logs.logs.values() if each.unflushed_records])
                 await self._reporting_errors(self._checkpointer.write(self._logs.recovery_points))
-                await self._reporting_errors(self._checkpointer.write(self._logs.log_starts))
 
     async def write_manifest(self) -> None:
+        """Record where the logs start and which segments they have."""
         while True:
             await self._clock.sleep_ms(TICK_MS)
             await self._reporting_errors(self._write_manifest())
 
     async def _write_manifest(self) -> None:
         self._logs.files.check_deferred()
+        await self._checkpointer.write(self._logs.log_starts)
         await self._checkpointer.write_manifest()
 
     async def apply_retention(self) -> None:

@@ -100,6 +100,10 @@ class LogRepair:
         self._repaired_ranges = self._repaired_bytes = 0
         for name in (*logs.logs, *logs.corrupt):
             self._note_missing(name)
+        for name, each in logs.logs.items():
+            for segment in each.segments:
+                if segment.is_torn:
+                    self._suspect(name, segment, None)
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
         """Yield each task with its name."""
@@ -348,6 +352,7 @@ class LogRepair:
                 self._on_no_copy(replica, stored, damage, offset, responses)
                 return
             offset = given_up_until
+        access.segment.txn_index.forget(damage.first_offset, damage.next_offset)
         await self._replace(access, stored, damage, Copy(b"", damage.next_offset))
 
     async def _request_copies(self, replica: Replica, offset: int, damage: Damage) -> dict[int, Copy | None]:

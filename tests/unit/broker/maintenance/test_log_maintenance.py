@@ -221,3 +221,16 @@ def test_all_logs_are_flushed_before_shutdown(tmp_path: Path, monkeypatch: pytes
         assert not {log.directory for log in logs}.intersection(house.disk.synced_folders)
 
     run(scene)
+
+
+def test_a_new_log_start_offset_is_on_disk_within_seconds(tmp_path: Path) -> None:
+    async def scene() -> None:
+        house = House(tmp_path)
+        task = asyncio.ensure_future(house.keeper.write_manifest())
+        house.fill()
+        house.partition.log.increment_log_start_offset(20)
+        await asyncio.sleep(2)
+        assert (tmp_path / "log-start-offset-checkpoint").read_text() == "0\n1\nt 0 20\n"
+        task.cancel()
+
+    run(scene)

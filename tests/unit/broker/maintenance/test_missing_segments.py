@@ -402,3 +402,55 @@ def test_a_power_cut_at_any_moment_of_a_restoration_loses_nothing(what, policy, 
         raise AssertionError("the restoration never ended")
 
     run(scene, limit_s=10_000)
+
+
+def test_a_segment_that_ends_within_a_batch_is_noticed_at_every_start():
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        bases = broker.base_offsets
+        broker.stop()
+        inode = broker.medium.find(f"{NAME}/{bases[1]:020d}.log")
+        inode.change(len(inode.content) - 10, None)
+        for _ in range(2):
+            broker.start()
+            await asyncio.sleep(0.5)
+            assert broker.repair.damaged_ranges() == [DamagedRange(NAME, bases[2] - 2, bases[2], is_lost=True)]
+            broker.stop()
+
+    run(scene)
+
+
+def test_giving_up_an_aborted_transaction_does_not_hide_the_next_one_of_its_producer():
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        broker.log.roll()
+        broker.append(stamped(plain(b"sound"), END, 5))
+        sound_size = broker.log.segments.active.size
+        for batch in (idempotent(7, 0, b"aborted", transactional=True), marker(7, ControlType.ABORT)):
+            broker.append(stamped(batch, broker.log.log_end_offset, 5))
+        broker.log.roll()
+        for batch in (idempotent(7, 1, b"committed", transactional=True), marker(7, ControlType.COMMIT)):
+            broker.append(stamped(batch, broker.log.log_end_offset, 5))
+        broker.stop()
+        broker.medium.find(f"{NAME}/{END:020d}.log").change(sound_size + 10, None)
+        broker.start()
+        await settle([broker])
+        broker.repair.give_up(NAME, END + 1, END + 3)
+        await settle([broker])
+        assert broker.repair.damaged_ranges() == []
+        assert broker.log.aborted_transactions(END, END + 5) == []
+
+    run(scene)
+
+
+def test_a_log_that_is_loaded_without_committed_records_is_named():
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        bases = broker.base_offsets
+        broker.logs.high_watermarks.update(lambda _: {NAME: END})
+        interrupt(broker, "killed before a recovery point")
+        lose(broker, "last emptied", bases)
+        broker.start()
+        assert broker.logs.shortened == {NAME: (bases[-1], END)}
+
+    run(scene)
