@@ -1,14 +1,14 @@
 """Evaluates a cluster's health from what its brokers report."""
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
 from typing import Final
 
 from client.admin.admin import Admin, ConfigResource, ResourceType
-from client.admin.cluster import LogDir
+from client.admin.cluster import DamagedOffsets, LogDir
 from client.admin.quorum import QUORUM_SUBJECT, QuorumDescription, Voter
 from client.admin.quorum import is_outage as is_outage
 from client.errors import ClientError
@@ -52,6 +52,8 @@ class PartitionState(StrEnum):
 
     OK = "ok"
     UNDER_REPLICATED = "under-replicated"
+    #: The leader cannot serve some offsets, and consumers wait there.
+    UNREADABLE = "unreadable offsets"
     UNDER_MIN_ISR = "under min ISR"
     #: An in-sync replica does not respond, and no controller can remove it from the ISR.
     WRITES_STOPPED = "writes stopped"
@@ -59,11 +61,27 @@ class PartitionState(StrEnum):
 
     @property
     def stops_writes(self) -> bool:
-        return self not in (PartitionState.OK, PartitionState.UNDER_REPLICATED)
+        return self not in (PartitionState.OK, PartitionState.UNDER_REPLICATED, PartitionState.UNREADABLE)
 
 
 def is_full(log_dir: LogDir) -> bool:
     return 0 <= log_dir.usable_bytes < FREE_BYTES_MIN
+
+
+def unreadable_offsets(
+    topics: Iterable[TopicMetadata], log_dirs: Mapping[int, list[LogDir] | KafkaError]
+) -> list[DamagedOffsets]:
+    """Return the damage that the leaders of `topics` report. That of a follower stops no consumer."""
+    partitions = {topic.name: topic.partitions for topic in topics}
+    return [
+        damage
+        for node_id, dirs in log_dirs.items()
+        if not isinstance(dirs, KafkaError)
+        for each in dirs
+        for damage in each.damage
+        if (partition := partitions.get(damage.partition.topic, {}).get(damage.partition.partition)) is not None
+        and partition.leader_id == node_id
+    ]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -105,6 +123,10 @@ class Health:
             for topic in self.topics
             for partition in topic.partitions.values()
         )
+
+    @cached_property
+    def _unreadable(self) -> frozenset[TopicPartition]:
+        return frozenset(damage.partition for damage in unreadable_offsets(self.topics, self.log_dirs))
 
     @property
     def partitions(self) -> list[PartitionMetadata]:
@@ -168,9 +190,12 @@ class Health:
             return PartitionState.OFFLINE
         if not dead.isdisjoint(partition.isr):
             return PartitionState.WRITES_STOPPED
-        adding = self.adding.get(TopicPartition(topic, partition.partition), ())
+        key = TopicPartition(topic, partition.partition)
+        adding = self.adding.get(key, ())
         if len(partition.isr) < effective_min_isr(partition, self.min_insync.get(topic, 1), adding):
             return PartitionState.UNDER_MIN_ISR
+        if key in self._unreadable:
+            return PartitionState.UNREADABLE
         return PartitionState.UNDER_REPLICATED if len(partition.isr) < len(partition.replicas) else PartitionState.OK
 
     def verdict(self) -> str:
@@ -240,6 +265,8 @@ class Health:
             yield f"{count(stopped, 'partition')} with an in-sync replica that does not respond: writes have stopped"
         if under_min := states[PartitionState.UNDER_MIN_ISR]:
             yield f"{count(under_min, 'partition')} under min.insync.replicas: acks=all is refused"
+        if unreadable := states[PartitionState.UNREADABLE]:
+            yield f"{count(unreadable, 'partition')} with offsets that the leader cannot serve: consumers wait there"
         if under_replicated := states[PartitionState.UNDER_REPLICATED]:
             yield f"{count(under_replicated, 'partition')} under-replicated"
 

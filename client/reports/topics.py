@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from client.admin.admin import Admin, ConfigEntry, ConfigResource, ConfigSource, ResourceType
+from client.admin.cluster import DamagedOffsets
 from client.admin.health import is_outage, try_describe_quorum
 from client.admin.quorum import QuorumDescription
 from client.network.metadata import Broker, ClusterDescription, TopicMetadata
@@ -32,6 +33,8 @@ class TopicView:
     controllers: Controllers | None = None
     #: The replicas that reassignments are adding, by partition number.
     adding: Mapping[int, tuple[int, ...]] = field(default_factory=dict)
+    #: The offsets that the leaders cannot serve.
+    unreadable: tuple[DamagedOffsets, ...] = ()
     #: False while no controller is active, so that the leaders and ISRs may be dead.
     is_current: bool = True
     #: False if the user may not read the topic's config, so `configs` has only the keys that the user set.

@@ -10,6 +10,7 @@ from client.cli.options import Target
 from client.cli.output import count
 from client.cli.records.deleted_topics import DeletionCheck
 from client.cli.records.record_format import Render
+from client.cli.records.stalled_reads import StallCheck
 from client.cli.terminal import echo
 from client.config import CONSUMER_KEYS, consumer_config
 from client.consumer.consumer import Consumer
@@ -81,11 +82,14 @@ async def consume(target: Target, wanted: ConsumeOptions, render: Render, *, qui
         if not wanted.exit_at_end and sys.stdout.isatty() and not quiet:
             echo(f"reading {wanted.topic_list}; end with Ctrl-C", err=True)
         deletion_check = DeletionCheck(cluster, wanted.topics)
+        stall_check = StallCheck(cluster, consumer, ends)
         try:
             while not await _is_done(consumer, printed, wanted, ends):
                 remaining = None if wanted.limit is None else wanted.limit - printed
-                printed += await _poll_and_print(consumer, remaining, wanted, ends, render)
+                polled = await _poll_and_print(consumer, remaining, wanted, ends, render)
+                printed += polled
                 deletion_check.check()
+                await stall_check.check(has_records=polled > 0)
         except asyncio.CancelledError:
             if not quiet:
                 echo(f"interrupted: {count(printed, 'record')} of {wanted.topic_list}", err=True)

@@ -23,6 +23,7 @@ from client.admin.health import (
     is_full,
     is_outage,
     try_describe_quorum,
+    unreadable_offsets,
     use_current_broker,
 )
 from client.admin.topic_defaults import with_safe_min_isr
@@ -93,23 +94,27 @@ async def list_topics(target: Target, internal: bool, style: str) -> None:
         if is_outage(await use_current_broker(admin, OPTIONAL_TIMEOUT_MS)):
             echo(_NO_CONTROLLER, err=True)
         topics = await admin.list_topics(internal=internal)
-        full, unresponsive = await _broker_problems(admin) if topics and style == "table" else ([], [])
+        log_dirs = await _log_dirs(admin) if topics and style == "table" else {}
     if style == "json":
         echo(topic_view.list_json(topics))
     elif style == "kafka":
         for topic in topics:
             echo(topic.name)
     elif topics:
-        echo(topic_view.format_list(topics, full, unresponsive))
+        echo(topic_view.format_list(topics, *_broker_problems(log_dirs), unreadable_offsets(topics, log_dirs)))
     else:
         echo("no topics yet -> create one: blumfeld topic create orders", err=True)
 
 
-async def _broker_problems(admin: Admin) -> tuple[list[int], list[int]]:
-    """Return the ids of the brokers in service that have a full disk, and of those that do not respond."""
-    full, unresponsive = [], []
+async def _log_dirs(admin: Admin) -> dict[int, list[LogDir] | KafkaError]:
     in_service = [broker.node_id for broker in (await admin.describe_cluster()).brokers]
-    for node_id, dirs in (await admin.describe_log_dirs(in_service, timeout_ms=OPTIONAL_TIMEOUT_MS)).items():
+    return await admin.describe_log_dirs(in_service, timeout_ms=OPTIONAL_TIMEOUT_MS)
+
+
+def _broker_problems(log_dirs: Mapping[int, list[LogDir] | KafkaError]) -> tuple[list[int], list[int]]:
+    """Return the ids of the brokers that have a full disk, and of those that do not respond."""
+    full, unresponsive = [], []
+    for node_id, dirs in log_dirs.items():
         if not isinstance(dirs, KafkaError):
             if any(map(is_full, dirs)):
                 full.append(node_id)
@@ -120,7 +125,7 @@ async def _broker_problems(admin: Admin) -> tuple[list[int], list[int]]:
 
 async def full_disks(admin: Admin) -> list[int]:
     """Return the ids of the brokers that report a full disk. Kept for programs written against earlier releases."""
-    return (await _broker_problems(admin))[0]
+    return _broker_problems(await _log_dirs(admin))[0]
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
@@ -152,7 +157,7 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
                 [broker.node_id for broker in cluster.brokers], timeout_ms=OPTIONAL_TIMEOUT_MS
             )
             adding = {} if is_outage(quorum) else await adding_replicas(admin, topics, OPTIONAL_TIMEOUT_MS)
-            views = [_with_moves(_with_sizes(view, log_dirs), adding) for view in views]
+            views = [_with_moves(_with_logs(view, log_dirs), adding) for view in views]
     if is_outage(quorum):
         echo(_NO_CONTROLLER, err=True)
     if style == "json":
@@ -342,8 +347,8 @@ async def _with_offsets(admin: Admin, views: Sequence[TopicView], timeout_ms: in
     return [replace(view, starts=starts[view.topic.name], ends=ends[view.topic.name]) for view in views]
 
 
-def _with_sizes(view: TopicView, log_dirs: Mapping[int, list[LogDir] | KafkaError]) -> TopicView:
-    """Add the sizes of the leaders' logs and the least free space, as far as the brokers reported them."""
+def _with_logs(view: TopicView, log_dirs: Mapping[int, list[LogDir] | KafkaError]) -> TopicView:
+    """Add the sizes and the damage of the leaders' logs, and the least free space, as far as they are known."""
     sizes: dict[int, int] = {}
     free: set[tuple[int, int]] = set()
     for partition in view.topic.partitions.values():
@@ -355,7 +360,8 @@ def _with_sizes(view: TopicView, log_dirs: Mapping[int, list[LogDir] | KafkaErro
                     free.add((log_dir.usable_bytes, node_id))
                 if replica is not None and node_id == partition.leader_id and not replica.is_future:
                     sizes[partition.partition] = replica.size_bytes
-    return replace(view, sizes=sizes, least_free=min(free, default=None))
+    unreadable = tuple(unreadable_offsets([view.topic], log_dirs))
+    return replace(view, sizes=sizes, least_free=min(free, default=None), unreadable=unreadable)
 
 
 def _with_moves(view: TopicView, adding: Mapping[TopicPartition, tuple[int, ...]]) -> TopicView:

@@ -3,10 +3,12 @@
 The `kafka` format matches the output of Apache Kafka's kafka-topics tool, for scripts that parse it.
 """
 
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
 from client.admin.admin import ConfigSource
+from client.admin.cluster import DamagedOffsets
 from client.admin.health import effective_min_isr
 from client.cli.output import as_json, format_size, join_ids, table
 from client.network.metadata import PartitionMetadata, TopicMetadata
@@ -50,11 +52,16 @@ def format_description(view: TopicView, *, wide: bool) -> str:
 
 
 def format_list(
-    topics: Sequence[TopicMetadata], full_disks: Collection[int] = (), unresponsive: Collection[int] = ()
+    topics: Sequence[TopicMetadata],
+    full_disks: Collection[int] = (),
+    unresponsive: Collection[int] = (),
+    unreadable: Collection[DamagedOffsets] = (),
 ) -> str:
     """Format the topic list. `full_disks` and `unresponsive` are the ids of brokers with these problems."""
     broker_problems = dict.fromkeys(full_disks, "disk full on") | dict.fromkeys(unresponsive, "no answer from")
-    return table(("TOPIC", "PARTITIONS", "RF", "STATE"), [_list_row(topic, broker_problems) for topic in topics])
+    damaged = Counter(partition.topic for partition in {damage.partition for damage in unreadable})
+    rows = [_list_row(topic, broker_problems, damaged[topic.name]) for topic in topics]
+    return table(("TOPIC", "PARTITIONS", "RF", "STATE"), rows)
 
 
 def format_move(copies: int, replicas: Sequence[int] | None) -> str:
@@ -136,7 +143,15 @@ def format_kafka_description(view: TopicView) -> str:
 def _state(view: TopicView, partition: PartitionMetadata) -> str:
     if not view.is_current and partition.leader_id >= 0:
         return "unknown: no active controller"
-    return format_state(partition, view.durability.min_insync_replicas, view.adding.get(partition.partition, ()))
+    state = format_state(partition, view.durability.min_insync_replicas, view.adding.get(partition.partition, ()))
+    ranges = ", ".join(
+        f"{each.first_offset} to {each.last_offset}"
+        for each in view.unreadable
+        if each.partition.partition == partition.partition
+    )
+    if not ranges:
+        return state
+    return f"{'' if state == 'ok' else f'{state}; '}offsets {ranges} cannot be read: see blumfeld cluster status"
 
 
 def format_state(partition: PartitionMetadata, min_insync_replicas: int, adding: Collection[int] = ()) -> str:
@@ -236,12 +251,13 @@ def _leaderless(topic: TopicMetadata) -> int:
     return sum(partition.leader_id < 0 for partition in topic.partitions.values())
 
 
-def _list_row(topic: TopicMetadata, broker_problems: Mapping[int, str]) -> tuple[str, str, str, str]:
-    problems = [
-        f"{number} {label}"
-        for number, label in ((_leaderless(topic), "without a leader"), (_under_replicated(topic), "under-replicated"))
-        if number
-    ]
+def _list_row(topic: TopicMetadata, broker_problems: Mapping[int, str], unreadable: int) -> tuple[str, str, str, str]:
+    counts = {
+        "without a leader": _leaderless(topic),
+        "with unreadable offsets": unreadable,
+        "under-replicated": _under_replicated(topic),
+    }
+    problems = [f"{number} {label}" for label, number in counts.items() if number]
     replicas = {replica for partition in topic.partitions.values() for replica in partition.replicas}
     affected: dict[str, list[str]] = {}
     for node_id in sorted(replicas & broker_problems.keys()):

@@ -19,6 +19,7 @@ from cluster.printable import one_line
 _STATE_STYLES: Final = {
     PartitionState.OK: "green",
     PartitionState.UNDER_REPLICATED: "yellow",
+    PartitionState.UNREADABLE: "red",
     PartitionState.UNDER_MIN_ISR: "red",
     PartitionState.WRITES_STOPPED: "red",
     PartitionState.OFFLINE: "bold red",

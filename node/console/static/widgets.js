@@ -17,7 +17,16 @@ const TONES = {
     "NotReady",
     "unhealthy",
   ],
-  bad: ["unreachable", "offline", "under min ISR", "writes stopped", "down", "stopped", "disconnected"],
+  bad: [
+    "unreachable",
+    "offline",
+    "unreadable offsets",
+    "under min ISR",
+    "writes stopped",
+    "down",
+    "stopped",
+    "disconnected",
+  ],
 };
 
 export const toneOf = (state) => Object.keys(TONES).find((tone) => TONES[tone].includes(state)) ?? "plain";

@@ -213,6 +213,6 @@ def test_config_warns_of_a_key_that_brokers_do_not_know(fake, run, key, hint):
 def test_offsets_that_a_replica_cannot_serve_are_reported(is_lost: bool, outlook: str) -> None:
     damage = DamagedOffsets(partition=TopicPartition("t", 0), first_offset=3, last_offset=9, is_lost=is_lost)
     log_dir = LogDir(path="/d", error=None, total_bytes=-1, usable_bytes=-1, replicas={}, damage=(damage,))
-    assert replace(health(), log_dirs={1: [log_dir]}).problems() == [
-        f"offsets 3 to 9 of t/0 are corrupt or missing on broker 1: {outlook}"
+    assert replace(health(), log_dirs={2: [log_dir]}).problems() == [
+        f"offsets 3 to 9 of t/0 are corrupt or missing on broker 2: {outlook}"
     ]
