@@ -299,6 +299,8 @@ class Health:
 async def check_health(admin: Admin, timeout_ms: int) -> Health:
     """Collect the cluster's health. Raises KafkaError if no broker is reachable."""
     await admin.open(timeout_ms)
+    # While only one broker is connected, its response about the quorum tells whether the cached metadata is current.
+    await use_current_broker(admin, min(timeout_ms, _QUORUM_TIMEOUT_MS))
     # Make the calls that may wait for a failover first, so that the later calls see the state after it.
     in_service = [broker.node_id for broker in (await admin.describe_cluster(timeout_ms=timeout_ms)).brokers]
     log_dirs = await admin.describe_log_dirs(in_service, timeout_ms=max(timeout_ms // 3, _BROKER_TIMEOUT_MS_MIN))

@@ -14,9 +14,10 @@ from cluster.ids import ZERO_UUID, Endpoint, TopicPartition
 from cluster.wire.messages.cluster_admin import DESCRIBE_CLUSTER, UNREGISTER_BROKER
 from cluster.wire.messages.configs import INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsResponse
 from cluster.wire.messages.log_dirs import DESCRIBE_LOG_DIRS, DescribeLogDirsResponse
+from cluster.wire.messages.metadata import METADATA
 from cluster.wire.messages.quorum import DESCRIBE_QUORUM, DescribeQuorumResponse
 from tests.unit.client.cli.conftest import Run
-from tests.unit.client.fake_cluster import FakeCluster
+from tests.unit.client.fake_cluster import FakeCluster, answer_describe_quorum, answer_metadata
 
 
 def health(
@@ -113,7 +114,7 @@ def test_a_leader_without_its_majority_is_the_first_problem(fake: FakeCluster, r
 
 def test_a_cluster_without_an_active_controller_is_unhealthy(fake: FakeCluster, run: Run) -> None:
     refusal = DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT, error_message="only 8 is there")
-    fake.script(DESCRIBE_QUORUM, *[lambda *_: refusal] * 4)
+    fake.script(DESCRIBE_QUORUM, *[lambda *_: refusal] * 8)
     code, reported = status(run)
     assert (code, reported["controller"]) == (10, -1)
     assert "no active controller" in reported["problems"][0]
@@ -122,7 +123,7 @@ def test_a_cluster_without_an_active_controller_is_unhealthy(fake: FakeCluster, 
 
 def test_unauthorized_checks_are_listed_as_skipped_not_as_problems(fake: FakeCluster, run: Run) -> None:
     denied = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
-    fake.script(DESCRIBE_QUORUM, lambda *_: DescribeQuorumResponse(error_code=denied))
+    fake.script(DESCRIBE_QUORUM, *[lambda *_: DescribeQuorumResponse(error_code=denied)] * 2)
     fake.script(DESCRIBE_LOG_DIRS, *[lambda *_: DescribeLogDirsResponse(error_code=denied)] * 3)
     result = run("cluster", "status")
     assert (result.exit_code, "(controller)" in result.stdout) == (0, False)
@@ -216,3 +217,26 @@ def test_offsets_that_a_replica_cannot_serve_are_reported(is_lost: bool, outlook
     assert replace(health(), log_dirs={2: [log_dir]}).problems() == [
         f"offsets 3 to 9 of t/0 are corrupt or missing on broker 2: {outlook}"
     ]
+
+
+def test_nothing_is_taken_from_a_bootstrap_server_that_is_cut_off(fake: FakeCluster, run: Run) -> None:
+    fake.add_topic("orders", 1, leader=1).logs[0].leader = -1
+    cut_off = fake.brokers[1]
+
+    def metadata(broker, request):
+        response = answer_metadata(broker, request)
+        for topic in response.topics if broker is cut_off else ():
+            topic.partitions[0].leader_id = 1
+        return response
+
+    def quorum(broker, request):
+        timed_out = DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT)
+        return timed_out if broker is cut_off else answer_describe_quorum(broker, request)
+
+    fake.script(METADATA, *[metadata] * 50)
+    fake.script(DESCRIBE_QUORUM, *[quorum] * 50)
+    result = run("cluster", "status", "-b", str(cut_off.endpoint))
+    assert "1 partition without a leader" in result.stdout
+    # Later, the client has connections to all brokers, and cannot tell which of them has described the quorum.
+    asked = [type(each).api for _, each in fake.requests]
+    assert asked.index(DESCRIBE_QUORUM) < asked.index(DESCRIBE_LOG_DIRS)
