@@ -3,6 +3,7 @@
 The topic's settings do not apply: the batches were accepted once, and compaction may have changed them since.
 """
 
+from contextlib import suppress
 from itertools import islice
 from typing import Final
 
@@ -55,8 +56,10 @@ def _check_records(batches: bytearray, header: BatchHeader, position: int) -> No
         parse_end_txn_marker(decode_records(batches, header, position))
     payload = records_payload(batches, header, position)
     if header.record_count == header.last_offset_delta + 1:
-        survey_records(payload, header.record_count)
-        return
+        # This check is fast, but refuses overlong varints, which earlier releases have stored.
+        with suppress(KafkaError):
+            survey_records(payload, header.record_count)
+            return
     previous = -1
     for shape in iterate_shapes(payload, header.record_count):
         if not previous < shape.offset_delta <= header.last_offset_delta:
