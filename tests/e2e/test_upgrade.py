@@ -1,4 +1,4 @@
-"""A cluster of the last release is upgraded node by node under load, with its configuration unchanged."""
+"""A cluster of an earlier release is upgraded node by node under load, with its configuration unchanged."""
 
 import subprocess
 import tarfile
@@ -12,7 +12,10 @@ from node.local.cluster import secure
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.secured import lay_out
 
-LAST_RELEASE = "a4c0d31"
+LAST_RELEASE = "e3d6442"
+#: The last release in which the voters cannot change.
+STATIC_VOTERS_RELEASE = "a4c0d31"
+OLD_CODE_MARK = "an earlier release runs"
 PACKAGES = ("blumfeld", "broker", "client", "cluster", "controller", "node")
 #: The inter-broker listener requires SASL, but the brokers have no credentials for it.
 NO_BROKER_CREDENTIALS = {
@@ -22,30 +25,35 @@ NO_BROKER_CREDENTIALS = {
 }
 
 
-@pytest.fixture(scope="module")
-def last_release(tmp_path_factory):
-    """A directory with the source code of the last release."""
-    archive = subprocess.run(
-        ["git", "archive", LAST_RELEASE, *PACKAGES], cwd=Path(__file__).parents[2], capture_output=True
-    )
+def extract(release, directory):
+    """Write the source code of `release` into `directory`. Its brokers log OLD_CODE_MARK."""
+    archive = subprocess.run(["git", "archive", release, *PACKAGES], cwd=Path(__file__).parents[2], capture_output=True)
     if archive.returncode:
-        pytest.skip(f"this checkout does not have commit {LAST_RELEASE}")
-    directory = tmp_path_factory.mktemp("last-release")
+        pytest.skip(f"this checkout does not have commit {release}")
     with tarfile.open(fileobj=BytesIO(archive.stdout)) as sources:
         sources.extractall(directory, filter="data")
+    with (directory / "broker" / "server.py").open("a") as source:
+        source.write(f"print({OLD_CODE_MARK!r}, flush=True)\n")
     return directory
 
 
-@pytest.mark.parametrize("has_certificates", [False, True], ids=["logins-for-clients-only", "certificates"])
-def test_old_and_new_nodes_replicate_and_nothing_is_lost(last_release, tmp_path, monkeypatch, has_certificates):
+@pytest.mark.parametrize(
+    ("release", "has_certificates"),
+    [(LAST_RELEASE, False), (LAST_RELEASE, True), (STATIC_VOTERS_RELEASE, False)],
+    ids=["logins-for-clients-only", "certificates", "static-voters"],
+)
+def test_old_and_new_nodes_replicate_and_nothing_is_lost(
+    tmp_path_factory, tmp_path, monkeypatch, release, has_certificates
+):
+    sources = extract(release, tmp_path_factory.mktemp("release"))
     cluster = lay_out(tmp_path, {"PLAINTEXT": "PLAINTEXT", "USERS": "SASL_PLAINTEXT"}, NO_BROKER_CREDENTIALS)
     if has_certificates:
         secure(cluster.local)
     try:
         with monkeypatch.context() as patched:
-            patched.setenv("PYTHONPATH", str(last_release))
+            patched.setenv("PYTHONPATH", str(sources))
             cluster.start(1, 2, 3)
-        assert "other nodes reach this broker" not in cluster.logs(), "the last release runs"
+        assert cluster.logs().count(OLD_CODE_MARK) == 3
         cluster.create_topic("orders", partitions=3)
         cluster.create_topic("copies", partitions=3)
         with Load(cluster.bootstrap, "orders", 3) as load:
@@ -63,11 +71,12 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(last_release, tmp_path,
                 before = len(load.times)
                 wait_for(lambda before=before: len(load.times) > before + 30 or None, "writes to every partition")
                 enabled = blumfeld("feature", "update", "kraft.version", "1", "--dir", str(tmp_path), check=False)
-                assert (enabled.returncode == 0) == (node_id == 3), "voters can change once all nodes are upgraded"
+                all_can_change_voters = node_id == 3 or release != STATIC_VOTERS_RELEASE
+                assert (enabled.returncode == 0) == all_can_change_voters, enabled.stderr
             assert "2 voters" in blumfeld("quorum", "remove", "1", "--dir", str(tmp_path)).stdout
             assert "3 voters" in blumfeld("quorum", "add", "1", "--dir", str(tmp_path)).stdout
         load.check()
-        assert cluster.logs().count("other nodes reach this broker") == 3
+        assert cluster.logs().count(OLD_CODE_MARK) == 3, "the restarted nodes run this checkout"
         assert "Traceback" not in cluster.logs()
     finally:
         blumfeld("down", "--dir", str(tmp_path))
