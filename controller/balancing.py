@@ -4,6 +4,7 @@ Source: KIP-460 and Kafka's leader balancer.
 """
 
 from collections import Counter
+from collections.abc import Collection
 
 from cluster.ids import TopicPartition
 from cluster.metadata.image import MetadataImage
@@ -12,11 +13,13 @@ from cluster.metadata.image import MetadataImage
 MOVES_MAX = 1000
 
 
-def partitions_to_move(image: MetadataImage, imbalance_percentage: int) -> tuple[TopicPartition, ...]:
+def partitions_to_move(
+    image: MetadataImage, imbalance_percentage: int, held_back: Collection[int] = ()
+) -> tuple[TopicPartition, ...]:
     """Return the partitions whose preferred replica is eligible to lead but is not the leader.
 
     A broker's imbalance is the number of such partitions, as a percentage of all partitions that prefer this broker.
-    Brokers whose imbalance is at most `imbalance_percentage` are skipped.
+    Brokers whose imbalance is at most `imbalance_percentage` are skipped, and so are those in `held_back`.
     """
     preferred: Counter[int] = Counter()
     movable: dict[int, list[TopicPartition]] = {}
@@ -28,6 +31,6 @@ def partitions_to_move(image: MetadataImage, imbalance_percentage: int) -> tuple
             movable.setdefault(leader, []).append(TopicPartition(topic.name, number))
     chosen: list[TopicPartition] = []
     for leader, partitions in sorted(movable.items()):
-        if len(partitions) * 100 > imbalance_percentage * preferred[leader]:
+        if leader not in held_back and len(partitions) * 100 > imbalance_percentage * preferred[leader]:
             chosen += partitions
     return tuple(chosen[:MOVES_MAX])

@@ -2,6 +2,9 @@
 
 An unfenced broker rejoins its ISRs within seconds. A series of quick passes returns its leaderships as it does, so that
 it is not idle until the next periodic pass. `controller/balancing.py` selects the partitions.
+
+A broker that fails repeatedly gets its leaderships back later each time, because every failure interrupts them. Only
+the active controller remembers the failures.
 """
 
 import logging
@@ -28,6 +31,11 @@ class RebalanceSettings:
     #: The number and interval of the quick passes after a broker is unfenced. 0 disables them.
     quick_passes: int = 15
     quick_interval_ms: int = 2000
+    #: How long a broker must stay unfenced after its second failure. Each further one doubles this, up to the limit.
+    backoff_ms: int = 15_000
+    backoff_max_ms: int = 300_000
+    #: A broker's failures are forgotten after this time without one.
+    forget_after_ms: int = 600_000
 
 
 class Rebalancer:
@@ -40,6 +48,10 @@ class Rebalancer:
         self._image: MetadataImage | None = None
         self._next_check_ms = 0
         self._quick_passes_left = 0
+        #: For each broker that failed: the time of its last failure, and its backoff, which is 0 after the first one.
+        self._failures: dict[int, tuple[int, int]] = {}
+        #: The time before which a broker gets no leaderships back.
+        self._held_until_ms: dict[int, int] = {}
 
     def activate(self, image: MetadataImage) -> None:
         self._image = image
@@ -59,7 +71,32 @@ class Rebalancer:
             return
         for broker_id, broker in image.brokers.items():
             previous = before.get(broker_id)
-            if broker.active and not (previous is not None and previous.active):
+            was_active = previous is not None and previous.active
+            if broker.active and not was_active:
+                self._on_returned(broker_id)
+            elif was_active and broker.fenced:
+                # A controlled shutdown makes a broker inactive before it is fenced, and so does not count.
+                self._on_failed(broker_id)
+
+    def _on_failed(self, broker_id: int) -> None:
+        settings, now_ms, backoff_ms = self._settings, self._clock.now_ms(), 0
+        last = self._failures.get(broker_id)
+        if last is not None and now_ms - last[0] < settings.forget_after_ms:
+            backoff_ms = min(2 * last[1] or settings.backoff_ms, settings.backoff_max_ms)
+        self._failures[broker_id] = now_ms, backoff_ms
+
+    def _on_returned(self, broker_id: int) -> None:
+        now_ms = self._clock.now_ms()
+        self._quick_passes_left = self._settings.quick_passes
+        failed_ms, backoff_ms = self._failures.get(broker_id, (0, 0))
+        if backoff_ms and now_ms - failed_ms < self._settings.forget_after_ms:
+            log.info("broker %d failed repeatedly, so its leaderships return in %d s", broker_id, backoff_ms // 1000)
+            self._held_until_ms[broker_id] = now_ms + backoff_ms
+
+    def _end_backoffs(self) -> None:
+        for broker_id, until_ms in list(self._held_until_ms.items()):
+            if until_ms <= self._clock.now_ms():
+                del self._held_until_ms[broker_id]
                 self._quick_passes_left = self._settings.quick_passes
 
     async def run(self) -> None:
@@ -69,6 +106,7 @@ class Rebalancer:
             image = self._image
             if image is None:
                 continue
+            self._end_backoffs()
             if self._clock.now_ms() >= self._next_check_ms:
                 self._next_check_ms = self._clock.now_ms() + self._settings.check_interval_ms
                 await self._run_pass(image, self._settings.imbalance_percentage, "periodic leader balance check")
@@ -77,7 +115,7 @@ class Rebalancer:
                 await self._run_pass(image, 0, "a broker rejoined the cluster")
 
     async def _run_pass(self, image: MetadataImage, percentage: int, trigger: str) -> None:
-        partitions = partitions_to_move(image, percentage)
+        partitions = partitions_to_move(image, percentage, self._held_until_ms)
         if not partitions:
             return
         log.info("moving %d partitions to their preferred leaders: %s", len(partitions), trigger)

@@ -1,6 +1,9 @@
 """Leadership returns to preferred replicas."""
 
 import asyncio
+from dataclasses import replace
+
+import pytest
 
 from cluster.ids import TopicPartition
 from cluster.metadata.commands import AlterPartitions
@@ -110,6 +113,30 @@ def test_without_quick_passes_the_periodic_check_moves_leaders() -> None:
         await asyncio.sleep(55)
         assert _leader(machine) == 2
         await asyncio.sleep(10)
+        assert _leader(machine) == 1
+        running.cancel()
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(
+    ("failures", "pause_s", "is_controlled", "wait_s"),
+    [(1, 0, False, 0), (2, 0, False, 15), (4, 0, False, 60), (20, 0, False, 300), (3, 61, False, 0), (3, 0, True, 0)],
+)
+def test_leaders_return_later_to_a_broker_that_fails_repeatedly(failures, pause_s, is_controlled, wait_s) -> None:
+    async def scenario() -> None:
+        machine, rebalancer = _rig(RebalanceSettings(check_interval_ms=10_000, forget_after_ms=60_000))
+        image = machine.image
+        rebalancer.activate(image)
+        steps = [{"in_controlled_shutdown": True}] * is_controlled + [{"fenced": True}, {}]
+        for _ in range(failures):
+            await asyncio.sleep(pause_s)
+            for change in steps:
+                rebalancer.on_image(replace(image, brokers={**image.brokers, 1: replace(image.brokers[1], **change)}))
+        running = asyncio.ensure_future(rebalancer.run())
+        await asyncio.sleep(max(0, wait_s - 1))
+        assert _leader(machine) == 2
+        await asyncio.sleep(4)
         assert _leader(machine) == 1
         running.cancel()
 
