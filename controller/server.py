@@ -74,7 +74,7 @@ class ControllerServer:
                 rng,
                 spawner,
                 machine,
-                RaftSettings(initial=is_new),
+                raft_settings(config, is_new=is_new),
                 config.controller_address,
             )
         else:
@@ -177,6 +177,11 @@ def stamp_defaults(config: NodeConfig) -> StampDefaults:
         unclean_leader_election_enable=properties.boolean("unclean.leader.election.enable"),
         balance_enable=properties.boolean("blumfeld.balance.enable"),
     )
+
+
+def raft_settings(config: NodeConfig, *, is_new: bool) -> RaftSettings:
+    # A broker on the same hung disk needs an active controller to hand over its leaderships, so give way earlier.
+    return RaftSettings(initial=is_new, disk_timeout_ms=config.properties.integer("blumfeld.disk.timeout.ms") // 2)
 
 
 def liveness_settings(config: NodeConfig) -> LivenessSettings:

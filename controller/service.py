@@ -57,7 +57,8 @@ log = logging.getLogger(__name__)
 
 WAIT_APPLIED_MS_MAX = 1000
 PROPOSAL_TIMEOUT_MS_MAX = 60_000
-BARRIER_TIMEOUT_MS = 2000
+#: Long enough for a commit on slow disks. Losing the leadership ends the wait.
+BARRIER_TIMEOUT_MS = 30_000
 #: Backoff after a failed attempt to become active.
 RETRY_MS = 50
 

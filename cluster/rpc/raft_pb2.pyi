@@ -44,7 +44,7 @@ class VoterAddress(_message.Message):
     def __init__(self, id: _Optional[int] = ..., host: _Optional[str] = ..., port: _Optional[int] = ...) -> None: ...
 
 class Message(_message.Message):
-    __slots__ = ("pre_vote", "pre_vote_response", "request_vote", "response_vote", "append_entries", "snapshot_chunk", "next_node_idx", "timeout_now")
+    __slots__ = ("pre_vote", "pre_vote_response", "request_vote", "response_vote", "append_entries", "snapshot_chunk", "next_node_idx", "timeout_now", "waiting_for_disk")
     PRE_VOTE_FIELD_NUMBER: _ClassVar[int]
     PRE_VOTE_RESPONSE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_VOTE_FIELD_NUMBER: _ClassVar[int]
@@ -53,6 +53,7 @@ class Message(_message.Message):
     SNAPSHOT_CHUNK_FIELD_NUMBER: _ClassVar[int]
     NEXT_NODE_IDX_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_NOW_FIELD_NUMBER: _ClassVar[int]
+    WAITING_FOR_DISK_FIELD_NUMBER: _ClassVar[int]
     pre_vote: PreVote
     pre_vote_response: PreVoteResponse
     request_vote: RequestVote
@@ -61,7 +62,8 @@ class Message(_message.Message):
     snapshot_chunk: SnapshotChunk
     next_node_idx: NextNodeIdx
     timeout_now: TimeoutNow
-    def __init__(self, pre_vote: _Optional[_Union[PreVote, _Mapping]] = ..., pre_vote_response: _Optional[_Union[PreVoteResponse, _Mapping]] = ..., request_vote: _Optional[_Union[RequestVote, _Mapping]] = ..., response_vote: _Optional[_Union[ResponseVote, _Mapping]] = ..., append_entries: _Optional[_Union[AppendEntries, _Mapping]] = ..., snapshot_chunk: _Optional[_Union[SnapshotChunk, _Mapping]] = ..., next_node_idx: _Optional[_Union[NextNodeIdx, _Mapping]] = ..., timeout_now: _Optional[_Union[TimeoutNow, _Mapping]] = ...) -> None: ...
+    waiting_for_disk: WaitingForDisk
+    def __init__(self, pre_vote: _Optional[_Union[PreVote, _Mapping]] = ..., pre_vote_response: _Optional[_Union[PreVoteResponse, _Mapping]] = ..., request_vote: _Optional[_Union[RequestVote, _Mapping]] = ..., response_vote: _Optional[_Union[ResponseVote, _Mapping]] = ..., append_entries: _Optional[_Union[AppendEntries, _Mapping]] = ..., snapshot_chunk: _Optional[_Union[SnapshotChunk, _Mapping]] = ..., next_node_idx: _Optional[_Union[NextNodeIdx, _Mapping]] = ..., timeout_now: _Optional[_Union[TimeoutNow, _Mapping]] = ..., waiting_for_disk: _Optional[_Union[WaitingForDisk, _Mapping]] = ...) -> None: ...
 
 class PreVote(_message.Message):
     __slots__ = ("term", "last_log_index", "last_log_term")
@@ -162,3 +164,7 @@ class TimeoutNow(_message.Message):
     TERM_FIELD_NUMBER: _ClassVar[int]
     term: int
     def __init__(self, term: _Optional[int] = ...) -> None: ...
+
+class WaitingForDisk(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

@@ -1,20 +1,38 @@
-"""Sync barriers: points at which the voter, which does no blocking I/O itself, needs a file to be synced.
+"""Sync barriers: points at which the voter, which does no blocking I/O itself, must wait for the disk.
 
-Code that must wait until a file is durable is a generator: it yields the file, and its driver syncs the file and
-resumes it. The same code can therefore run on an event loop, on a simulated disk, or with a driver that never syncs,
-which tests use to prove that the syncs are needed.
+Code that must wait until a file is durable is a generator: it yields the file, or the job that writes it, and its
+driver syncs that and resumes it. The same code can therefore run on an event loop, on a simulated disk, or with a
+driver that never syncs, which tests use to prove that the syncs are needed.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Final
 
-from cluster.seams import Buffer, Disk, ExpectedFatalError, File
+from cluster.seams import Buffer, Disk, ExpectedFatalError, File, Job
 
 #: Suffix of a file that is still being written. Such a file left by a crash is overwritten.
 TEMPORARY_SUFFIX: Final = ".tmp"
 
-#: Yields each file that must be synced before the generator is resumed.
-Barrier = Iterator[File]
+
+class FileJob:
+    """A job that makes a change to `path` durable. It is synced like a file. Its generator reports any failure."""
+
+    def __init__(self, path: str, job: Job[None]) -> None:
+        self.path = path
+        self._job = job
+
+    def sync(self) -> None:
+        with suppress(OSError):
+            self._job.finish()
+
+    async def sync_async(self) -> None:
+        with suppress(OSError):
+            await self._job.wait()
+
+
+#: Yields each file or job that must be synced before the generator is resumed.
+Barrier = Iterator[File | FileJob]
 
 
 #: The advice appended to error messages about lost quorum metadata.
@@ -57,28 +75,36 @@ def sync_each(barrier: Barrier) -> None:
             raise StorageFailed(f"sync of {file.path}: {error}") from error
 
 
-def write_temporary(disk: Disk, path: str, content: list[Buffer]) -> File:
-    """Write `content` to a temporary file next to `path`. Raises StorageFailed.
+def write_temporary(disk: Disk, path: str, content: list[Buffer]) -> Barrier:
+    """Write and sync a temporary file next to `path`, for `rename_into_place`. Raises StorageFailed."""
+    temporary = path + TEMPORARY_SUFFIX
 
-    The caller must sync the returned file and then call `rename_into_place`.
-    """
-    try:
-        file = disk.open(path + TEMPORARY_SUFFIX, create=True)
+    def write() -> None:
+        file = disk.open(temporary, create=True)
         try:
             file.truncate(0)
             file.pwrite(content, 0)
-        except OSError:
+            file.sync()
+        finally:
             file.close()
-            raise
-    except OSError as error:
-        raise StorageFailed(f"writing {path}{TEMPORARY_SUFFIX}: {error}") from error
-    return file
+
+    return _run_as_job(disk, write, "writing", temporary)
 
 
-def rename_into_place(disk: Disk, path: str) -> None:
-    """Durably rename the synced temporary file to `path`. Raises StorageFailed."""
-    try:
+def rename_into_place(disk: Disk, path: str) -> Barrier:
+    """Durably rename the temporary file to `path`. Raises StorageFailed."""
+
+    def rename() -> None:
         disk.rename(path + TEMPORARY_SUFFIX, path)
         disk.fsync_dir(path.rpartition("/")[0])
+
+    return _run_as_job(disk, rename, "replacing", path)
+
+
+def _run_as_job(disk: Disk, work: Callable[[], None], action: str, path: str) -> Barrier:
+    job = disk.start(work)
+    yield FileJob(path, job)
+    try:
+        job.finish()
     except OSError as error:
-        raise StorageFailed(f"replacing {path}: {error}") from error
+        raise StorageFailed(f"{action} {path}: {error}") from error

@@ -73,6 +73,20 @@ class Election:
         self._granted = None
         self._has_won_pre_vote = False
 
+    def on_peer_waiting(self, peer: int, now_ms: int) -> None:
+        """Keep waiting for a leader whose disk is slow. A candidate that got this voter's vote may be that leader."""
+        raft, settings = self._raft, self._settings
+        leader_id = raft.leader_id()
+        if peer == (self._journal.voted_for if leader_id is None else leader_id) and not raft.is_transfer_pending():
+            self.on_leader_contact(now_ms)
+            timeout_ms = self._rng.randint(settings.election_timeout_min_ms, settings.election_timeout_max_ms)
+            raft.set_election_deadline(now_ms + timeout_ms)
+
+    def on_paused(self, paused_ms: int) -> None:
+        """Do not count a time in which this voter read no messages as silence of the leader."""
+        if self._leader_contact_ms is not None:
+            self._leader_contact_ms += paused_ms
+
     def on_connected(self, connected: Set[int], now_ms: int) -> None:
         """Handle a new connection. A new quorum starts its first election as soon as all peers are connected."""
         if connected >= self._peers and self._raft.term() == 0:

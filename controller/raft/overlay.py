@@ -235,6 +235,17 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         """Set the time after which a follower or candidate starts an election in its next tick."""
         self._SyncObj__raftElectionDeadline = self._sources.seconds(at_ms)
 
+    def postpone_timeouts(self, delay_ms: int) -> None:
+        """Postpone the next election, and the time at which a leader without responses steps down."""
+        self._SyncObj__raftElectionDeadline += delay_ms / 1000
+        for node in self._SyncObj__lastResponseTime:
+            self._SyncObj__lastResponseTime[node] += delay_ms / 1000
+
+    def note_alive(self, peer: int) -> None:
+        """Count `peer` as responsive when a leader decides whether to step down. This acknowledges no entry."""
+        if _node(peer) in self._SyncObj__otherNodes:
+            self._SyncObj__lastResponseTime[_node(peer)] = self._sources.now_s()
+
     def cancel_transfer(self) -> None:
         self._SyncObj__transferInProgress = False
 

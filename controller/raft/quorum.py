@@ -13,10 +13,11 @@ from functools import partial
 
 from cluster.ids import Endpoint
 from cluster.outage import WarningSchedule, describe_outage, majority
-from cluster.seams import Clock, Disk, Net, NotLeader, Rng, Spawner, StateMachine, UnknownOutcome, VoterState
+from cluster.seams import Clock, Disk, Net, NotLeader, Rng, Spawner, StateMachine, Timer, UnknownOutcome, VoterState
 from controller.raft.barrier import JOIN_ADVICE, SALVAGE_ADVICE, Barrier, StorageCorrupt, StorageFailed, sync_each
 from controller.raft.journal import VoterMembership
 from controller.raft.proposals import Proposal
+from controller.raft.scrub import Scrub
 from controller.raft.settings import RaftSettings
 from controller.raft.transport import StreamTransport
 from controller.raft.voter import BootstrapAlone, Role, TransferLeadership, Voter
@@ -84,6 +85,8 @@ class PySyncObjQuorum:
         #: The voters that were last written to the process's log.
         self._logged_ids = self._configured_ids
         self._outage = WarningSchedule()
+        #: Runs while a sync is in progress.
+        self._wait_timer: Timer | None = None
         self._is_stopping = False
         self._ended = asyncio.Event()
 
@@ -208,12 +211,13 @@ class PySyncObjQuorum:
     async def _run(self) -> None:
         voter, transport = self._voter, self._transport
         scrubbed_ms = self._clock.now_ms()
+        scrub: Scrub | None = None
         try:
             while not self._is_stopping:
                 for event in transport.take_events():
                     voter.on_event(event)
                 voter.set_congested(transport.congested())
-                await _sync_each(voter.round())
+                await self._sync(voter.round())
                 transport.set_quorum(voter.founding_id, voter.voters)
                 self._check_foreign_peers()
                 transport.send(voter.take_outbox())
@@ -222,28 +226,59 @@ class PySyncObjQuorum:
                 self._log_voters_change()
                 self._log_outage()
                 if voter.is_compaction_due:
-                    await _sync_each(voter.compact())
-                if self._clock.now_ms() - scrubbed_ms >= self._settings.scrub_interval_ms:
-                    await self._scrub()
-                    scrubbed_ms = self._clock.now_ms()
+                    await self._sync(voter.compact())
+                if scrub is None and self._clock.now_ms() - scrubbed_ms >= self._settings.scrub_interval_ms:
+                    scrub = voter.start_scrub()
+                if scrub is not None and scrub.is_done():
+                    await self._repair_after(scrub)
+                    scrub, scrubbed_ms = None, self._clock.now_ms()
                 await self._wait_for_work()
         finally:
+            self._stop_announcing()
             voter.abandon_proposals()
             self._ended.set()
 
-    async def _scrub(self) -> None:
-        """Verify the journal and the snapshot, and write them again if they are damaged."""
+    async def _sync(self, barrier: Barrier) -> None:
+        await _sync_each(self._announcing_waits(barrier))
+
+    def _announcing_waits(self, barrier: Barrier) -> Barrier:
+        for file in barrier:
+            self._announce_wait_later(self._clock.now_ms())
+            yield file
+            self._stop_announcing()
+
+    def _announce_wait_later(self, since_ms: int) -> None:
+        period_ms = self._settings.append_entries_period_ms
+        self._wait_timer = self._clock.call_later_ms(period_ms, partial(self._announce_wait, since_ms))
+
+    def _announce_wait(self, since_ms: int) -> None:
+        """Tell the peers that this voter is alive, until its disk counts as hung. Then let them replace it."""
+        waited_ms = self._clock.now_ms() - since_ms
+        if waited_ms < self._settings.disk_timeout_ms:
+            self._transport.send(self._voter.on_waiting_for_disk(self._settings.append_entries_period_ms))
+            self._announce_wait_later(since_ms)
+            return
+        log.error("raft: the disk has not completed a write of the metadata for %.0f s", waited_ms / 1000)
+        if len(self.voter_ids) > 1:
+            # This closes the brokers' sessions. The next leader would fence brokers that stayed with this controller.
+            self._publish_role(Role(self.term, None, False))
+
+    def _stop_announcing(self) -> None:
+        if self._wait_timer is not None:
+            self._wait_timer.cancel()
+
+    async def _repair_after(self, scrub: Scrub) -> None:
+        """Write the journal and the snapshot again if `scrub` found them damaged."""
         try:
-            is_damaged = self._voter.has_damaged_files()
-        except (OSError, StorageFailed) as error:
-            cause = error if isinstance(error, OSError) else error.__cause__
-            if not isinstance(cause, OSError) or cause.errno not in (errno.EMFILE, errno.ENFILE):
-                raise
+            is_damaged = scrub.found_damage()
+        except OSError as error:
+            if error.errno not in (errno.EMFILE, errno.ENFILE):
+                raise StorageFailed(f"verifying the journal and the snapshot: {error}") from error
             log.warning("raft: the journal and the snapshot are verified later: %s", error)
             return
         if is_damaged:
             log.error("raft: the journal or the snapshot is damaged on disk, and is rewritten from memory")
-            await _sync_each(self._voter.rewrite_files())
+            await self._sync(self._voter.rewrite_files())
 
     def _check_foreign_peers(self) -> None:
         """Raise StorageCorrupt if a majority has a different founding id, because this voter can never rejoin it."""

@@ -7,8 +7,8 @@ counts the acknowledgements.
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from cluster.rpc.raft_pb2 import AppendEntries, Entry, Message, SnapshotChunk
-from cluster.seams import File
+from cluster.rpc.raft_pb2 import AppendEntries, Entry, Message, SnapshotChunk, WaitingForDisk
+from cluster.seams import File, Job
 from controller.raft.barrier import StorageFailed
 from controller.raft.journal import FIRST_INDEX, Journal
 from controller.raft.overlay import ControllerRaft
@@ -25,6 +25,7 @@ class _SnapshotTransfer:
     last_index: int
     last_term: int
     offset: int = 0
+    loading: Job[None] | None = None
 
 
 class Replication:
@@ -54,7 +55,9 @@ class Replication:
         raft, journal = self._raft, self._journal
         budget = self._settings.batches_max
         while budget and raft.next_index(peer) <= journal.first.index and journal.first.index > FIRST_INDEX:
-            self._send_chunk(peer)
+            if not self._send_chunk(peer):
+                self._send(peer, Message(waiting_for_disk=WaitingForDisk()))
+                return
             budget -= 1
         is_heartbeat = budget == self._settings.batches_max
         while budget and (is_heartbeat or raft.next_index(peer) <= journal.last.index):
@@ -95,12 +98,18 @@ class Replication:
         self._raft.set_next_index(peer, next_index + len(entries))
         self._send(peer, Message(append_entries=message))
 
-    def _send_chunk(self, peer: int) -> None:
+    def _send_chunk(self, peer: int) -> bool:
+        """Send the next chunk, or return False while it is being read into the page cache."""
         transfer = self._transfers.get(peer)
         if transfer is None:
             transfer = self._transfers[peer] = self._begin_transfer()
+        size = self._settings.snapshot_chunk_bytes
         try:
-            data = transfer.file.pread(self._settings.snapshot_chunk_bytes, transfer.offset)
+            if transfer.loading is None or transfer.loading.done():
+                transfer.loading = transfer.file.load(size, transfer.offset)
+            if transfer.loading is not None:
+                return False
+            data = transfer.file.pread(size, transfer.offset)
         except OSError as error:
             raise StorageFailed(f"reading {transfer.file.path}: {error}") from error
         chunk = SnapshotChunk(
@@ -117,6 +126,7 @@ class Replication:
             self.cancel(peer)
             self._raft.set_next_index(peer, transfer.last_index + 1)
         self._send(peer, Message(snapshot_chunk=chunk))
+        return True
 
     def _begin_transfer(self) -> _SnapshotTransfer:
         assert self.snapshot_last is not None, "entries were trimmed without a snapshot"

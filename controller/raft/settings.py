@@ -29,6 +29,8 @@ class RaftSettings:
     #: the election timeout.
     fast_election_min_ms: int = 50
     fast_election_max_ms: int = 150
+    #: For how long one sync may take before the peers treat this voter as failed.
+    disk_timeout_ms: int = 10_000
 
     #: Limits on uncommitted proposals in the log, and on proposals that are queued for it.
     in_flight_max: int = 256
@@ -53,8 +55,10 @@ class RaftSettings:
     redial_max_ms: int = 1000
     #: Maximum reconnect backoff for a peer whose incoming stream is open.
     redial_live_peer_max_ms: int = 100
-    #: Maximum number of unprocessed frames per peer. At this limit, the peer's stream is not read.
-    inbox_frames_max: int = 16
+    #: Limits on the unprocessed frames of a peer, at which its stream is not read. A slow sync does not reach them, or
+    #: heartbeats would arrive faster than the rounds take them.
+    inbox_frames_max: int = 1024
+    inbox_bytes_max: int = 16 * 1024 * 1024
     #: No entries are queued for a peer above this queue size. At four times this size, the peer is disconnected.
     outbox_bytes_max: int = 8 * 1024 * 1024
     #: How long `stop` waits for another voter to take over the leadership.

@@ -84,6 +84,8 @@ class SnapshotStore:
         self._disk = disk
         self._path = path
         self._size_bytes_max = size_bytes_max
+        #: How often the file was replaced.
+        self.saves = 0
 
     def load(self) -> Snapshot | None:
         """Return the stored snapshot, or None if there is none. Raises StorageDamaged if it is corrupt. Blocks."""
@@ -108,11 +110,13 @@ class SnapshotStore:
             raise self._corrupt(str(error)) from error
 
     def is_intact(self) -> bool:
-        """Return whether the file exists and matches its checksum. Blocks."""
+        """Return whether the file exists on the disk and matches its checksum. Blocks, and may run as a job."""
         try:
-            return self.load() is not None
-        except StorageDamaged:
+            size = min(self._disk.file_size(self._path), self._size_bytes_max + _HEADER.size)
+            decode_snapshot(self._disk.read_uncached(self._path, size, 0))
+        except (FileNotFoundError, Unreadable, ValueError):
             return False
+        return True
 
     def _corrupt(self, reason: str) -> StorageDamaged:
         damage = f"raft snapshot {self._disk.full_path(self._path)}: {reason}"
@@ -123,10 +127,9 @@ class SnapshotStore:
         content = encode_snapshot(snapshot)
         if len(content) > self._size_bytes_max + _HEADER.size:
             raise StorageFailed(f"a state of {len(snapshot.state)} bytes exceeds {self._size_bytes_max}")
-        file = write_temporary(self._disk, self._path, [content])
-        yield file
-        file.close()
-        rename_into_place(self._disk, self._path)
+        yield from write_temporary(self._disk, self._path, [content])
+        yield from rename_into_place(self._disk, self._path)
+        self.saves += 1
 
     def open(self) -> File:
         """Open the snapshot for sending. The open file is unaffected by later saves. Raises StorageFailed."""

@@ -72,8 +72,9 @@ class _Inbox:
 
     def __init__(self) -> None:
         self.stream: Stream | None = None
-        #: The number of unprocessed frames.
+        #: The number and the size of the unprocessed frames.
         self.frames = 0
+        self.size_bytes = 0
         self.has_capacity = asyncio.Event()
         self.has_capacity.set()
         self.founding_id = b""
@@ -230,7 +231,7 @@ class StreamTransport:
                     self._links[peer].reported_stream = stream
                 case Received(peer, _):
                     inbox = self._inboxes[peer]
-                    inbox.frames -= 1
+                    inbox.frames = inbox.size_bytes = 0
                     inbox.has_capacity.set()
                 case _:
                     pass
@@ -310,6 +311,7 @@ class StreamTransport:
 
     async def _read(self, peer: int, inbox: _Inbox, stream: Stream, frame: Frame) -> None:
         """Replace the stream of `inbox`, and report `frame` and all later ones until the stream ends."""
+        settings = self._settings
         previous, inbox.stream, inbox.greeting = inbox.stream, stream, None
         if previous is not None:
             previous.abort()
@@ -322,9 +324,10 @@ class StreamTransport:
                 self._links[peer].dial_now.set()
             while inbox.stream is stream and self._accepts(peer, inbox, frame):
                 inbox.frames += 1
+                inbox.size_bytes += frame.ByteSize()
                 self._report(Received(peer, list(frame.messages)))
                 frame = Frame.FromString(await stream.recv())
-                while inbox.frames >= self._settings.inbox_frames_max:
+                while inbox.frames >= settings.inbox_frames_max or inbox.size_bytes >= settings.inbox_bytes_max:
                     inbox.has_capacity.clear()
                     await inbox.has_capacity.wait()
         finally:

@@ -65,6 +65,7 @@ from controller.raft.barrier import Barrier
 from controller.raft.election import Election
 from controller.raft.journal import Journal, VoterMembership
 from controller.raft.overlay import ControllerRaft
+from controller.raft.scrub import Scrub
 from controller.raft.voter import Voter
 from controller.raft.voter_set import VoterHistory, initial_set
 from tests.sim import balancing_mutants as balancing
@@ -188,7 +189,7 @@ def a_copy_from_a_diverged_replica_is_accepted(patch: Patch) -> None:
 
 
 def a_controller_does_not_verify_its_files(patch: Patch) -> None:
-    patch.setattr(Voter, "has_damaged_files", lambda _self: False)
+    patch.setattr(Scrub, "found_damage", lambda _self: False)
 
 
 def a_controller_that_lost_its_journal_to_damage_votes_at_once(patch: Patch) -> None:

@@ -1,10 +1,12 @@
 """The event loop does not wait for a slow disk, which costs no record and no lease. A hung one costs leaderships."""
 
 import asyncio
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
 
+from cluster.seams import NotLeader, UnknownOutcome
 from tests.sim.lost_files import LostFiles
 from tests.sim.run import RECOVERY_S, START_S, recover, run_story
 from tests.sim.scenario import draw_with_lost_files
@@ -13,8 +15,8 @@ from tests.sim.workload import Workload
 from tests.sim.world import World
 
 
-def calm_world(seed):
-    drawn = draw_with_lost_files(seed)
+def calm_world(seed, **changes):
+    drawn = replace(draw_with_lost_files(seed), **changes)
     topics = tuple(replace(topic, group_commit=False, segment_bytes=1500) for topic in drawn.topics)
     properties = drawn.properties | {"leader.imbalance.check.interval.seconds": "300"}
     return World(replace(drawn, weather=Weather(), faults=(), chores_s=None, topics=topics, properties=properties))
@@ -37,9 +39,9 @@ def leaders(image):
 
 
 @pytest.mark.parametrize("seed", range(1, 4))
-def test_brokers_whose_disks_take_seconds_for_every_call_stay_in_service_and_lose_nothing(seed):
+def test_nodes_whose_disks_take_seconds_for_every_call_stay_in_service_and_lose_nothing(seed):
     world = calm_world(seed)
-    media = [machine.media["broker"] for machine in world.machines.values()]
+    media = [medium for machine in world.machines.values() for medium in machine.media.values()]
 
     async def story():
         workload, more = await under_load(world)
@@ -58,6 +60,83 @@ def test_brokers_whose_disks_take_seconds_for_every_call_stay_in_service_and_los
         for medium in media:
             medium.health.delay_s = 0.0
         await asyncio.sleep(5)
+        more.calm()
+        await more.finish(RECOVERY_S)
+        await recover(world, workload)
+
+    run_story(world, story())
+
+
+def active_controllers(world):
+    servers = {node: machine.running["controller"].server for node, machine in world.machines.items()}
+    return [node for node, server in servers.items() if server.is_active]
+
+
+def keep_changing_metadata(world):
+    """Make the active controller sync its journal again and again."""
+    quorum = world.machines[active_controllers(world)[0]].running["controller"]
+
+    async def commit():
+        with suppress(NotLeader):
+            while True:
+                with suppress(UnknownOutcome):
+                    await quorum.server._quorum.barrier(1000)
+                await asyncio.sleep(0.1)
+
+    return quorum.server._quorum, world.loop.spawn(quorum.process, commit(), "commits")
+
+
+@pytest.mark.parametrize("seed", range(1, 4))
+def test_controllers_whose_disks_take_seconds_keep_their_roles_and_fence_no_broker(seed):
+    world = calm_world(seed, snapshot_entries=10)
+    media = [machine.media["controller"] for machine in world.machines.values()]
+
+    async def story():
+        workload, more = await under_load(world)
+        quorum, commits = keep_changing_metadata(world)
+        before, term, index = world.observer.image, quorum.term, quorum.applied_index
+        for medium in media:
+            medium.blocking_calls.clear()
+        for _ in range(15):
+            for medium in media:
+                medium.health.delay_s = world.random.uniform(1, 3)
+            await asyncio.sleep(4)
+        assert quorum.applied_index > index + 10, "commands commit, and a snapshot is due"
+        assert (quorum.term, active_controllers(world)) == (term, [quorum.node_id])
+        assert world.observer.image.brokers == before.brokers
+        assert [medium.blocking_calls for medium in media] == [{}] * len(media)
+        commits.cancel()
+        for medium in media:
+            medium.health.delay_s = 0.0
+        more.calm()
+        await more.finish(RECOVERY_S)
+        await recover(world, workload)
+
+    run_story(world, story())
+
+
+def test_a_controller_whose_disk_hangs_gives_way_and_no_broker_is_fenced():
+    world = calm_world(1)
+
+    async def story():
+        workload, more = await under_load(world)
+        quorum, _ = keep_changing_metadata(world)
+        before, medium = world.observer.image, world.machines[quorum.node_id].media["controller"]
+        medium.health.delay_s = 40.0
+        assert await world.wait_for(lambda: active_controllers(world) not in ([], [quorum.node_id]), 15)
+        await asyncio.sleep(5)
+        assert len(active_controllers(world)) == 1
+        assert world.observer.image.brokers == before.brokers
+        # Brokers that followed the metadata through the hung controller learn of a failover, too.
+        victim = quorum.node_id % 3 + 1
+        world.machines[victim].held_down.add("broker")
+        world.kill(world.machines[victim], "broker")
+        others = [machine.running["broker"].server for machine in world.machines.values() if machine.node != victim]
+        assert await world.wait_for(lambda: all(server.image.brokers[victim].fenced for server in others), 5)
+        world.machines[victim].held_down.clear()
+        world.start_role(world.machines[victim], "broker")
+        medium.health.delay_s = 0.0
+        await asyncio.sleep(25)
         more.calm()
         await more.finish(RECOVERY_S)
         await recover(world, workload)

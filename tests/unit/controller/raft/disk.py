@@ -4,9 +4,11 @@ It gives only a file system's guarantees. A write is visible immediately and dur
 immediately and durable after `fsync_dir`. `power_loss` decides randomly which other changes survive.
 """
 
+import asyncio
 import random
 from collections.abc import Sequence
 
+from cluster.host.jobs import run_now
 from cluster.seams import Buffer
 
 SECTOR = 512
@@ -64,6 +66,9 @@ class MemoryFile:
     def pread(self, length: int, offset: int) -> bytes:
         return bytes(self._inode.content[offset : offset + length])
 
+    def load(self, length: int, offset: int) -> None:
+        return None
+
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> int:
         data = b"".join(buffers)
         self._disk.spend(len(data))
@@ -89,6 +94,8 @@ class MemoryFile:
         self.sync()
 
     async def sync_async(self) -> None:
+        if self._disk.sync_s:
+            await asyncio.sleep(self._disk.sync_s)
         self.sync()
 
     def close(self) -> None:
@@ -106,6 +113,8 @@ class MemoryDisk:
         self.syncs = 0
         self.steps = 0
         self.die_at = -1
+        #: What an asynchronous sync takes.
+        self.sync_s = 0.0
         self.sync_error: OSError | None = None
 
     def step(self) -> None:
@@ -164,6 +173,12 @@ class MemoryDisk:
 
     async def fsync_dir_async(self, path: str) -> None:
         self.fsync_dir(path)
+
+    def read_uncached(self, path: str, length: int, offset: int) -> bytes:
+        return self.open(path).pread(length, offset)
+
+    def start(self, work):
+        return run_now(work)
 
     def full_path(self, path: str) -> str:
         return f"/disk/{path}"

@@ -671,6 +671,76 @@ def test_a_voter_without_file_descriptors_verifies_its_files_later(caplog, monke
     scenario(1, story)
 
 
+def slow_down(cluster, node_ids, sync_s):
+    for node_id in node_ids:
+        cluster.disks[node_id].sync_s = sync_s
+
+
+@pytest.mark.parametrize("slow", ["leader", "followers", "all"])
+def test_syncs_that_take_seconds_delay_commands_but_change_no_role(slow):
+    async def story(cluster):
+        leader = await cluster.leader()
+        await leader.propose(b"first", 1000)
+        await asyncio.sleep(2)
+        roles = {node_id: list(process.roles) for node_id, process in cluster.processes.items()}
+        followers = cluster.voters.keys() - {leader.node_id}
+        slow_down(cluster, {"leader": [leader.node_id], "followers": followers, "all": cluster.voters}[slow], 3)
+        proposals = []
+        for number in range(120):
+            proposals.append(asyncio.ensure_future(leader.propose(b"%d" % number, 25_000)))
+            await asyncio.sleep(0.5)
+        await asyncio.gather(*proposals)
+        assert {node_id: process.roles for node_id, process in cluster.processes.items()} == roles
+
+    scenario(3, story)
+
+
+def test_a_leader_sends_no_entry_before_its_slow_sync_has_ended():
+    async def story(cluster):
+        leader = await cluster.leader()
+        await leader.propose(b"first", 1000)
+        await asyncio.sleep(2)
+        slow_down(cluster, [leader.node_id], 3)
+        proposal = asyncio.ensure_future(leader.propose(b"unsynced", 20_000))
+        await asyncio.sleep(2.9)
+        holders = [node_id for node_id, disk in cluster.disks.items() if b"unsynced" in disk.read("raft/journal")]
+        assert holders == [leader.node_id]
+        await proposal
+
+    scenario(3, story)
+
+
+def test_slow_voters_elect_a_leader():
+    async def story(cluster):
+        leader = await cluster.leader()
+        await leader.propose(b"first", 1000)
+        slow_down(cluster, cluster.voters, 3)
+        await cluster.kill(leader.node_id)
+        await asyncio.sleep(15)
+        assert (await (await cluster.leader()).propose(b"second", 20_000))[1] == b"2"
+
+    scenario(3, story)
+
+
+def test_a_leader_whose_disk_hangs_gives_way():
+    async def story(cluster):
+        leader = await cluster.leader()
+        await leader.propose(b"first", 1000)
+        await asyncio.sleep(2)
+        slow_down(cluster, [leader.node_id], 60)
+        with pytest.raises(UnknownOutcome):
+            await leader.propose(b"lost", RaftSettings().disk_timeout_ms + 2500)
+        assert [process.quorum.is_leader for process in cluster.processes.values()].count(True) == 1
+        successor = await cluster.leader()
+        assert successor is not leader
+        await successor.propose(b"second", 1000)
+        slow_down(cluster, [leader.node_id], 0)
+        await asyncio.sleep(60)
+        assert cluster.processes[leader.node_id].machine.commands == [b"first", b"second"]
+
+    scenario(3, story)
+
+
 def test_an_idle_quorum_does_little_work() -> None:
     """A voter runs one round per heartbeat and response, and does not poll."""
 

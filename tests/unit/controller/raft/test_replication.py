@@ -155,7 +155,7 @@ def test_a_single_voter_acknowledges_only_synced_entries() -> None:
     rig.run(40)
     assert outcomes(rig) == [None]
     assert rig.commands(1) == []
-    rig.run(150)
+    rig.run(200)
     assert outcomes(rig) == ["ok"]
     rig.crash(1, power=True)
     rig.start(1)
