@@ -1,7 +1,8 @@
-/* An LD_PRELOAD library that makes a node's syncs fail or stall, and shifts its wall clock.
+/* An LD_PRELOAD library that makes a node's disk fail or stall, and shifts its wall clock.
  *
  * A test controls it at runtime through the small file named by CHAOS_CONTROL. The next `sync_errors` syncs of files
- * whose path contains `sync_path` fail. Every sync is delayed by `sync_delay_ms`.
+ * whose path contains `sync_path` fail. Every sync is delayed by `sync_delay_ms`, and every unlink and rename by
+ * `name_delay_ms`. A shorter delay also applies to the calls that are waiting.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -18,11 +19,14 @@
 #include <time.h>
 #include <unistd.h>
 
+#define STEP_MS 50
+
 struct control {
     _Atomic int64_t clock_skew_ms;
     _Atomic int64_t sync_errors;
     _Atomic int64_t sync_delay_ms;
     char sync_path[240];
+    _Atomic int64_t name_delay_ms;
 };
 
 static struct control *control;
@@ -45,14 +49,30 @@ __attribute__((constructor)) static void load(void)
     close(descriptor);
 }
 
+static void stall(_Atomic int64_t *delay_ms)
+{
+    const struct timespec step = {0, STEP_MS * 1000000};
+    for (int64_t waited_ms = 0; waited_ms < atomic_load(delay_ms); waited_ms += STEP_MS)
+        nanosleep(&step, NULL);
+}
+
+#define STALLED(name, parameters, arguments)              \
+    int name parameters                                   \
+    {                                                     \
+        int (*real) parameters = dlsym(RTLD_NEXT, #name); \
+        if (control != NULL)                              \
+            stall(&control->name_delay_ms);               \
+        return real arguments;                            \
+    }
+
+STALLED(unlink, (const char *path), (path))
+STALLED(rename, (const char *source, const char *target), (source, target))
+
 static int refused(int descriptor)
 {
     char link[64], path[PATH_MAX];
-    int64_t delay_ms = control == NULL ? 0 : atomic_load(&control->sync_delay_ms);
-    if (delay_ms > 0) {
-        struct timespec pause = {delay_ms / 1000, delay_ms % 1000 * 1000000};
-        nanosleep(&pause, NULL);
-    }
+    if (control != NULL)
+        stall(&control->sync_delay_ms);
     if (control == NULL || atomic_load(&control->sync_errors) <= 0)
         return 0;
     snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);

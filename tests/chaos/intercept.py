@@ -1,4 +1,4 @@
-"""Injects faults inside a node's processes: failing or slow syncs, and wall clock jumps.
+"""Injects faults inside a node's processes: failing syncs, a slow disk, and wall clock jumps.
 
 An LD_PRELOAD library, compiled on demand, intercepts the libc calls. Each node has a control file that configures it.
 """
@@ -10,8 +10,8 @@ from typing import Final
 from tests.chaos.machine import run
 
 _SOURCE: Final = Path(__file__).with_name("intercept.c")
-#: clock_skew_ms, sync_errors, sync_delay_ms, sync_path. Must match `struct control` in intercept.c.
-_CONTROL: Final = struct.Struct("=qqq240s")
+#: clock_skew_ms, sync_errors, sync_delay_ms, sync_path, name_delay_ms. Must match `struct control` in intercept.c.
+_CONTROL: Final = struct.Struct("=qqq240sq")
 
 
 def compile_library(directory: Path) -> Path:
@@ -46,8 +46,13 @@ class Intercept:
         """Delay every sync by `delay_ms`."""
         self._write(16, struct.pack("=q", delay_ms))
 
+    def slow_disk(self, delay_ms: int) -> None:
+        """Delay every sync, unlink and rename by `delay_ms`."""
+        self.slow_syncs(delay_ms)
+        self._write(264, struct.pack("=q", delay_ms))
+
     def syncs_left_to_fail(self) -> int:
-        _, left, _, _ = _CONTROL.unpack(self._control.read_bytes())
+        _, left, *_ = _CONTROL.unpack(self._control.read_bytes())
         return int(left)
 
     def _write(self, position: int, data: bytes) -> None:

@@ -246,7 +246,7 @@ class Lab(Cluster):
         for intercept in self.intercepts.values():
             intercept.jump_clock(0)
             intercept.fail_syncs(0, "")
-            intercept.slow_syncs(0)
+            intercept.slow_disk(0)
         for node_id in NODES:
             if self.is_running(node_id):
                 self.resume(node_id)

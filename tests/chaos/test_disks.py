@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from blumfeld.sync import Producer
 from tests.chaos.experiment import TOPIC, experiment
 from tests.chaos.lab import NODES, Lab
-from tests.e2e.harness import wait_for
+from tests.e2e.harness import blumfeld, wait_for
 
 JOURNAL = "/__cluster_metadata/"
 #: Records are acknowledged only after they are flushed.
@@ -103,3 +104,47 @@ def test_a_disk_that_hangs_for_seconds_loses_nothing(tmp_path: Path) -> None:
         time.sleep(13)
         lab.intercepts[leader].slow_syncs(0)
         trial.load.wait_for_progress()
+
+
+@pytest.mark.smoke
+def test_disks_that_take_seconds_for_every_sync_unlink_and_rename_cost_no_lease(tmp_path: Path) -> None:
+    settings = {"log.retention.check.interval.ms": "500", "log.flush.offset.checkpoint.interval.ms": "1000"}
+    with (
+        Lab(tmp_path, intercepted=True, settings=settings) as lab,
+        experiment(lab, "every sync, unlink and rename takes 2.5 s on all nodes") as trial,
+    ):
+        lab.make_topic("trimmed", 1, {"file.delete.delay.ms": "0"})
+        lab.wait_full_isr("trimmed")
+        with Producer(bootstrap_servers=lab.bootstrap) as producer:
+            producer.send("trimmed", b"expires")
+        logged = {node_id: len(lab.log_text(node_id)) for node_id in NODES}
+        for intercept in lab.intercepts.values():
+            intercept.slow_disk(2500)
+        # The controllers must sync their journals, and the brokers must then roll and delete a segment.
+        blumfeld("topic", "alter", "trimmed", "--set", "retention.ms=1", "-b", lab.bootstrap, "--timeout", "25s")
+        directories = [lab.disks[node_id].folder / "trimmed-0" for node_id in NODES]
+        wait_for(lambda: not any(list(each.glob(f"{0:020}.log*")) for each in directories) or None, "the deletion", 90)
+        trial.load.wait_for_progress()
+        logs = "".join(lab.log_text(node_id)[logged[node_id] :] for node_id in NODES)
+        assert "fencing broker" not in logs
+        assert "raft: term" not in logs
+
+
+def test_a_node_whose_disk_hangs_hands_over_its_leaderships_and_the_quorum(tmp_path: Path) -> None:
+    with (
+        Lab(tmp_path, intercepted=True, settings={"blumfeld.disk.timeout.ms": "4000"}) as lab,
+        experiment(lab, "the disk of the active controller's node hangs", configs=GROUP_COMMIT) as trial,
+    ):
+        victim = lab.active_controller()
+        other = victim % len(NODES) + 1
+
+        def leaders() -> set[int]:
+            return {leader for leader, _ in lab.partitions_seen_by(other, TOPIC).values()}
+
+        assert victim in leaders()
+        lab.intercepts[victim].slow_disk(3_600_000)
+        wait_for(lambda: leaders().isdisjoint({victim, -1}) or None, "leaders on the other nodes", 60)
+        trial.load.wait_for_progress()
+        assert lab.active_controller() != victim
+        logs = "".join(lab.log_text(node_id) for node_id in NODES)
+        assert not any(f"fencing broker {node_id}" in logs for node_id in NODES if node_id != victim)
