@@ -111,6 +111,7 @@ class ControllerServer:
             tasks=tasks,
             voter_changes=self._voter_changes,
             is_joining=lambda: self._quorum.is_joining or self._joining.is_pending,
+            cached_result=machine.cached_result,
             bootstrap=bootstrap_command(config, rng),
         )
         self._metrics = ControllerMetrics(self._quorum, lambda: self._service.is_active)

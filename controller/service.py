@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Protocol
 
 from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import Uuid
 from cluster.metadata.commands import (
     COMMAND_SIZE_BYTES_MAX,
     AllocateProducerIds,
@@ -133,6 +134,7 @@ class ControllerService:
         tasks: Sequence[ActiveTask],
         voter_changes: VoterChanges,
         is_joining: Callable[[], bool],
+        cached_result: Callable[[Uuid, int], bytes | None],
         bootstrap: Bootstrap,
     ) -> None:
         """Register the handlers. `bootstrap` is proposed if the cluster does not exist yet."""
@@ -145,6 +147,7 @@ class ControllerService:
         self._tasks = tasks
         self._voter_changes = voter_changes
         self._is_joining = is_joining
+        self._cached_result = cached_result
         self._bootstrap = bootstrap
         self._active_term: int | None = None
         #: The last leader of the quorum that was not this controller.
@@ -250,13 +253,7 @@ class ControllerService:
 
     async def _propose(self, request: SubmitRequest) -> SubmitResponse:
         try:
-            applied = await self._proposer.propose(
-                request.command,
-                max(1, min(request.timeout_ms, PROPOSAL_TIMEOUT_MS_MAX)),
-                client=request.client,
-                sequence=request.sequence,
-                settled_below=request.settled_below,
-            )
+            applied = await self._apply_once(request)
         except NotLeader as error:
             return SubmitResponse(outcome=NotController(leader_id=error.leader_id))
         except UnknownOutcome:
@@ -269,6 +266,19 @@ class ControllerService:
         if request.wait_applied_ms > 0:
             await self._sessions.wait_applied(applied.offset, min(request.wait_applied_ms, WAIT_APPLIED_MS_MAX))
         return SubmitResponse(outcome=applied)
+
+    async def _apply_once(self, request: SubmitRequest) -> AppliedCommand:
+        # On slow disks a commit outlasts every attempt, so a retry must not wait for a commit of its own.
+        cached = self._cached_result(request.client, request.sequence)
+        if cached is not None:
+            return codec(AppliedCommand).decode(cached)
+        return await self._proposer.propose(
+            request.command,
+            max(1, min(request.timeout_ms, PROPOSAL_TIMEOUT_MS_MAX)),
+            client=request.client,
+            sequence=request.sequence,
+            settled_below=request.settled_below,
+        )
 
     def _rejection(self, message: str, error_code: ErrorCode = ErrorCode.INVALID_REQUEST) -> bytes:
         failed = CommandFailed(error_code=error_code, message=message)

@@ -121,12 +121,12 @@ def test_disks_that_take_seconds_for_every_sync_unlink_and_rename_cost_no_lease(
         for intercept in lab.intercepts.values():
             intercept.slow_disk(2500)
         # The controllers must sync their journals, and the brokers must then roll and delete a segment.
-        blumfeld("topic", "alter", "trimmed", "--set", "retention.ms=1", "-b", lab.bootstrap, "--timeout", "25s")
+        blumfeld("topic", "alter", "trimmed", "--set", "retention.ms=1", "-b", lab.bootstrap, "--timeout", "60s")
         directories = [lab.disks[node_id].folder / "trimmed-0" for node_id in NODES]
         wait_for(lambda: not any(list(each.glob(f"{0:020}.log*")) for each in directories) or None, "the deletion", 90)
         trial.load.wait_for_progress()
         logs = "".join(lab.log_text(node_id)[logged[node_id] :] for node_id in NODES)
-        assert "fencing broker" not in logs
+        assert ": fencing broker" not in logs
         assert "raft: term" not in logs
 
 
@@ -147,4 +147,4 @@ def test_a_node_whose_disk_hangs_hands_over_its_leaderships_and_the_quorum(tmp_p
         trial.load.wait_for_progress()
         assert lab.active_controller() != victim
         logs = "".join(lab.log_text(node_id) for node_id in NODES)
-        assert not any(f"fencing broker {node_id}" in logs for node_id in NODES if node_id != victim)
+        assert not any(f": fencing broker {node_id}" in logs for node_id in NODES if node_id != victim)

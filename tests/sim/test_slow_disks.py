@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from cluster.metadata.commands import AllocateProducerIds
 from cluster.seams import NotLeader, UnknownOutcome
 from tests.sim.lost_files import LostFiles
 from tests.sim.run import RECOVERY_S, START_S, recover, run_story
@@ -101,6 +102,9 @@ def test_controllers_whose_disks_take_seconds_keep_their_roles_and_fence_no_brok
             for medium in media:
                 medium.health.delay_s = world.random.uniform(1, 3)
             await asyncio.sleep(4)
+        broker = world.machines[1].running["broker"]
+        command = AllocateProducerIds(broker_id=1, broker_epoch=before.brokers[1].broker_epoch)
+        await world.loop.spawn(broker.process, broker.server._link.submit(command, 30_000), "command")
         assert quorum.applied_index > index + 10, "commands commit, and a snapshot is due"
         assert (quorum.term, active_controllers(world)) == (term, [quorum.node_id])
         assert world.observer.image.brokers == before.brokers
