@@ -20,15 +20,11 @@ class FileJob:
 
     def __init__(self, path: str, job: Job[None]) -> None:
         self.path = path
-        self._job = job
+        self.job = job
 
     def sync(self) -> None:
         with suppress(OSError):
-            self._job.finish()
-
-    async def sync_async(self) -> None:
-        with suppress(OSError):
-            await self._job.wait()
+            self.job.finish()
 
 
 #: Yields each file or job that must be synced before the generator is resumed.

@@ -9,12 +9,21 @@ import asyncio
 import errno
 import logging
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 
 from cluster.ids import Endpoint
 from cluster.outage import WarningSchedule, describe_outage, majority
 from cluster.seams import Clock, Disk, Net, NotLeader, Rng, Spawner, StateMachine, Timer, UnknownOutcome, VoterState
-from controller.raft.barrier import JOIN_ADVICE, SALVAGE_ADVICE, Barrier, StorageCorrupt, StorageFailed, sync_each
+from controller.raft.barrier import (
+    JOIN_ADVICE,
+    SALVAGE_ADVICE,
+    Barrier,
+    FileJob,
+    StorageCorrupt,
+    StorageFailed,
+    sync_each,
+)
 from controller.raft.journal import VoterMembership
 from controller.raft.proposals import Proposal
 from controller.raft.scrub import Scrub
@@ -374,6 +383,10 @@ def _describe(role: Role) -> str:
 async def _sync_each(barrier: Barrier) -> None:
     """Run `barrier` to completion, syncing off the event loop. Raises StorageFailed."""
     for file in barrier:
+        if isinstance(file, FileJob):
+            with suppress(OSError):
+                await file.job.wait()
+            continue
         try:
             await file.sync_async()
         except OSError as error:

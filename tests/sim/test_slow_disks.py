@@ -40,7 +40,7 @@ def leaders(image):
 
 
 @pytest.mark.parametrize("seed", range(1, 4))
-def test_nodes_whose_disks_take_seconds_for_every_call_stay_in_service_and_lose_nothing(seed):
+def test_brokers_whose_disks_take_seconds_for_every_call_stay_in_service_and_lose_nothing(seed):
     world = calm_world(seed)
     media = [medium for machine in world.machines.values() for medium in machine.media.values()]
 
