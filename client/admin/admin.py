@@ -25,6 +25,7 @@ from client.admin.history import HistoryAdmin
 from client.admin.quorum import QuorumAdmin
 from client.admin.quotas import QuotaAdmin
 from client.admin.share_groups import ShareGroupAdmin
+from client.admin.signatures import check_arguments
 from client.admin.transactions import TransactionAdmin
 from client.admin.users import UserAdmin
 from client.errors import ClientError, failure
@@ -147,6 +148,7 @@ class CreatedTopic:
     configs: tuple[ConfigEntry, ...]
 
 
+@check_arguments
 class Admin(
     GroupAdmin,
     ShareGroupAdmin,

@@ -1,60 +1,92 @@
 """Checks the arguments of an admin call against its annotations, before any request is sent.
 
 Without that, `delete_topics("orders")` would delete the topics o, r, d, e and s. The check refuses only what cannot
-have been meant: it takes any object with the fields of a class, and does not look into a generator.
+have been meant: it takes any object with the fields of a class, and converts a plain tuple to a named one.
 """
 
 import inspect
 import re
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from functools import cache, wraps
 from numbers import Real
 from types import NoneType, UnionType
-from typing import Any, ParamSpec, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Any, TypeVar, Union, get_args, get_origin, get_type_hints
 
-P = ParamSpec("P")
-ResultT = TypeVar("ResultT")
+ClassT = TypeVar("ClassT", bound=type)
 
 
-def check_arguments(method: Callable[P, ResultT]) -> Callable[P, ResultT]:
-    """Wrap a method so that it raises a TypeError that names an argument of a wrong type."""
+class _MismatchError(Exception):
+    """A value does not have the annotated type."""
 
+
+def check_arguments(cls: ClassT) -> ClassT:
+    """Make each public async method of a class, inherited or not, raise a TypeError that names a wrong argument."""
+    for name, method in inspect.getmembers(cls, inspect.iscoroutinefunction):
+        if not name.startswith("_"):
+            setattr(cls, name, _checked(method))
+    return cls
+
+
+def _checked(method: Callable[..., Awaitable[object]]) -> Callable[..., Awaitable[object]]:
     @wraps(method)
-    def checked(*args: P.args, **kwargs: P.kwargs) -> ResultT:
+    async def checked(*args: object, **kwargs: object) -> object:
         signature, hints = _annotations(method)
-        for name, value in signature.bind(*args, **kwargs).arguments.items():
-            if name in hints and not _fits(value, hints[name]):
+        bound = signature.bind(*args, **kwargs)
+        for name, value in bound.arguments.items():
+            try:
+                bound.arguments[name] = _convert(value, hints.get(name))
+            except _MismatchError:
                 expected = re.sub(r"\w+\.", "", inspect.formatannotation(hints[name]))
-                raise TypeError(f"{name} must be {expected}, not {_shape(value)}")
-        return method(*args, **kwargs)
+                raise TypeError(f"{name} must be {expected}, not {_shape(value)}") from None
+        return await method(*bound.args, **bound.kwargs)
 
     return checked
 
 
 @cache
-def _annotations(method: Callable[..., object]) -> tuple[inspect.Signature, dict[str, Any]]:
-    return inspect.signature(method), get_type_hints(method)
+def _annotations(function: Callable[..., object]) -> tuple[inspect.Signature, dict[str, Any]]:
+    return inspect.signature(function), get_type_hints(function)
 
 
-def _fits(value: object, hint: Any) -> bool:
+def _convert(value: Any, hint: Any) -> object:
+    """Return `value` as the annotated type. Raises _MismatchError."""
+    if type(value) is hint:
+        return value
     origin, parts = get_origin(hint), get_args(hint)
     if origin in (Union, UnionType):
-        return any(_fits(value, part) for part in parts)
+        for part in parts:
+            try:
+                return _convert(value, part)
+            except _MismatchError:
+                continue
+        raise _MismatchError
     if origin is Mapping:
-        return isinstance(value, Mapping) and all(_fits(k, parts[0]) and _fits(v, parts[1]) for k, v in value.items())
+        _require(isinstance(value, Mapping))
+        return dict(zip(_convert_all(value.keys(), parts[0]), _convert_all(value.values(), parts[1]), strict=True))
     if isinstance(origin, type) and issubclass(origin, Iterable) and len(parts) == 1:
-        if isinstance(value, str | bytes) or not isinstance(value, Iterable):
-            # An empty string has always worked as an empty list.
-            return value == ""
-        return not isinstance(value, Collection) or all(_fits(each, parts[0]) for each in value)
+        # An empty string has always worked as an empty list.
+        _require(value == "" if isinstance(value, str | bytes) else isinstance(value, Iterable))
+        return _convert_all(value if isinstance(value, Collection) else list(value), parts[0])
     if hint in (str, NoneType):
-        return isinstance(value, hint)
-    if hint in (int, float):
-        return isinstance(value, Real)
-    tuple_fields = getattr(hint, "_fields", ())
-    if isinstance(value, tuple) and len(value) == len(tuple_fields):
-        return True
-    return all(hasattr(value, field) for field in (*tuple_fields, *getattr(hint, "__dataclass_fields__", ())))
+        _require(isinstance(value, hint))
+    elif hint in (int, float):
+        _require(isinstance(value, Real))
+    elif (fields := getattr(hint, "_fields", ())) and type(value) is tuple:
+        _require(len(value) == len(fields))
+        return hint(*map(_convert, value, _annotations(hint)[1].values()))
+    else:
+        _require(all(hasattr(value, field) for field in (*fields, *getattr(hint, "__dataclass_fields__", ()))))
+    return value
+
+
+def _convert_all(values: Collection[object], hint: Any) -> Collection[object]:
+    """A collection whose elements all have exactly that type costs no Python call for each element."""
+    return values if set(map(type, values)) <= {hint} else [_convert(each, hint) for each in values]
+
+
+def _require(is_matching: bool) -> None:
+    if not is_matching:
+        raise _MismatchError
 
 
 def _shape(value: object) -> str:
