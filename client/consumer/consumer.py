@@ -10,6 +10,7 @@ Source: KIP-41 (max.poll.records), KIP-62 (max.poll.interval.ms), KIP-79 (offset
 import asyncio
 import re
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping
+from contextlib import suppress
 from types import TracebackType
 from typing import Any, Generic, Self, assert_never
 
@@ -114,6 +115,7 @@ class Consumer(Generic[KeyT, ValueT]):
         self._missing_topics = MissingTopics(self._cluster)
         self._wakeup_requested = False
         self._closed = False
+        self._close_ended = asyncio.Event()
 
     async def __aenter__(self) -> Self:
         return self
@@ -121,14 +123,24 @@ class Consumer(Generic[KeyT, ValueT]):
     async def __aexit__(
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
+        self._on_block_left(exc)
         await self.close()
+
+    def _on_block_left(self, error: BaseException | None) -> None:
+        """Keep `close` from committing records whose processing has failed. GeneratorExit is a caller's `break`."""
+        if error is not None and not isinstance(error, GeneratorExit):
+            self._ready.put_back()
 
     async def close(self, *, timeout_ms: int = 30_000) -> None:
         """Commit (with enable.auto.commit), call the listener and leave the group, all within `timeout_ms`.
 
-        A failed commit is logged but not raised, because the caller can no longer retry it. Idempotent.
+        A failed commit is logged but not raised, because the caller can no longer retry it. A second call waits for the
+        first.
         """
         if self._closed:
+            if self._listening_task is not asyncio.current_task():
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(self._close_ended.wait(), timeout_ms / 1000)
             return
         self._check_not_in_listener("close")
         deadline = self._cluster.deadline(timeout_ms)
@@ -143,10 +155,13 @@ class Consumer(Generic[KeyT, ValueT]):
             if self._commit_tasks:
                 await asyncio.wait(self._commit_tasks, timeout=deadline.remaining_ms() / 1000)
         finally:
-            if self._session is not None:
-                await self._session.stop()
-            await self._fetch_loop.stop()
-            await self._cluster.close()
+            try:
+                if self._session is not None:
+                    await self._session.stop()
+                await self._fetch_loop.stop()
+                await self._cluster.close()
+            finally:
+                self._close_ended.set()
 
     def wakeup(self) -> None:
         """Make the current `poll`, or else the next one, return immediately."""
@@ -319,6 +334,7 @@ class Consumer(Generic[KeyT, ValueT]):
         self._check_not_in_listener("poll")
         records_max = check_integer("max_records", max_records or self._config.max_poll_records, 1)
         deadline = self._cluster.deadline(timeout_ms)
+        self._ready.in_hand = ()
         if self._session is not None:
             self._session.begin_poll()
         try:
@@ -575,7 +591,10 @@ class Consumer(Generic[KeyT, ValueT]):
         }
 
     def _to_commit(self, offsets: Offsets | None) -> dict[TopicPartition, OffsetAndMetadata]:
-        return self._consumed() if offsets is None else check_offsets("offsets", offsets)
+        if offsets is not None:
+            return check_offsets("offsets", offsets)
+        self._ready.in_hand = ()
+        return self._consumed()
 
     async def _commit(self, offsets: Mapping[TopicPartition, OffsetAndMetadata], deadline: Deadline) -> None:
         coordinator = self._require_coordinator()
@@ -643,6 +662,7 @@ class Consumer(Generic[KeyT, ValueT]):
     def _check_open(self) -> None:
         if self._closed:
             raise closed_error("consumer")
+        self._cluster.check_loop()
 
     def _check_not_in_listener(self, method: str) -> None:
         if self._listening_task is not None and self._listening_task is asyncio.current_task():

@@ -5,7 +5,7 @@ read them. So they are only changed by single operations of a deque, and are ite
 """
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Any
@@ -20,20 +20,23 @@ class ReadyRecords:
         self._decoder = decoder
         #: Ordered within each partition, and not deserialized.
         self.records: deque[ConsumerRecord] = deque()
+        #: What the last call has returned. The application may be working on these until it asks for more.
+        self.in_hand: Sequence[ConsumerRecord] = ()
 
     def take_one(self) -> ConsumerRecord[Any, Any] | None:
         """Return the next record, if any. If that raises DeserializationError, the record stays the next one."""
-        records = self.records
+        records, self.in_hand = self.records, ()
         try:
             record = records.popleft()
         except IndexError:
             return None
+        self.in_hand = (record,)
         if self._decoder.is_identity:
             return record
         try:
             return self._decoder.decode(record)
         except BaseException:
-            records.appendleft(record)
+            self.put_back()
             raise
 
     def take(self, records_max: int) -> list[ConsumerRecord[Any, Any]]:
@@ -41,17 +44,24 @@ class ReadyRecords:
         taken: list[ConsumerRecord] = []
         with suppress(IndexError):
             taken.extend(islice(iter(self.records.popleft, None), records_max))
+        self.in_hand = taken
         if self._decoder.is_identity:
-            return taken
+            return taken.copy()
         decoded: list[ConsumerRecord[Any, Any]] = []
         try:
             decoded.extend(map(self._decoder.decode, taken))
         except BaseException as error:
             if not decoded or not isinstance(error, DeserializationError):
-                self.records.extendleft(reversed(taken))
+                self.put_back()
                 raise
             self.records.extendleft(reversed(taken[len(decoded) :]))
+            self.in_hand = taken[: len(decoded)]
         return decoded
+
+    def put_back(self) -> None:
+        """Make the records in hand the next ones again, so that they do not count as consumed."""
+        records, self.in_hand = self.in_hand, ()
+        self.records.extendleft(reversed(records))
 
     def skip(self, record: ConsumerRecord[Any, Any]) -> None:
         """Remove `record` if it is the next one."""
@@ -65,4 +75,5 @@ class ReadyRecords:
 
     def discard(self, is_discarded: Callable[[tuple[str, int]], bool]) -> None:
         """Remove the records of some partitions."""
+        self.in_hand = [record for record in self.in_hand if not is_discarded(record[:2])]
         self.records = deque(record for record in self.records.copy() if not is_discarded(record[:2]))

@@ -112,7 +112,22 @@ class Cluster:
         self._features_epoch = -1
         #: The latest authentication failure, kept until `take_auth_error` returns it.
         self._auth_error: AuthenticationError | None = None
+        #: The event loop of the connections and tasks. None before the first call.
+        self._loop: asyncio.AbstractEventLoop | None = None
         self._closed = False
+
+    def check_loop(self) -> None:
+        """Raise RuntimeError unless the caller runs on this client's event loop, the only one that gets responses."""
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:
+            raise RuntimeError("this client needs a running event loop: without one, use blumfeld.sync") from None
+        if loop is not self._loop and (self._connections or self._refresher is not None) and self._loop is not None:
+            raise RuntimeError(
+                "this client belongs to another event loop: create one for each asyncio.run, thread and forked "
+                "process, or use blumfeld.sync"
+            )
+        self._loop = loop
 
     async def close(self) -> None:
         """Close all connections and fail the requests in flight. Idempotent."""
@@ -131,8 +146,12 @@ class Cluster:
     # Retries.
 
     def deadline(self, timeout_ms: int | None = None) -> Deadline:
-        """Return a deadline `timeout_ms` from now (default: default.api.timeout.ms). Raises TypeError."""
+        """Return a deadline `timeout_ms` from now (default: default.api.timeout.ms). Every call begins with this.
+
+        Raises TypeError, and as `check_loop` does.
+        """
         check_timeout(timeout_ms)
+        self.check_loop()
         return Deadline(self.clock, self.config.default_api_timeout_ms if timeout_ms is None else timeout_ms)
 
     def backoff(self) -> Backoff:

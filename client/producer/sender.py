@@ -85,6 +85,7 @@ class Sender:
         batch = self._accumulator.append_quietly(partition, record, size_bytes)
         is_boundary = batch is None
         if batch is None:
+            self._cluster.check_loop()
             batch, _, is_new, _ = self._accumulator.append(partition, record, self._clock.now_ms(), size_bytes)
             if is_new:
                 self._outcomes[batch.number] = asyncio.get_running_loop().create_future()

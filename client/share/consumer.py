@@ -57,6 +57,7 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         self._missing_topics = MissingTopics(self._cluster)
         self._signals = StopSignals(self.stop)
         self._is_stopped = self._closed = False
+        self._close_ended = asyncio.Event()
 
     async def __aenter__(self) -> Self:
         return self
@@ -67,11 +68,14 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         await self.close()
 
     async def close(self, *, timeout_ms: int = 30_000) -> None:
-        """Send the remaining acknowledgements, release all other records and leave the group. Idempotent.
+        """Send the remaining acknowledgements, release all other records and leave the group.
 
-        A failed acknowledgement is logged but not raised; call `commit` first to learn of one.
+        A failed acknowledgement is logged but not raised; call `commit` first to learn of one. A second call waits for
+        the first.
         """
         if self._closed:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._close_ended.wait(), timeout_ms / 1000)
             return
         deadline = self._cluster.deadline(timeout_ms)
         self._is_stopped = self._closed = True
@@ -85,12 +89,16 @@ class ShareConsumer(Generic[KeyT, ValueT]):
             await self._membership.leave(deadline)
         finally:
             self._signals.restore()
-            await self._cluster.close()
+            try:
+                await self._cluster.close()
+            finally:
+                self._close_ended.set()
 
     def subscribe(self, topics: str | Iterable[str]) -> None:
         """Join the group and take records of these topics. Replaces any earlier subscription."""
         if self._closed:
             raise closed_error("share consumer")
+        self._cluster.check_loop()
         names = check_topics("topics", topics)
         if not names:
             raise ValueError("subscribe needs at least one topic")

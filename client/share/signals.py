@@ -1,5 +1,6 @@
 """Signal handlers that ask a worker to stop."""
 
+import os
 import signal
 import threading
 from collections.abc import Callable, Iterable
@@ -13,9 +14,11 @@ class StopSignals:
     def __init__(self, stop: Callable[[], None]) -> None:
         self._stop = stop
         self._former_handlers: dict[int, Any] = {}
+        self._process_id = 0
 
     def install(self, signals: Iterable[int]) -> None:
         """Raises ValueError outside the main thread."""
+        self._process_id = os.getpid()
         for number in signals:
             self._former_handlers.setdefault(number, signal.signal(number, self._on_signal))
 
@@ -26,6 +29,10 @@ class StopSignals:
             if signal.getsignal(number) == self._on_signal:
                 signal.signal(number, signal.SIG_DFL if former is None else former)
 
-    def _on_signal(self, _number: int, _frame: FrameType | None) -> None:
+    def _on_signal(self, number: int, _frame: FrameType | None) -> None:
         self.restore()
-        self._stop()
+        if os.getpid() == self._process_id:
+            self._stop()
+        else:
+            # A job has forked this process, which inherits the handler but is not the worker.
+            signal.raise_signal(number)

@@ -3,6 +3,7 @@
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from functools import partial
+from types import TracebackType
 from typing import Generic
 
 from client.arguments import check_partitions, check_timeout
@@ -69,6 +70,12 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
             lambda: consumer.Consumer(merged, key_deserializer=key_deserializer, value_deserializer=value_deserializer),
             "consumer",
         )
+
+    def __exit__(
+        self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self._client._on_block_left(exc)
+        self.close()
 
     def close(self, *, timeout_ms: int = 30_000) -> None:
         """See `blumfeld.Consumer.close`."""

@@ -71,6 +71,10 @@ class Facade(Generic[Inner_co]):
         self._thread.check_may_block("close")
         try:
             self._thread.wait(close_client(self._client))
+        except ValueError:
+            # Another thread may have finished closing first.
+            if not self._thread.is_stopped:
+                raise
         finally:
             _running.discard(self)
             self._thread.stop()

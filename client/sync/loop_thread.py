@@ -14,6 +14,7 @@ from queue import SimpleQueue
 from typing import Any, Final, TypeVar
 
 from client.errors import closed_error
+from client.network.problem_log import log
 from client.threads import start_on
 
 ResultT = TypeVar("ResultT")
@@ -31,9 +32,18 @@ class _Loop(asyncio.SelectorEventLoop):
             return socket.getaddrinfo(*args, **kwargs)
 
 
+def _run(loop: _Loop) -> None:
+    """Run the loop until it is stopped. If a callback could end this thread, every later call would wait for ever."""
+    while True:
+        try:
+            return loop.run_forever()
+        except (SystemExit, KeyboardInterrupt):
+            log.exception("a callback cannot end the program -> let it set a flag that the main thread reads")
+
+
 def _start(name: str) -> tuple[_Loop, threading.Thread]:
     loop = _Loop()
-    thread = threading.Thread(target=loop.run_forever, name=name, daemon=True)
+    thread = threading.Thread(target=_run, args=[loop], name=name, daemon=True)
     thread.start()
     return loop, thread
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 
 import pytest
 
@@ -237,5 +238,20 @@ def test_groups_are_listed_described_and_deleted() -> None:
             assert await admin.alter_group_offsets("billing", {B: OffsetAndMetadata(2)}) == {B: None}
             assert (await admin.list_group_offsets("billing"))[B].offset == 2
             assert await admin.delete_groups(["billing"]) == {"billing": None}
+
+    run(scenario)
+
+
+def test_an_exception_in_the_block_does_not_commit_the_record_in_hand() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        with suppress(ZeroDivisionError):
+            async with Consumer(settings(fake)) as consumer:
+                consumer.assign([A])
+                async for record in consumer:
+                    if record.offset == 1:
+                        raise ZeroDivisionError
+        async with Consumer(settings(fake)) as consumer:
+            consumer.assign([A])
+            assert await consumer.position(A) == 1
 
     run(scenario)

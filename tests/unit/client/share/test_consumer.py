@@ -189,3 +189,14 @@ async def test_a_misspelt_topic_is_logged_once_a_minute(caplog):
     async with Queue([]).worker("jbos") as worker:
         assert await worker.poll(100_000) == []
     assert ["UNKNOWN_TOPIC_OR_PARTITION jbos" in message for message in caplog.messages] == [True, True]
+
+
+@in_virtual_time
+async def test_leaving_the_block_waits_for_the_close_of_another_task():
+    queue = Queue([b"job"])
+    async with queue.worker() as worker:
+        async for job in worker:
+            job.accept()
+            closing = asyncio.create_task(worker.close())
+    assert closing.done()
+    assert queue.brokers[0].window.start_offset == 1

@@ -3,6 +3,7 @@
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import pytest
 
@@ -138,3 +139,36 @@ def test_the_settings_of_other_libraries_work_or_name_ours(fake):
         sync.Producer(address | {"queue.buffering.max.kbytes": 1})
     with pytest.raises(ConfigError, match=r"linger\.ms is given twice"):
         sync.Producer(address | theirs, linger_ms=1)
+
+
+def committed_offset(fake):
+    with sync.Consumer(settings(fake)) as consumer:
+        return consumer.committed([ORDERS])[ORDERS].offset
+
+
+@pytest.mark.parametrize(
+    ("steps", "offset"),
+    [
+        ([next, next], 1),
+        ([next, sync.Consumer.poll], 1),
+        ([next, sync.Consumer.poll, sync.Consumer.poll], 3),
+        ([next, next, sync.Consumer.commit], 2),
+    ],
+)
+def test_an_exception_commits_no_record_that_the_program_was_working_on(fake, steps, offset):
+    produce(fake, b"a", b"b", b"c")
+    with suppress(ZeroDivisionError), sync.Consumer(settings(fake)) as consumer:
+        consumer.assign([ORDERS])
+        for step in steps:
+            step(consumer)
+        raise ZeroDivisionError
+    assert committed_offset(fake) == offset
+
+
+def test_a_close_from_another_thread_ends_iteration_and_still_commits(fake):
+    produce(fake, b"a")
+    with ThreadPoolExecutor() as pool, sync.Consumer(settings(fake)) as consumer:
+        consumer.subscribe("orders")
+        closings = [pool.submit(consumer.close) for _ in consumer]
+    assert [closing.result() for closing in closings] == [None]
+    assert committed_offset(fake) == 1

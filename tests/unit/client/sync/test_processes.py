@@ -129,3 +129,42 @@ def test_several_clients_work_under_gevent(fake):
     """
     done = run(fake, program, "from gevent import monkey; monkey.patch_all()")
     assert (done.stdout, done.stderr, stored(fake)[-1]) == ("[b'a', b'b']\n", "", b"last")
+
+
+def test_an_exit_in_a_callback_is_logged_and_the_producer_goes_on(fake):
+    program = """
+        with sync.Producer(settings) as producer:
+            producer.send("orders", b"a", on_delivery=lambda *_: sys.exit(1))
+            producer.flush()
+            producer.send("orders", b"b")
+    """
+    assert "a callback cannot end the program" in run(fake, program).stderr
+    assert stored(fake) == [b"a", b"b"]
+
+
+def test_a_child_of_a_worker_does_not_inherit_stop_on(fake):
+    program = """
+        import signal
+        with sync.ShareConsumer(bootstrap_servers=sys.argv[1], group_id="workers") as consumer:
+            consumer.stop_on(signal.SIGTERM)
+            child = multiprocessing.get_context("fork").Process(target=signal.raise_signal, args=[signal.SIGTERM])
+            child.start()
+            child.join()
+            assert child.exitcode == -signal.SIGTERM
+    """
+    run(fake, program)
+
+
+def test_an_asyncio_client_refuses_a_second_event_loop(fake):
+    program = """
+        producer = blumfeld.Producer(bootstrap_servers=sys.argv[1])
+        admin = blumfeld.Admin(bootstrap_servers=sys.argv[1])
+        for call in (lambda: producer.send_and_wait("orders", b"x"), lambda: admin.list_topics(timeout_ms=5000)):
+            asyncio.run(call())
+            try:
+                asyncio.run(call())
+            except RuntimeError as error:
+                print(error)
+    """
+    assert run(fake, program).stdout.count("belongs to another event loop") == 2
+    assert stored(fake) == [b"x"]
