@@ -25,7 +25,7 @@ from client.arguments import (
     check_topics,
     wrong_type,
 )
-from client.config import ConsumerConfig, Setting, consumer_config
+from client.config import ConsumerConfig, Setting, consumer_config, merge_settings
 from client.consumer.decoder import RecordDecoder
 from client.consumer.fetch_loop import FetchLoop
 from client.consumer.fetcher import RESET_TARGETS, Fetcher, FetcherSettings
@@ -90,7 +90,7 @@ class Consumer(Generic[KeyT, ValueT]):
         **settings: Setting,
     ) -> None:
         decoder = RecordDecoder(key_deserializer, value_deserializer, "to go on, call consumer.skip(error.record)")
-        self._config = consumer_config({**(config or {}), **settings})
+        self._config = consumer_config(merge_settings(config, settings))
         self._cluster = cluster or Cluster(self._config, auto_create=self._config.allow_auto_create_topics)
         self._clock = self._cluster.clock
         self._isolation_level = READ_COMMITTED if self._config.isolation_level == "read_committed" else READ_UNCOMMITTED

@@ -36,15 +36,16 @@ class ReadyRecords:
         try:
             return self._decoder.decode(record)
         except BaseException:
-            self.put_back()
+            self.in_hand = ()
+            records.appendleft(record)
             raise
 
     def take(self, records_max: int) -> list[ConsumerRecord[Any, Any]]:
         """Return the next records. DeserializationError is raised only once those before it have been returned."""
         taken: list[ConsumerRecord] = []
+        self.in_hand = taken
         with suppress(IndexError):
             taken.extend(islice(iter(self.records.popleft, None), records_max))
-        self.in_hand = taken
         if self._decoder.is_identity:
             return taken.copy()
         decoded: list[ConsumerRecord[Any, Any]] = []
@@ -52,7 +53,8 @@ class ReadyRecords:
             decoded.extend(map(self._decoder.decode, taken))
         except BaseException as error:
             if not decoded or not isinstance(error, DeserializationError):
-                self.put_back()
+                self.in_hand = ()
+                self.records.extendleft(reversed(taken))
                 raise
             self.records.extendleft(reversed(taken[len(decoded) :]))
             self.in_hand = taken[: len(decoded)]

@@ -13,7 +13,7 @@ from types import TracebackType
 from typing import Final, Generic, Self
 
 from client.arguments import check_callback, check_timeout, wrong_type
-from client.config import Setting, producer_config
+from client.config import Setting, merge_settings, producer_config
 from client.errors import AbortableError, ClientError, closed_error
 from client.group.membership import Identity
 from client.network.client import Cluster
@@ -66,7 +66,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
         **settings: Setting,
     ) -> None:
         check_callback("partitioner", partitioner)
-        self._config = producer_config({**(config or {}), **settings})
+        self._config = producer_config(merge_settings(config, settings))
         self._cluster = cluster or Cluster(self._config, auto_create=True)
         self._encoder = RecordEncoder(self._cluster.clock, key_serializer, value_serializer)
         #: None without transactional.id.

@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Generic, Self
 
 from client.arguments import check_integer, check_topics
-from client.config import Setting, share_consumer_config
+from client.config import Setting, merge_settings, share_consumer_config
 from client.consumer.decoder import RecordDecoder
 from client.errors import closed_error, timed_out
 from client.network.client import Cluster
@@ -42,7 +42,7 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         **settings: Setting,
     ) -> None:
         decoder = RecordDecoder(key_deserializer, value_deserializer, "to give the record up, call its reject(error)")
-        self._config = share_consumer_config({**(config or {}), **settings})
+        self._config = share_consumer_config(merge_settings(config, settings))
         self._cluster = cluster or Cluster(self._config)
         member_id = format_uuid(self._cluster.rng.uuid())
         self._membership = ShareMembership(self._cluster, self._config, member_id, self._reassign, self._report)

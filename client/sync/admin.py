@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from client.admin import admin
-from client.config import Setting
+from client.config import Setting, merge_settings
 from client.sync.facade import Facade, blocking
 
 
@@ -11,7 +11,7 @@ class Admin(Facade[admin.Admin]):
     """See `blumfeld.Admin`."""
 
     def __init__(self, config: Mapping[str, Setting] | None = None, /, **settings: Setting) -> None:
-        merged = {**(config or {}), **settings}
+        merged = merge_settings(config, settings)
         super().__init__(lambda: admin.Admin(merged), "admin")
 
     def close(self) -> None:

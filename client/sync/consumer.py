@@ -7,7 +7,7 @@ from types import TracebackType
 from typing import Generic
 
 from client.arguments import check_partitions, check_timeout
-from client.config import Setting
+from client.config import Setting, merge_settings
 from client.consumer import consumer
 from client.consumer.record_reader import ConsumerRecord
 from client.consumer.subscription import (
@@ -64,7 +64,7 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
         value_deserializer: AnyDeserializer[ValueT] | None = None,
         **settings: Setting,
     ) -> None:
-        merged = {**(config or {}), **settings}
+        merged = merge_settings(config, settings)
         self._listening_threads: set[int] = set()
         super().__init__(
             lambda: consumer.Consumer(merged, key_deserializer=key_deserializer, value_deserializer=value_deserializer),

@@ -13,7 +13,7 @@ from types import TracebackType
 from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar
 
 from client.arguments import check_callback, check_timeout
-from client.config import Setting
+from client.config import Setting, merge_settings
 from client.errors import closed_error
 from client.producer import producer
 from client.producer.accumulator import record_size
@@ -66,7 +66,7 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
         partitioner: Partitioner | None = None,
         **settings: Setting,
     ) -> None:
-        merged = {**(config or {}), **settings}
+        merged = merge_settings(config, settings)
         super().__init__(
             lambda: producer.Producer(
                 merged, key_serializer=key_serializer, value_serializer=value_serializer, partitioner=partitioner

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Generic
 
 from client.arguments import check_timeout
-from client.config import Setting
+from client.config import Setting, merge_settings
 from client.serializers import AnyDeserializer, KeyT, ValueT
 from client.share import consumer
 from client.share.record import ShareRecord
@@ -27,7 +27,7 @@ class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, 
         value_deserializer: AnyDeserializer[ValueT] | None = None,
         **settings: Setting,
     ) -> None:
-        merged = {**(config or {}), **settings}
+        merged = merge_settings(config, settings)
         super().__init__(
             lambda: consumer.ShareConsumer(
                 merged, key_deserializer=key_deserializer, value_deserializer=value_deserializer

@@ -172,3 +172,8 @@ def test_a_close_from_another_thread_ends_iteration_and_still_commits(fake):
         closings = [pool.submit(consumer.close) for _ in consumer]
     assert [closing.result() for closing in closings] == [None]
     assert committed_offset(fake) == 1
+
+
+def test_an_address_in_place_of_the_settings_is_refused_with_the_cure():
+    with pytest.raises(TypeError, match=r"config must be a dict .* bootstrap_servers="):
+        sync.Consumer("127.0.0.1:9092")
