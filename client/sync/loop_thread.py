@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import selectors
 import socket
 import sys
 import threading
@@ -9,7 +10,7 @@ from collections.abc import Callable, Coroutine
 from concurrent.futures import CancelledError, Future
 from contextlib import suppress
 from contextvars import ContextVar
-from functools import cache, partial
+from functools import cache
 from queue import SimpleQueue
 from typing import Any, Final, TypeVar
 
@@ -41,15 +42,28 @@ def _run(loop: _Loop) -> None:
             log.exception("a callback cannot end the program -> let it set a flag that the main thread reads")
 
 
-def _start(name: str) -> tuple[_Loop, threading.Thread]:
-    loop = _Loop()
+def _start(name: str, selector: selectors.BaseSelector | None = None) -> tuple[_Loop, threading.Thread]:
+    loop = _Loop(selector)
     thread = threading.Thread(target=_run, args=[loop], name=name, daemon=True)
     thread.start()
     return loop, thread
 
 
-#: Greenlets share one system thread, and asyncio runs only one loop in a system thread.
-_start_shared: Final = cache(partial(_start, "blumfeld clients"))
+@cache
+def _start_shared() -> tuple[_Loop, threading.Thread]:
+    """Greenlets share one system thread, and asyncio runs only one loop in a system thread."""
+    process_id = os.getpid()
+
+    # The class is made here, because gevent replaces DefaultSelector.
+    class Selector(selectors.DefaultSelector):
+        def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+            ready = super().select(timeout)
+            if os.getpid() != process_id:
+                # Unlike a thread, a greenlet survives a fork. It must never again use the parent's sockets.
+                threading.Event().wait()
+            return ready
+
+    return _start("blumfeld clients", Selector())
 
 
 def _threads_are_greenlets() -> bool:

@@ -168,3 +168,19 @@ def test_an_asyncio_client_refuses_a_second_event_loop(fake):
     """
     assert run(fake, program).stdout.count("belongs to another event loop") == 2
     assert stored(fake) == [b"x"]
+
+
+def test_under_gevent_a_forked_child_leaves_the_records_and_sockets_of_its_parent_alone(fake):
+    program = """
+        with sync.Producer(settings) as producer:
+            producer.send("orders", b"first")
+            producer.flush()
+            producer.send("orders", b"parent")
+            if not (child := os.fork()):
+                producer.send("orders", b"child")
+                producer.flush()
+                os._exit(0)
+            os.waitpid(child, 0)
+    """
+    assert run(fake, program, "from gevent import monkey; monkey.patch_all()").stderr == ""
+    assert stored(fake) == [b"first", b"child", b"parent"]
