@@ -120,7 +120,8 @@ def test_disks_that_take_seconds_for_every_sync_unlink_and_rename_cost_no_lease(
         logged = {node_id: len(lab.log_text(node_id)) for node_id in NODES}
         for intercept in lab.intercepts.values():
             intercept.slow_disk(2500)
-        # The controllers must sync their journals, and the brokers must then roll and delete a segment.
+        # The controllers must sync their journals, and the brokers must create logs, and roll and delete a segment.
+        blumfeld("topic", "create", "new", "-b", lab.bootstrap, "--timeout", "60s")
         blumfeld("topic", "alter", "trimmed", "--set", "retention.ms=1", "-b", lab.bootstrap, "--timeout", "60s")
         directories = [lab.disks[node_id].folder / "trimmed-0" for node_id in NODES]
         wait_for(lambda: not any(list(each.glob(f"{0:020}.log*")) for each in directories) or None, "the deletion", 90)
