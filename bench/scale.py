@@ -57,6 +57,7 @@ from cluster.metadata.serde import codec
 from cluster.metadata.updates import image_after
 from cluster.records.batch import parse_header, stamp
 from cluster.records.record import NewRecord, build_batch
+from cluster.steps import Steps
 from cluster.wire.codec import encode_message
 from cluster.wire.headers import decode_response, encode_request
 from cluster.wire.messages.produce import (
@@ -87,6 +88,14 @@ def timed(what: str) -> Iterator[None]:
     started = time.perf_counter()
     yield
     tell(what, f"{time.perf_counter() - started:8.2f} s")
+
+
+def finished(steps: Steps) -> object:
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            return end.value
 
 
 def clocked(what: str, work: Callable[[], T]) -> T:
@@ -479,8 +488,8 @@ def measure_metadata(brokers: int, topics: int, partitions: int) -> None:
     for what, requested in ((f"{topics} topics", None), ("one topic", [(names[0], Uuid(bytes(16)))])):
         response = clocked(
             f"metadata answer about {what}: make",
-            lambda requested=requested: _ResponseBuilder(controller.machine.image, context, 1).response(
-                request, requested
+            lambda requested=requested: finished(
+                _ResponseBuilder(controller.machine.image, context, 1).response(request, requested)
             ),
         )
         encoded = clocked("  encode", lambda response=response: encode_message(response, 12))

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from types import TracebackType
 from typing import Final, Self, TypeVar
 
-from client.config import Setting, client_config
+from client.config import Setting, client_config, merge_settings
 from client.errors import error_code, failure
 from client.group.coordinator import COORDINATOR_RETRIABLE, CoordinatorAddress
 from client.group.membership import COORDINATOR_LOST
@@ -29,7 +29,7 @@ class AdminCalls:
     def __init__(
         self, config: Mapping[str, Setting] | None = None, /, *, cluster: Cluster | None = None, **settings: Setting
     ) -> None:
-        self._cluster = cluster or Cluster(client_config({**(config or {}), **settings}))
+        self._cluster = cluster or Cluster(client_config(merge_settings(config, settings)))
 
     async def __aenter__(self) -> Self:
         return self

@@ -155,9 +155,9 @@ def redrive(name: str, dry_run: bool, target: Target) -> None:
       blumfeld group redrive workers
     """
     from client.cli import failures
-    from client.cli.group import redrive
+    from client.cli.group import redriving
 
-    failures.run(redrive.redrive(target, name, dry_run=dry_run))
+    failures.run(redriving.redrive(target, name, dry_run=dry_run))
 
 
 @group.command()
