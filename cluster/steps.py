@@ -42,7 +42,7 @@ class Budget:
 
 
 class SharedSteps(Generic[T]):
-    """One computation that several callers want. Whoever waits for it advances it. Its result is not None."""
+    """One computation that several callers want. Each waiting caller advances it. The result is not None."""
 
     def __init__(self, steps: Steps[T]) -> None:
         self._steps = steps

@@ -3,8 +3,8 @@
 An unfenced broker rejoins its ISRs within seconds. A series of quick passes returns its leaderships as it does, so that
 it is not idle until the next periodic pass. `controller/balancing.py` selects the partitions.
 
-A broker that fails repeatedly gets its leaderships back later each time, because every failure interrupts them. Only
-the active controller remembers the failures.
+A process that loses its lease repeatedly gets its leaderships back later each time, because every such failure
+interrupts them for seconds. A restarted broker begins afresh. Only the active controller remembers the failures.
 """
 
 import logging
@@ -72,6 +72,10 @@ class Rebalancer:
         for broker_id, broker in image.brokers.items():
             previous = before.get(broker_id)
             was_active = previous is not None and previous.active
+            if previous is None or previous.incarnation_id != broker.incarnation_id:
+                self._failures.pop(broker_id, None)
+                self._held_until_ms.pop(broker_id, None)
+                was_active = False
             if broker.active and not was_active:
                 self._on_returned(broker_id)
             elif was_active and broker.fenced:

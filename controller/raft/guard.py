@@ -9,8 +9,12 @@ These globals are replaced, because the library has no parameters for them:
   replayed. The library may read them only inside a `ClockAndRng` context.
 - `createJournal`: the library's own journal file has no checksums and is never synced.
 - `pickle`: commands and messages are opaque bytes, so any use of pickle is a bug or an attack.
+
+Importing the library also replaces `socket.inet_ntop` by a function that works only on Windows. That is undone.
 """
 
+import _socket
+import socket
 from types import ModuleType, TracebackType
 from typing import Any, Final, NoReturn
 
@@ -145,6 +149,7 @@ def _patch() -> None:
     # The library's journal module imported these two functions by name, so patch them there too.
     pysyncobj.journal.loads = _forbid_pickle
     pysyncobj.journal.dumps = _forbid_pickle
+    socket.inet_ntop = _socket.inet_ntop
 
 
 check(pysyncobj.syncobj, VERSION)

@@ -9,6 +9,7 @@ import importlib
 import pickle
 import random
 import shutil
+import socket
 import sys
 import tempfile
 import zlib
@@ -33,12 +34,15 @@ _CLOCK_READS_MAX: Final = 20_000
 def pristine_library() -> ModuleType:
     """Import a fresh copy of `pysyncobj` and its submodules, without affecting the shared copy."""
     kept = {name: sys.modules.pop(name) for name in list(sys.modules) if name.partition(".")[0] == "pysyncobj"}
+    # The library replaces this function when it is imported.
+    inet_ntop = socket.inet_ntop
     try:
         return importlib.import_module("pysyncobj")
     finally:
         for name in [name for name in sys.modules if name.partition(".")[0] == "pysyncobj"]:
             del sys.modules[name]
         sys.modules.update(kept)
+        socket.inet_ntop = inet_ntop
 
 
 _library: Any = pristine_library()

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from cluster.ids import TopicPartition
+from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.commands import AlterPartitions
 from cluster.metadata.image import MetadataImage
 from controller.balancing import MOVES_MAX, partitions_to_move
@@ -136,6 +136,23 @@ def test_leaders_return_later_to_a_broker_that_fails_repeatedly(failures, pause_
         running = asyncio.ensure_future(rebalancer.run())
         await asyncio.sleep(max(0, wait_s - 1))
         assert _leader(machine) == 2
+        await asyncio.sleep(4)
+        assert _leader(machine) == 1
+        running.cancel()
+
+    run(scenario)
+
+
+def test_leaders_return_at_once_to_a_broker_that_was_restarted_repeatedly() -> None:
+    async def scenario() -> None:
+        machine, rebalancer = _rig(RebalanceSettings(check_interval_ms=10_000))
+        image, broker = machine.image, machine.image.brokers[1]
+        rebalancer.activate(image)
+        for number in range(4):
+            for change in ({"fenced": True}, {"incarnation_id": Uuid(bytes([number]) * 16)}, {"fenced": False}):
+                broker = replace(broker, **change)
+                rebalancer.on_image(replace(image, brokers={**image.brokers, 1: broker}))
+        running = asyncio.ensure_future(rebalancer.run())
         await asyncio.sleep(4)
         assert _leader(machine) == 1
         running.cancel()

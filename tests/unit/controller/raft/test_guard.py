@@ -1,5 +1,6 @@
 """The Raft library has the reviewed version, and does not use its own clock, randomness, files or pickle."""
 
+import socket
 import threading
 from types import ModuleType
 
@@ -58,3 +59,7 @@ def test_a_voter_starts_no_thread() -> None:
     before = threading.enumerate()
     Rig().elect()
     assert threading.enumerate() == before
+
+
+def test_the_library_leaves_the_socket_module_working():
+    assert socket.inet_ntop(socket.AF_INET, bytes([127, 0, 0, 1])) == "127.0.0.1"
