@@ -34,6 +34,7 @@ class Removal:
         is_replaced: bool = False,
     ) -> None:
         files.removals += 1
+        self._files = files
         self._disk = files.disk
         stem = f"{directory}/{names.segment_file(base_offset, '')}"
         label = f"{files.removals}-replaced" if is_replaced else files.removals
@@ -41,7 +42,14 @@ class Removal:
         #: The paths to unlink later. Those of files that the segment did not have never exist.
         self.targets = [f"{stem}-{label}{suffix}{names.DELETED_SUFFIX}" for suffix in suffixes]
 
+    def run_now(self) -> None:
+        """Close the files and rename them. Blocks."""
+        for source in self.sources:
+            self._files.discard(source)
+        self.run()
+
     def run(self) -> None:
+        """Rename the files, which the file cache must not hold."""
         for source, target in zip(self.sources, self.targets, strict=True):
             try:
                 self._disk.rename(source, target)

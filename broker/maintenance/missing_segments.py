@@ -108,7 +108,7 @@ class MissingSegments:
         log.warning("%s: the segments from offset %d on are missing, and are fetched again", name, end_offset)
         self._logs.lower_recovery_point(name, end_offset)
         for segment in missing:
-            segment.removal().run()
+            segment.removal().run_now()
         _create_empty(missing[-1].sibling(end_offset))
         self._replicas.reload(name)
 

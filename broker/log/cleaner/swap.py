@@ -132,7 +132,7 @@ def _finish(files: FileCache, directory: str, base_offset: int, extra_suffix: st
         parsed = names.parse_segment_file(name)
         # While the first old log file exists, its companion files are either old or already moved away.
         if parsed is not None and parsed[1] == names.LOG_SUFFIX and base_offset <= parsed[0] < end_offset:
-            _removal(files, directory, parsed[0], base_offset).run()
+            _removal(files, directory, parsed[0], base_offset).run_now()
     for suffix in (*_REWRITTEN_SUFFIXES, names.LOG_SUFFIX):
         target = f"{directory}/{names.segment_file(base_offset, suffix)}"
         if files.disk.exists(target + extra_suffix):

@@ -454,3 +454,22 @@ def test_a_log_that_is_loaded_without_committed_records_is_named():
         assert broker.logs.shortened == {NAME: (bases[-1], END)}
 
     run(scene)
+
+
+def test_records_are_not_written_to_a_segment_that_recovery_has_dropped():
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        bases = broker.base_offsets
+        broker.logs.recovery_points.update(lambda _: {})
+        broker.kill()
+        paths = [f"{NAME}/{base:020d}.log" for base in bases]
+        for path in paths[1:3]:
+            broker.medium.find(path).change(0, None)
+        broker.start()
+        while broker.log.log_end_offset < bases[2]:
+            broker.append(stamped(plain(b"again"), broker.log.log_end_offset, 5))
+        broker.log.roll()
+        broker.append(stamped(plain(b"in the new file"), bases[2], 5))
+        assert b"in the new file" in broker.medium.content(paths[2], 0)
+
+    run(scene)
