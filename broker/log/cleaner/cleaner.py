@@ -136,7 +136,7 @@ class CompactionPass:
         latest, start_offset = self._latest, self._dirty.start_offset
         latest.end_offset = start_offset
         transactions = TransactionTracker(self._log.aborted_transactions(start_offset, self._dirty.end_offset))
-        for segment in [segment for segment, info in sealed if info.next_offset > start_offset]:
+        for segment, info in [entry for entry in sealed if entry[1].next_offset > start_offset]:
             for item in self._read_batches(segment):
                 if not isinstance(item, tuple):
                     yield item
@@ -151,6 +151,8 @@ class CompactionPass:
                 elif not transactions.on_data(header):
                     yield from self._map_keys(header, data)
                 latest.end_offset = header.next_offset
+            # A segment that was copied from a compacted replica may end in a gap, and would stay dirty for ever.
+            latest.end_offset = info.next_offset
 
     def _map_keys(self, header: BatchHeader, data: Buffer) -> Iterator[Step]:
         try:

@@ -525,3 +525,12 @@ def test_a_marker_emptied_by_kafkas_compaction_ends_no_transaction(broker: Broke
     broker.log.append_as_follower(empty_batch(batch.parse_header(full)._replace(leader_epoch=0)))
     broker.kill()
     assert broker.start().log_end_offset == 1
+
+
+def test_a_segment_that_ends_in_a_gap_is_clean_after_one_pass(broker: Broker) -> None:
+    write(broker, (b"a", b"1"))
+    broker.log.allow_gaps()
+    broker.log.roll(5)
+    write(broker, (b"b", b"2"))
+    clean(broker.log)
+    assert dirty_part_of(broker.log, now_ms=NOW, high_watermark=6) is None
