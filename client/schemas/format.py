@@ -1,0 +1,89 @@
+"""What the three schema formats have in common: the interface, the limits, and the lookup by type name.
+
+A format is a pure function from text to a `Schema`. A format never opens a file or a URL that a schema names: whatever
+a schema imports is passed in as text.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from importlib import import_module
+from typing import Protocol, Self
+
+#: The values of `schemaType` in the registry's API.
+SCHEMA_TYPES = ("JSON", "PROTOBUF", "AVRO")
+
+#: The size of one schema's text in UTF-8.
+TEXT_BYTES_MAX = 1_000_000
+#: Levels of nesting in one text: JSON's objects and arrays, or Protobuf's messages and option values.
+DEPTH_MAX = 200
+#: The schemas that one schema imports, directly or through others, and the size of their texts together.
+IMPORTS_MAX = 1_000
+IMPORTED_BYTES_MAX = 8_000_000
+#: A compatibility check reports no more than this.
+INCOMPATIBILITIES_MAX = 100
+
+
+class InvalidSchema(ValueError):
+    """The text is not a schema of its format, or exceeds a limit. The message names the place and the cause."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Incompatibility:
+    """One reason why a reader's schema cannot read what was written with a writer's schema."""
+
+    #: Confluent's name for the kind of difference, such as `FIELD_SCALAR_KIND_CHANGED`. Programs match on it.
+    error_type: str
+    #: A sentence that names the field. `{reader}` and `{writer}` stand for "new" and "old", in either order.
+    description: str
+    #: What to change, with the same placeholders.
+    cure: str
+
+    def message(self, *, reader: str, writer: str) -> str:
+        """Return the text for the registry's API. `reader` and `writer` are "new" and "old", or the reverse."""
+        text = f"{{errorType:'{self.error_type}', description:'{self.description}', additionalInfo:'{self.cure}'}}"
+        return text.replace("{reader}", reader).replace("{writer}", writer)
+
+
+class Schema(Protocol):
+    """A parsed schema, with everything that it imports. A schema never changes."""
+
+    @property
+    def text(self) -> str:
+        """The canonical text, which a registry stores. Parsing the canonical text yields the same text again."""
+
+    def normalized(self) -> str:
+        """Return the canonical text with everything sorted whose order has no meaning."""
+
+    def fingerprint(self) -> str:
+        """Return a value that is equal for two spellings of one schema, even where their canonical texts differ.
+
+        Avro: a type that is imported or written inline. Protobuf: `.proto` text or a descriptor.
+        """
+
+    def formatted(self, name: str) -> str:
+        """Return the text for the API's parameter `format`, such as `serialized`. An unknown name gives `text`."""
+
+    def incompatibilities(self, writer: Self, *, lenient: bool = False) -> list[Incompatibility]:
+        """Return why this schema cannot read data of `writer`; nothing if it can. `lenient` is the policy LENIENT.
+
+        Raises InvalidSchema if the comparison exceeds a limit.
+        """
+
+
+def parse(schema_type: str, text: str, imports: Mapping[str, str] | None = None, *, strict: bool = True) -> Schema:
+    """Parse `text`, or raise InvalidSchema.
+
+    `imports` maps the name of each reference to its text, including the references of references; a schema comes after
+    those that it imports. Without `strict`, faults that do not hide the schema's meaning are accepted, such as a
+    default of the wrong type: that is for schemas that a registry has already stored.
+
+    Each format has a function `parse(text, imports, *, strict)` in its module `schema`, which is imported on first use.
+    """
+    if len(text) > TEXT_BYTES_MAX or len(text.encode(errors="replace")) > TEXT_BYTES_MAX:
+        raise InvalidSchema(f"the schema is larger than {TEXT_BYTES_MAX:,} bytes: move types into referenced schemas")
+    if schema_type not in SCHEMA_TYPES:
+        raise InvalidSchema(f"the schema type {schema_type[:40]!r} is unknown: use AVRO, PROTOBUF or JSON")
+    package = {"AVRO": "avro", "PROTOBUF": "protobuf", "JSON": "json_schema"}[schema_type]
+    module = import_module(f"{__package__}.{package}.schema")
+    schema: Schema = module.parse(text, imports or {}, strict=strict)
+    return schema
