@@ -14,6 +14,7 @@ COMMANDS = {
     "node": "Add, remove, kill, stop, pause, cut off nodes of a local cluster.",
     "chaos": "Inject faults into a local cluster on a random schedule.",
     "console": "Serve a live web page for any cluster.",
+    "registry": "Serve a schema registry for any cluster.",
     "watch": "Show nodes, leaders and decisions live in the terminal.",
     "verify": "Check any cluster for lost, duplicated, reordered records.",
     "explain": "Show what changed in a cluster, when and why.",
@@ -63,6 +64,7 @@ _MODULES = {
     "salvage": "node.salvage.commands",
     "chaos": "node.cli.chaos",
     "console": "node.cli.console",
+    "registry": "node.cli.registry",
 }
 #: "blumfeld." where the packages are installed, "" in a checkout.
 _PREFIX = (__package__ or "").removesuffix("node")

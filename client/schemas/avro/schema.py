@@ -1,0 +1,57 @@
+"""The Avro implementation of `client.schemas.format`."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Self
+
+from client.schemas.avro.compatibility import incompatibilities
+from client.schemas.avro.parser import Parser
+from client.schemas.avro.printer import print_type
+from client.schemas.avro.types import Type
+from client.schemas.format import Incompatibility, InvalidSchema
+
+
+class AvroSchema:
+    """See `Schema`. The format `resolved` is the text with all imported types inline."""
+
+    def __init__(self, root: Type, imported: frozenset[str]) -> None:
+        self._root = root
+        self._imported = imported
+        self.text = print_type(root, imported)
+
+    def normalized(self) -> str:
+        with _limited_depth():
+            return print_type(self._root, self._imported, is_sorted=True)
+
+    def fingerprint(self) -> str:
+        with _limited_depth():
+            return print_type(self._root) if self._imported else self.text
+
+    def formatted(self, name: str) -> str:
+        return self.fingerprint() if name == "resolved" else self.text
+
+    def incompatibilities(self, writer: Self, *, lenient: bool = False) -> list[Incompatibility]:
+        with _limited_depth():
+            return incompatibilities(self._root, writer._root)
+
+
+def parse(text: str, imports: Mapping[str, str], *, strict: bool) -> AvroSchema:
+    """See `client.schemas.format.parse`."""
+    parser = Parser()
+    with _limited_depth():
+        for name, imported_text in imports.items():
+            try:
+                parser.parse(imported_text, strict=False)
+            except InvalidSchema as error:
+                raise InvalidSchema(f"the reference {name}: {error}") from None
+        imported = frozenset(parser.named)
+        return AvroSchema(parser.parse(text, strict=strict), imported)
+
+
+@contextmanager
+def _limited_depth() -> Iterator[None]:
+    """Types that contain each other by name can nest more deeply than their text does."""
+    try:
+        yield
+    except RecursionError:
+        raise InvalidSchema("the types or their defaults contain each other too deeply: flatten them") from None

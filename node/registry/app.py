@@ -1,0 +1,163 @@
+"""The ASGI application: reads a request, brings the state up to date, and runs the route."""
+
+import asyncio
+import json
+import logging
+import signal
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
+from typing import Any, Final
+from urllib.parse import parse_qs, unquote
+
+from client.schemas.format import InvalidSchema
+from cluster.config.addresses import is_loopback
+from cluster.errors import ErrorCode, KafkaError
+from node.registry.content import Json
+from node.registry.errors import Code, RegistryError
+from node.registry.parsing import SchemaCache
+from node.registry.routes import Action, BareText, Call, Route, find_route
+from node.registry.store import Store
+
+log = logging.getLogger(__name__)
+
+_BODY_BYTES_MAX: Final = 4_000_000
+_BODY_TIMEOUT_S: Final = 30
+_PROCESSOR_TIME_S_MAX: Final = 5
+_MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
+_BODY_TYPES: Final = (
+    "",
+    _MEDIA_TYPE,
+    "application/vnd.schemaregistry+json",
+    "application/json",
+    "application/octet-stream",
+)
+
+_Receive = Callable[[], Awaitable[Mapping[str, Any]]]
+
+
+class App:
+    """Must run in the main thread, where a timer's signal can interrupt a route."""
+
+    def __init__(self, store: Store, *, is_on_loopback: bool) -> None:
+        self._store = store
+        self._is_on_loopback = is_on_loopback
+        self._cache = SchemaCache()
+        signal.signal(signal.SIGVTALRM, _interrupt)
+
+    async def __call__(
+        self, scope: Mapping[str, Any], receive: _Receive, send: Callable[[Any], Awaitable[None]]
+    ) -> None:
+        try:
+            result = await self._respond(scope, receive)
+            status = 204 if result is None else 200
+        except Exception as cause:
+            error = _as_registry_error(cause)
+            status, result = error.status, {"error_code": error.code, "message": str(error)}
+        text = result if isinstance(result, BareText) else json.dumps(result, separators=(",", ":"))
+        body = b"" if result is None else text.encode(errors="replace")
+        headers = [(b"content-type", _MEDIA_TYPE.encode()), (b"x-content-type-options", b"nosniff")]
+        if body:
+            headers.append((b"content-length", b"%d" % len(body)))
+        await send({"type": "http.response.start", "status": int(status), "headers": headers})
+        await send({"type": "http.response.body", "body": body})
+
+    async def _respond(self, scope: Mapping[str, Any], receive: _Receive) -> Any:
+        headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
+        self._refuse_web_pages(headers)
+        # A subject may contain slashes, so the path is split before it is decoded.
+        segments = [unquote(segment) for segment in scope["raw_path"].split(b"/") if segment]
+        route, context, path = find_route("GET" if scope["method"] == "HEAD" else scope["method"], segments)
+        store, cluster = self._store, self._store.topic.cluster
+        call = Call(
+            body=await _read_body(headers, receive) if route.method in ("POST", "PUT") else {},
+            state=store.state,
+            cache=self._cache,
+            cluster_id=cluster.metadata.cluster_id,
+            context=context,
+            path=path,
+            query=parse_qs(scope["query_string"].decode("latin-1"), keep_blank_values=True),
+            accepts_new_fields=headers.get("confluent-accept-unknown-properties", "").lower() == "true",
+        )
+        if route.action is Action.DESCRIBE:
+            return route.respond(call)
+        # With several contexts, an id that is not yet known in one could be mistaken for the same id in another.
+        if (
+            route.action is Action.READ_BY_ID
+            and not (call.subject and store.state.contexts)
+            and not call.flag("fetchMaxId")
+        ):
+            try:
+                return _run(route, call)
+            except RegistryError:
+                pass
+        deadline = cluster.deadline()
+        async with asyncio.timeout(deadline.remaining_ms() / 1000 + 1):
+            await store.catch_up(deadline)
+            call = replace(call, state=store.state, cluster_id=cluster.metadata.cluster_id)
+            if route.follows_aliases:
+                call = call.with_alias_resolved()
+            if route.action in (Action.READ, Action.READ_BY_ID):
+                return _run(route, call)
+            return await store.change(lambda state: _run(route, replace(call, state=state)), deadline)
+
+    def _refuse_web_pages(self, headers: Mapping[str, str]) -> None:
+        """Any page can make a browser send requests to a loopback address, also under a DNS name of its own."""
+        host = headers.get("host", "").rpartition(":")[0].strip("[]")
+        is_rebound = self._is_on_loopback and "Mozilla" in headers.get("user-agent", "") and not is_loopback(host)
+        if "origin" in headers or is_rebound:
+            raise RegistryError(
+                Code.FORBIDDEN, "The registry does not serve web pages: send the request from a program"
+            )
+
+
+def _run(route: Route, call: Call) -> Any:
+    signal.setitimer(signal.ITIMER_VIRTUAL, _PROCESSOR_TIME_S_MAX)
+    try:
+        return route.respond(call)
+    finally:
+        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+
+
+def _interrupt(*_: object) -> None:
+    cure = "use smaller schemas, or a level that is not transitive"
+    raise RegistryError(Code.TOO_LARGE, f"The request needs more than {_PROCESSOR_TIME_S_MAX} s to compute: {cure}")
+
+
+async def _read_body(headers: Mapping[str, str], receive: _Receive) -> Json:
+    if headers.get("content-type", "").partition(";")[0].strip().lower() not in _BODY_TYPES:
+        raise RegistryError(Code.UNSUPPORTED_MEDIA_TYPE, "HTTP 415 Unsupported Media Type: send application/json")
+    body, has_more = bytearray(), True
+    try:
+        async with asyncio.timeout(_BODY_TIMEOUT_S):
+            while has_more:
+                message = await receive()
+                if message["type"] == "http.disconnect":
+                    raise RegistryError(Code.BAD_REQUEST, "The body is incomplete")
+                body += message["body"]
+                has_more = message.get("more_body", False)
+                if len(body) > _BODY_BYTES_MAX:
+                    raise RegistryError(Code.TOO_LARGE, f"The request is larger than {_BODY_BYTES_MAX:,} bytes")
+        fields = json.loads(body or b"{}")
+    except TimeoutError:
+        raise RegistryError(Code.BODY_TIMEOUT, f"The body has not arrived within {_BODY_TIMEOUT_S} s") from None
+    except (ValueError, RecursionError) as error:
+        raise RegistryError(Code.BAD_REQUEST, f"The body is not valid JSON: {error}") from None
+    if not isinstance(fields, dict):
+        raise RegistryError(Code.BAD_REQUEST, "The body must be a JSON object")
+    return fields
+
+
+def _as_registry_error(error: Exception) -> RegistryError:
+    match error:
+        case RegistryError():
+            return error
+        case InvalidSchema():
+            return RegistryError(Code.INVALID_SCHEMA, f"Invalid schema: {error}")
+        case KafkaError(code=ErrorCode.MESSAGE_TOO_LARGE):
+            return RegistryError(Code.TOO_LARGE, "The schema is too large for the topic: raise its max.message.bytes")
+        case KafkaError():
+            return RegistryError(Code.STORE_FAILED, f"The registry's topic is unavailable: {error}")
+        case TimeoutError():
+            return RegistryError(Code.TIMEOUT, "The cluster has not responded in time; a change may still take effect")
+    log.error("a request has failed", exc_info=error)
+    return RegistryError(Code.INTERNAL, "Internal Server Error: see the registry's log")

@@ -1,0 +1,134 @@
+"""Keeps the state current, and commits changes without a leader among the instances.
+
+A batch carries the sequence that follows the last batch in the state which it was decided on. A broker accepts each
+sequence once, so a decision on an outdated state never enters the log. See docs/adr/0007.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Any, Final
+
+from client.consumer.record_reader import read_records
+from client.errors import failure
+from client.network.retry import TRANSIENT_OR_UNKNOWN_TOPIC, Deadline
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition
+from cluster.records.batch import checksum_matches, iterate_batches
+from cluster.seams import Buffer
+from node.registry.records import Change, Record
+from node.registry.state import State
+from node.registry.topic import PRODUCER_ID, End, Topic
+
+log = logging.getLogger(__name__)
+
+_RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {
+    ErrorCode.REQUEST_TIMED_OUT,
+    ErrorCode.NOT_ENOUGH_REPLICAS,
+    ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+    ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+    ErrorCode.DUPLICATE_SEQUENCE_NUMBER,
+}
+
+
+class Store:
+    """The methods raise KafkaError at the deadline, and RegistryError."""
+
+    def __init__(self, topic: Topic, default_compatibility: str) -> None:
+        self.topic = topic
+        self.state = State(default_compatibility)
+        self._end: End | None = None
+        #: The next offset to read, and the leader epoch of the batch before it.
+        self._offset, self._epoch = 0, -1
+        self._next_sequence = 0
+        #: The first batch of any instance that was read since the last decision.
+        self._next_batch: list[Record] | None = None
+        self._is_topic_checked = False
+        self._reads_started = self._reads_finished = 0
+        self._reading, self._writing = asyncio.Lock(), asyncio.Lock()
+
+    async def catch_up(self, deadline: Deadline) -> None:
+        """Replay all that any instance acknowledged before this call. Callers that wait together share one read."""
+        wanted = self._reads_started + 1
+        async with self._reading:
+            if self._reads_finished < wanted:
+                self._reads_started += 1
+                await self.topic.cluster.retrying(lambda: self._read_to_end(deadline), deadline, _RETRIABLE)
+                self._reads_finished = self._reads_started
+
+    async def change(self, decide: Callable[[State], Change], deadline: Deadline) -> Any:
+        """Commit a decision and return its result. If another instance was faster, decide again on the new state."""
+        async with self._writing:
+            while deadline.remaining_ms():
+                result, records = decide(self.state)
+                if not records:
+                    return result
+                if self._end is None:
+                    await self.topic.create()
+                    await self.catch_up(deadline)
+                elif not self._is_topic_checked:
+                    await self.topic.check_compacted()
+                    self._is_topic_checked = True
+                elif await self._commit(list(records), deadline):
+                    return result
+        raise failure(ErrorCode.REQUEST_TIMED_OUT, self.topic.name, "other changes came first")
+
+    async def _commit(self, records: list[Record], deadline: Deadline) -> bool:
+        """Return whether `records` became the next batch. Only the log tells: a duplicate is acknowledged too."""
+        state, sequence, self._next_batch = self.state, self._next_sequence, None
+
+        async def attempt() -> bool:
+            error: KafkaError = failure(ErrorCode.OFFSET_NOT_AVAILABLE, self.topic.name)
+            if self.state is state and self._end is not None:
+                try:
+                    await self.topic.append(self._end, records, sequence)
+                except KafkaError as refusal:
+                    if refusal.code not in _RETRIABLE:
+                        raise
+                    error = refusal
+            await self.catch_up(deadline)
+            if self.state is state and self._next_batch is None:
+                raise error
+            return self.state is state and self._next_batch == records
+
+        return await self.topic.cluster.retrying(attempt, deadline, _RETRIABLE)
+
+    async def _read_to_end(self, deadline: Deadline) -> None:
+        end = await self.topic.end(deadline)
+        if self._end is not None and (end is None or end.topic_id != self._end.topic_id):
+            self._start_again("was deleted")
+        self._end = end
+        while end is not None and self._offset != end.offset:
+            data = await self.topic.fetch(end, self._offset, self._epoch)
+            if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and self._offset == 0:
+                raise failure(data.error_code, self.topic.name, "its first records were deleted: restore a backup")
+            has_diverged = data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0
+            if has_diverged or data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+                self._start_again("has lost records")
+                continue
+            if data.error_code:
+                raise failure(data.error_code, self.topic.name)
+            assert isinstance(data.records, bytes | bytearray | memoryview | None), "decoded records are one buffer"
+            self._replay(data.records or b"")
+            if not data.records or self._offset > end.offset:
+                return
+
+    def _replay(self, batches: Buffer) -> None:
+        for position, header in iterate_batches(batches):
+            if not checksum_matches(batches, header, position):
+                raise failure(ErrorCode.CORRUPT_MESSAGE, f"{self.topic.name} at offset {header.base_offset}")
+            partition = TopicPartition(self.topic.name, 0)
+            consumed = [] if header.is_control else read_records(partition, batches, header, position)
+            records = [Record(each.key or b"", each.value) for each in consumed]
+            for each, record in zip(consumed, records, strict=True):
+                if each.offset >= self._offset and (reason := self.state.replay(record, each.timestamp)):
+                    log.warning("the record at offset %d of %s is skipped: %s", each.offset, self.topic.name, reason)
+            if header.producer_id == PRODUCER_ID:
+                self._next_sequence = header.last_sequence + 1
+                self._next_batch = records if self._next_batch is None else self._next_batch
+            self._offset, self._epoch = header.next_offset, header.leader_epoch
+
+    def _start_again(self, cause: str) -> None:
+        log.error("the topic %s %s: the registry forgets its schemas and reads the topic again", self.topic.name, cause)
+        self.state = State(self.state.default_compatibility)
+        self._offset, self._epoch, self._next_sequence, self._is_topic_checked = 0, -1, 0, False
