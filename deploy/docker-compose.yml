@@ -1,10 +1,11 @@
 # Three nodes, each a controller and a broker. From this machine: 127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094.
 # From another container of the same network: node-1:9092,node-2:9092,node-3:9092.
 # The console is on 127.0.0.1:19080; `docker compose logs console` shows its address with the token.
+# The schema registry is on 127.0.0.1:18081, and on schema-registry:8081 in the network.
 #
 #     docker compose -f deploy/docker-compose.yml up --build
 #
-# BASE and BLUMFELD_COMPILE are passed to the Dockerfile. PORT_1 to PORT_3 and CONSOLE_PORT override the host ports.
+# BASE and BLUMFELD_COMPILE are passed to the Dockerfile. PORT_1 to PORT_3, CONSOLE_PORT and REGISTRY_PORT set the host ports.
 # BLUMFELD_CONSOLE_TOKEN replaces the random token.
 # METRICS_LISTENER=:9404 makes each node serve its metrics in the network; see monitoring/prometheus.yml.
 
@@ -75,6 +76,15 @@ services:
     # The image's health check is for nodes.
     healthcheck:
       disable: true
+
+  schema-registry:
+    image: blumfeld
+    pull_policy: never
+    depends_on: [node-1]
+    environment:
+      SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS: node-1:9092,node-2:9092,node-3:9092
+    ports:
+      - "127.0.0.1:${REGISTRY_PORT:-18081}:8081"
 
 volumes:
   data-1:

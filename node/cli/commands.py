@@ -159,6 +159,12 @@ def keys(words: tuple[str, ...]) -> None:
     help="Serve the first node's metrics and health checks on this port; the others use the next ports.",
 )
 @click.option("--no-console", is_flag=True, help="Do not serve the console.")
+@click.option(
+    "--registry-port",
+    type=click.IntRange(0, 65535),
+    help="Port of the schema registry.  [default: 18081, or a free one]",
+)
+@click.option("--no-registry", is_flag=True, help="Do not serve the schema registry.")
 def up(
     nodes: int | None,
     directory: Path | None,
@@ -170,6 +176,8 @@ def up(
     console_port: int | None,
     metrics_port: int | None,
     no_console: bool,
+    registry_port: int | None,
+    no_registry: bool,
 ) -> None:
     """Start a cluster on this machine; Ctrl-C stops it.
 
@@ -197,6 +205,8 @@ def up(
                 console_port=console_port,
                 with_console=not no_console,
                 metrics_port=metrics_port,
+                registry_port=registry_port,
+                with_registry=not no_registry,
             )
         )
 
@@ -214,8 +224,9 @@ class _ClusterStartFailed(click.ClickException):
 def run(nodes: int, assignments: tuple[str, ...], command: tuple[str, ...]) -> None:
     """Run COMMAND with its own temporary cluster.
 
-    The cluster's address is in KAFKA_BOOTSTRAP_SERVERS and BOOTSTRAP_SERVERS. Signals are forwarded to COMMAND, and its
-    exit code is returned; 127 means that there is no such command, 125 that the cluster cannot start.
+    The cluster's address is in KAFKA_BOOTSTRAP_SERVERS and BOOTSTRAP_SERVERS, that of its schema registry in
+    SCHEMA_REGISTRY_URL. Signals are forwarded to COMMAND, and its exit code is returned; 127 means that there is no
+    such command, 125 that the cluster cannot start.
 
     \b
       blumfeld run -- npm test
@@ -257,10 +268,12 @@ def down(directory: Path) -> None:
     """Stop every node of a local cluster and keep its data."""
     from node.local.cluster import load, stop_all
     from node.local.console_process import stop_console
+    from node.local.registry_process import stop_registry
 
     with reporting_errors("the cluster cannot be stopped"):
         cluster = load(directory)
         stop_console(cluster)
+        stop_registry(cluster)
         running = [node.node_id for node in cluster.nodes if node.pid is not None]
         killed = stop_all(cluster)
         cluster.save()

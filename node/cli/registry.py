@@ -20,27 +20,48 @@ from node.registry.configs import LEVELS
     metavar="LEVEL",
     help="The level of subjects for which none is configured.  [default: BACKWARD]",
 )
-@click.option("--allow-anonymous", is_flag=True, help="Serve a secured cluster, although requests need no login.")
+@click.option("--key-store", metavar="FILE", help="Serve HTTPS with the key and certificate in this PEM file.")
+@click.option("--allow-anonymous", is_flag=True, help="Ask for no login, although the cluster has users.")
+@click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
 @target_options
-def registry(host: str, port: int, topic: str, compatibility: str, allow_anonymous: bool, target: Target) -> None:
+def registry(
+    host: str,
+    port: int,
+    topic: str,
+    compatibility: str,
+    key_store: str | None,
+    allow_anonymous: bool,
+    descriptor: int | None,
+    target: Target,
+) -> None:
     """Serve a schema registry with Confluent's REST API for any Kafka-compatible cluster, until Ctrl-C.
 
-    Several registries may serve one topic at once. The first change creates the topic.
+    Several registries may serve one topic at once. The first change creates the topic. If the client settings have a
+    login, requests need that of one of the cluster's users.
 
     \b
       blumfeld registry -b kafka:9092
     """
     from client.cli import failures
+    from cluster.config.tls import CertificateStores, Store
+    from node.local.on_demand import listen
     from node.registry.server import serve
+    from node.registry.settings import RegistrySettings
     from node.runtime.logs import set_up_logging
 
-    if str(target.config().get("security.protocol", "PLAINTEXT")).upper() != "PLAINTEXT" and not allow_anonymous:
-        raise click.UsageError(
-            "the registry has no logins, so whoever reaches its port could change all schemas with the rights of "
-            "these client settings; to accept that, pass --allow-anonymous"
-        )
-    with reporting_errors(f"the registry cannot listen on port {port}"):
-        listener = socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
-    click.echo(f"schema registry: http://{f'[{host}]' if ':' in host else host}:{listener.getsockname()[1]}")
+    store = Store(key="--key-store", path=key_store)
+    certificate = CertificateStores(key_store=store, trust_store=None) if key_store else None
+    settings = RegistrySettings(
+        target=target,
+        topic=topic,
+        compatibility=compatibility,
+        certificate=certificate,
+        allows_anonymous=allow_anonymous,
+    )
+    with reporting_errors("the registry cannot start"):
+        settings.needs_login(host)
+        listener = listen(host, port, port) if descriptor is None else socket.socket(fileno=descriptor)
+    address = f"{f'[{host}]' if ':' in host else host}:{listener.getsockname()[1]}"
+    click.echo(f"schema registry: {'https' if key_store else 'http'}://{address}")
     set_up_logging("registry")
-    failures.run(serve(target, listener, topic=topic, compatibility=compatibility))
+    failures.run(serve(listener, settings))

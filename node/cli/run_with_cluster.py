@@ -27,9 +27,10 @@ def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, 
     signals = _Signals()
     try:
         with helper_cluster(nodes, settings) as cluster:
-            address = cluster.local.bootstrap_servers
+            variables = dict.fromkeys(ADDRESS_VARIABLES, cluster.local.bootstrap_servers)
+            variables["SCHEMA_REGISTRY_URL"] = cluster.local.schema_registry_url or ""
             signals.defer()
-            process = subprocess.Popen(command, env={**os.environ, **dict.fromkeys(ADDRESS_VARIABLES, address)})
+            process = subprocess.Popen(command, env={**os.environ, **variables})
             signals.forward_to(process)
             code = process.wait()
             # The command has exited. Keep signals from interrupting the cluster's cleanup.

@@ -1,6 +1,7 @@
 """The container's entry point: `python -P -m blumfeld.node.container [COMMAND...]`
 
-Without arguments it runs a node configured by `read_container`. With arguments it acts as the `blumfeld` command.
+Without arguments it runs a node configured by `read_container`, or a schema registry if the variables of Confluent's
+image name its cluster. With arguments it acts as the `blumfeld` command.
 """
 
 import os
@@ -12,6 +13,7 @@ from collections.abc import Sequence
 #: queried without a login) and the readiness file (for a broker). It is in /dev/shm so that the root file system can be
 #: read-only.
 HEALTH_FILE = "/dev/shm/blumfeld-node"
+_REGISTRY_VARIABLE = "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"
 _READINESS_KEY = "blumfeld.readiness.file"
 
 
@@ -21,10 +23,30 @@ def main(arguments: Sequence[str]) -> int:
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: os._exit(0))
     if not arguments:
-        return run_node()
+        return run_registry() if _REGISTRY_VARIABLE in os.environ else run_node()
     from node.main import main as command
 
     command(list(arguments), prog_name="blumfeld")
+    return 0
+
+
+def run_registry() -> int:
+    """Run a schema registry and return the exit code."""
+    from cluster.config.values import ConfigError
+    from node.container.registry import read_registry
+    from node.container.settings import local_address
+    from node.registry.server import listen_and_serve
+    from node.runtime.logs import set_up_logging
+
+    set_up_logging("registry")
+    try:
+        bind, settings = read_registry(os.environ)
+        with open(HEALTH_FILE, "w") as file:
+            file.write(f"{local_address(bind).host}\n{bind.port}\n\n\n")
+        listen_and_serve(bind, settings)
+    except (ConfigError, OSError) as error:
+        print(f"Error: the schema registry cannot start: {error}", file=sys.stderr)
+        return 1
     return 0
 
 

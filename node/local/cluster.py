@@ -1,7 +1,8 @@
 """A local cluster in one directory: its files and ports, and starting, signalling and stopping its nodes.
 
-    DIR/cluster.json    cluster_id, bootstrap_servers, nodes
+    DIR/cluster.json    cluster_id, bootstrap_servers, schema_registry_url, nodes
     DIR/console/        the lock and the log of the console process
+    DIR/registry/       the same for the schema registry
     DIR/ca.pem          the CA certificate, with --tls or --secure
     DIR/node-N/         server.properties, node.log, data/, and with TLS node.pem (key and certificate)
 
@@ -95,6 +96,7 @@ class LocalCluster:
     directory: Path
     cluster_id: str
     nodes: tuple[LocalNode, ...]
+    schema_registry_url: str | None = None
 
     @property
     def bootstrap_servers(self) -> str:
@@ -119,6 +121,7 @@ class LocalCluster:
         content = {
             "cluster_id": self.cluster_id,
             "bootstrap_servers": self.bootstrap_servers,
+            "schema_registry_url": self.schema_registry_url,
             "nodes": [
                 {
                     "id": node.node_id,
@@ -166,7 +169,7 @@ def load(directory: Path) -> LocalCluster:
         )
         for node, entry in zip(nodes, content["nodes"], strict=True):
             _migrate_absolute_paths(node, Path(entry["dir"]))
-        return LocalCluster(directory, content["cluster_id"], nodes)
+        return LocalCluster(directory, content["cluster_id"], nodes, content.get("schema_registry_url"))
     except FileNotFoundError:
         raise ClusterError(f"{directory} holds no cluster; create one with: blumfeld up --dir {directory}") from None
     except (ValueError, KeyError, TypeError) as error:

@@ -8,6 +8,7 @@ import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -35,6 +36,7 @@ from node.local.cluster import (
 from node.local.console_process import listen, start_console, stop_console
 from node.local.network_faults import partitionable
 from node.local.readiness import brokers_seen_by, brokers_seen_with_login, latest_problem_in_log
+from node.local.registry_process import start_registry, stop_registry
 from node.local.secure_clients import (
     JSON_FILE,
     LIBRDKAFKA_FILE,
@@ -69,6 +71,8 @@ def run_up(
     console_port: int | None = None,
     with_console: bool = False,
     metrics_port: int | None = None,
+    registry_port: int | None = None,
+    with_registry: bool = False,
 ) -> int:
     """Run `blumfeld up` and return its exit code. Raises ClusterError and ConfigError."""
     started_at = time.monotonic()
@@ -90,6 +94,8 @@ def run_up(
                 node.partition_marker_file.unlink(missing_ok=True)
             if with_console and console_port:
                 check_port("console", Endpoint(HOST, console_port))
+            if with_registry and registry_port:
+                check_port("schema registry", Endpoint(HOST, registry_port))
         except (OSError, ClusterError):
             if is_new:
                 # Remove the cluster file, so that the cluster can be created again on other ports.
@@ -106,6 +112,9 @@ def run_up(
         except ClusterError:
             stop_all(cluster, 5.0)
             raise
+        cluster = replace(cluster, schema_registry_url=None)
+        if with_registry:
+            cluster = start_registry(cluster, registry_port, detach=detach)
         cluster.save()
         count = len(cluster.nodes)
         click.echo(f"{count} node{'s are' if count > 1 else ' is'} up after {time.monotonic() - started_at:.2f} s")
@@ -115,6 +124,8 @@ def run_up(
             _print_client_settings(directory, rewrite_client_files(cluster))
         else:
             click.echo(f"bootstrap servers: {cluster.bootstrap_servers}")
+        if cluster.schema_registry_url:
+            click.echo(f"schema registry: {cluster.schema_registry_url}")
         if binds := [bind for node in cluster.nodes if (bind := node.config().metrics_bind)]:
             click.echo(f"metrics: {' '.join(f'http://{bind}/metrics' for bind in binds)}")
         if with_console:
@@ -258,6 +269,7 @@ def _monitor(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQ
         if received in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             click.echo("stopping")
             stop_console(cluster)
+            stop_registry(cluster)
             for node_id in stop_all(cluster.reloaded()):
                 click.echo(f"node {node_id} did not stop in time and was killed")
             return

@@ -12,8 +12,10 @@ from urllib.parse import parse_qs, unquote
 from client.schemas.format import InvalidSchema
 from cluster.config.addresses import is_loopback
 from cluster.errors import ErrorCode, KafkaError
+from cluster.security.acls import AclOperation
 from node.registry.content import Json
 from node.registry.errors import Code, RegistryError
+from node.registry.logins import Logins
 from node.registry.parsing import SchemaCache
 from node.registry.routes import Action, BareText, Call, Route, find_route
 from node.registry.store import Store
@@ -22,6 +24,7 @@ log = logging.getLogger(__name__)
 
 _BODY_BYTES_MAX: Final = 4_000_000
 _BODY_TIMEOUT_S: Final = 30
+_LOGIN_TIMEOUT_S: Final = 10
 _PROCESSOR_TIME_S_MAX: Final = 5
 _MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 _BODY_TYPES: Final = (
@@ -38,8 +41,9 @@ _Receive = Callable[[], Awaitable[Mapping[str, Any]]]
 class App:
     """Must run in the main thread, where a timer's signal can interrupt a route."""
 
-    def __init__(self, store: Store, *, is_on_loopback: bool) -> None:
+    def __init__(self, store: Store, logins: Logins | None, *, is_on_loopback: bool) -> None:
         self._store = store
+        self._logins = logins
         self._is_on_loopback = is_on_loopback
         self._cache = SchemaCache()
         signal.signal(signal.SIGVTALRM, _interrupt)
@@ -56,6 +60,8 @@ class App:
         text = result if isinstance(result, BareText) else json.dumps(result, separators=(",", ":"))
         body = b"" if result is None else text.encode(errors="replace")
         headers = [(b"content-type", _MEDIA_TYPE.encode()), (b"x-content-type-options", b"nosniff")]
+        if status == Code.UNAUTHORIZED:
+            headers.append((b"www-authenticate", b'Basic realm="schema registry"'))
         if body:
             headers.append((b"content-length", b"%d" % len(body)))
         await send({"type": "http.response.start", "status": int(status), "headers": headers})
@@ -64,6 +70,10 @@ class App:
     async def _respond(self, scope: Mapping[str, Any], receive: _Receive) -> Any:
         headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
         self._refuse_web_pages(headers)
+        credentials = headers.get("authorization", "")
+        if self._logins is not None:
+            async with asyncio.timeout(_LOGIN_TIMEOUT_S):
+                await self._logins.check(credentials)
         # A subject may contain slashes, so the path is split before it is decoded.
         segments = [unquote(segment) for segment in scope["raw_path"].split(b"/") if segment]
         route, context, path = find_route("GET" if scope["method"] == "HEAD" else scope["method"], segments)
@@ -98,6 +108,8 @@ class App:
                 call = call.with_alias_resolved()
             if route.action in (Action.READ, Action.READ_BY_ID):
                 return _run(route, call)
+            if self._logins is not None:
+                await self._logins.check(credentials, *_needed_right(route, call))
             return await store.change(lambda state: _run(route, replace(call, state=state)), deadline)
 
     def _refuse_web_pages(self, headers: Mapping[str, str]) -> None:
@@ -108,6 +120,17 @@ class App:
             raise RegistryError(
                 Code.FORBIDDEN, "The registry does not serve web pages: send the request from a program"
             )
+
+
+def _needed_right(route: Route, call: Call) -> tuple[AclOperation, str | None]:
+    """Return an operation, and the scope on which a change needs it."""
+    if route.action is Action.ADMINISTER:
+        return AclOperation.WRITE, None
+    if route.action is Action.DELETE:
+        return AclOperation.DELETE, call.subject
+    if route.action is Action.CONFIGURE:
+        return AclOperation.ALTER_CONFIGS, call.scope
+    return AclOperation.ALTER_CONFIGS if call.flag("force") else AclOperation.WRITE, call.subject
 
 
 def _run(route: Route, call: Call) -> Any:

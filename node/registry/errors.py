@@ -7,6 +7,7 @@ class Code(IntEnum):
     """The HTTP status is the first three digits."""
 
     BAD_REQUEST = 400
+    UNAUTHORIZED = 401
     NO_ROUTE = 404
     METHOD_NOT_ALLOWED = 405
     BODY_TIMEOUT = 408

@@ -30,14 +30,17 @@ class BareText(str):
 
 
 class Action(Enum):
-    """What a route does, which decides how current the state must be."""
+    """What a route does, which decides the right that it needs and how current the state must be."""
 
     #: Needs nothing from the topic.
     DESCRIBE = auto()
     #: An id never changes its schema, so whatever memory has under an id is current.
     READ_BY_ID = auto()
     READ = auto()
-    CHANGE = auto()
+    REGISTER = auto()
+    DELETE = auto()
+    CONFIGURE = auto()
+    ADMINISTER = auto()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -237,7 +240,7 @@ def _look_up(call: Call) -> Json:
     return _show(call, _subject(call).look_up(read_content(call.body), deleted=call.flag("deleted")))
 
 
-@_route("DELETE", Action.CHANGE, "/subjects/{subject}")
+@_route("DELETE", Action.DELETE, "/subjects/{subject}")
 def _delete_subject(call: Call) -> Change:
     return deletion.decide_delete_subject(call.state, call.subject, permanent=call.flag("permanent"))
 
@@ -262,7 +265,7 @@ def _list_versions(call: Call) -> list[int]:
     )
 
 
-@_route("POST", Action.CHANGE, "/subjects/{subject}/versions")
+@_route("POST", Action.REGISTER, "/subjects/{subject}/versions")
 def _register(call: Call) -> Change:
     request, id = read_content(call.body), optional(call.body, "id", int)
     version = max(queries.LATEST, optional(call.body, "version", int) or 0)
@@ -295,7 +298,7 @@ def _referenced_by(call: Call) -> list[int]:
     return call.page(sorted({each.id for each in call.state.referrers(entry, deleted=call.flag("deleted"))}))
 
 
-@_route("DELETE", Action.CHANGE, "/subjects/{subject}/versions/{version}")
+@_route("DELETE", Action.DELETE, "/subjects/{subject}/versions/{version}")
 def _delete_version(call: Call) -> Change:
     return deletion.decide_delete_version(call.state, call.subject, call.version, permanent=call.flag("permanent"))
 
@@ -333,12 +336,12 @@ def _get_config(call: Call) -> Json:
     return configs.own_config(call.state, call.scope) | {"compatibilityLevel": level}
 
 
-@_route("PUT", Action.CHANGE, "/config", "/config/{subject}")
+@_route("PUT", Action.CONFIGURE, "/config", "/config/{subject}")
 def _set_config(call: Call) -> Change:
     return configs.decide_set_config(call.state, call.scope, call.body)
 
 
-@_route("DELETE", Action.CHANGE, "/config", "/config/{subject}")
+@_route("DELETE", Action.CONFIGURE, "/config", "/config/{subject}")
 def _delete_config(call: Call) -> Change:
     return configs.decide_delete_config(call.state, call.scope)
 
@@ -352,12 +355,12 @@ def _get_mode(call: Call) -> Json:
     return {"mode": call.state.modes[call.scope]}
 
 
-@_route("PUT", Action.CHANGE, "/mode", "/mode/{subject}")
+@_route("PUT", Action.ADMINISTER, "/mode", "/mode/{subject}")
 def _set_mode(call: Call) -> Change:
     return configs.decide_set_mode(call.state, call.scope, call.body, force=call.flag("force"))
 
 
-@_route("DELETE", Action.CHANGE, "/mode", "/mode/{subject}")
+@_route("DELETE", Action.ADMINISTER, "/mode", "/mode/{subject}")
 def _delete_mode(call: Call) -> Change:
     return configs.decide_delete_mode(call.state, call.scope, recursive=call.flag("recursive"))
 
@@ -368,7 +371,7 @@ def _list_contexts(call: Call) -> list[str]:
     return call.page(name for name in names if name.startswith(call.text("contextPrefix")))
 
 
-@_route("DELETE", Action.CHANGE, "/contexts/{context}")
+@_route("DELETE", Action.ADMINISTER, "/contexts/{context}")
 def _delete_context(call: Call) -> Change:
     return deletion.decide_delete_context(call.state, _context_name(call.path["context"]))
 

@@ -3,18 +3,23 @@
 import asyncio
 import logging
 import socket
+import ssl
+from contextlib import suppress
 from typing import Final
 
 import uvicorn
 
-from client.config import client_config
 from client.network.client import Cluster
-from client.target import Target
 from cluster.config.addresses import is_loopback
+from cluster.config.tls import CertificateStores
 from cluster.errors import KafkaError
+from cluster.ids import Endpoint
+from cluster.net.key_stores import read_file, read_key_pair
 from node.monitoring.http_protocol import EvictingHttpProtocol
 from node.registry.app import App
 from node.registry.errors import RegistryError
+from node.registry.logins import Logins
+from node.registry.settings import RegistrySettings
 from node.registry.store import Store
 from node.registry.topic import Topic
 
@@ -25,20 +30,36 @@ _CONNECTIONS_MAX: Final = 512
 _REFRESH_INTERVAL_S: Final = 1.0
 
 
-async def serve(target: Target, listener: socket.socket, *, topic: str, compatibility: str) -> None:
+class _Protocol(EvictingHttpProtocol):
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        # A response is written in two parts, and the second must not wait for the client to acknowledge the first.
+        with suppress(OSError):
+            transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        super().connection_made(transport)
+
+
+def listen_and_serve(bind: Endpoint, settings: RegistrySettings) -> None:
+    """Serve until SIGINT or SIGTERM. Raises ConfigError and OSError."""
+    family = socket.AF_INET6 if ":" in bind.host else socket.AF_INET
+    with socket.create_server((bind.host, bind.port), family=family) as listener, suppress(KeyboardInterrupt):
+        asyncio.run(serve(listener, settings))
+
+
+async def serve(listener: socket.socket, settings: RegistrySettings) -> None:
     """Serve until SIGINT or SIGTERM. Raises ConfigError."""
-    settings = target.config(
-        client_id="blumfeld-registry", request_timeout_ms=2_000, retry_backoff_ms=10, retry_backoff_max_ms=250
+    address = Endpoint(*listener.getsockname()[:2])
+    cluster = Cluster(settings.client())
+    store = Store(Topic(cluster, settings.topic), settings.compatibility)
+    logins = Logins(cluster, settings.topic) if settings.needs_login(address.host) else None
+    access = "requests need a login" if logins else "anyone who reaches the port may read and change all schemas"
+    log.info(
+        "the schema registry listens on %s %s TLS: %s", address, "with" if settings.certificate else "without", access
     )
-    cluster = Cluster(client_config(settings))
-    store = Store(Topic(cluster, topic), compatibility)
-    # A response is written in two parts. Accepted sockets inherit this, so that the second part does not wait.
-    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     config = uvicorn.Config(
-        App(store, is_on_loopback=is_loopback(listener.getsockname()[0])),
+        App(store, logins, is_on_loopback=is_loopback(address.host)),
         interface="asgi3",
         lifespan="off",
-        http=EvictingHttpProtocol,
+        http=_Protocol,
         ws="none",
         log_level="error",
         proxy_headers=False,
@@ -47,6 +68,8 @@ async def serve(target: Target, listener: socket.socket, *, topic: str, compatib
         timeout_keep_alive=60,
         timeout_graceful_shutdown=1,
     )
+    config.load()
+    config.ssl = None if settings.certificate is None else _tls_context(settings.certificate)
     try:
         async with asyncio.TaskGroup() as tasks:
             refreshing = tasks.create_task(_refresh(store))
@@ -54,6 +77,17 @@ async def serve(target: Target, listener: socket.socket, *, topic: str, compatib
             refreshing.cancel()
     finally:
         await cluster.close()
+
+
+def _tls_context(stores: CertificateStores) -> ssl.SSLContext:
+    store = stores.key_store
+    content = read_file(store.path, store.key) if store.path else (store.text or "").encode()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    pair = read_key_pair(
+        content, content, store.source, store_password=store.password, key_password=stores.key_password
+    )
+    pair.load_into(context)
+    return context
 
 
 async def _refresh(store: Store) -> None:

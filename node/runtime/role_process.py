@@ -60,11 +60,14 @@ def _main() -> int:
     parent, role, values, wrapper, descriptors = json.loads(os.environ.pop(_VARIABLE))
     end_with_parent(parent, signal.SIGKILL)
     from node.monitoring.channel import Channel
+    from node.runtime.registry_role import run_registry
     from node.runtime.roles import run_broker, run_controller, run_monitor
 
     prepare_to_fork()
     config = node_config(BrokerProperties.of(values))
     channels = {name: Channel(ends) for name, ends in descriptors.items()}
+    if role == "registry":
+        return run_registry(config)
     if role == "monitor":
         return run_monitor(config, channels)
     run = run_broker if role == "broker" else run_controller

@@ -81,6 +81,7 @@ def run_node(
     behind `config`, with which the roles can start as new programs.
     """
     from node.monitoring.channel import Channel
+    from node.runtime.registry_role import run_registry
     from node.runtime.roles import run_broker, run_controller, run_monitor
     from node.runtime.supervisor import RoleMain, Supervisor
 
@@ -98,11 +99,13 @@ def run_node(
             "controller": partial(run_controller, wrap_net=wrap_net, channel=channels.get("controller")),
             "broker": partial(run_broker, wrap_net=wrap_net, channel=channels.get("broker")),
             "monitor": partial(run_monitor, channels=channels),
+            "registry": run_registry,
         }
         if role_process.IS_FORK_UNSAFE and values is not None and isinstance(wrap_net, NamedNetWrapper | None):
             descriptors = {role: channel.descriptors for role, channel in channels.items()}
             mains = {role: partial(exec_role, role, values, wrap_net, lock, descriptors) for role in mains}
-        return Supervisor(config, mains["controller"], mains["broker"], mains["monitor"] if channels else None).run()
+        monitor, registry = mains["monitor"] if channels else None, mains["registry"] if config.registry_bind else None
+        return Supervisor(config, mains["controller"], mains["broker"], monitor, registry).run()
     finally:
         for channel in channels.values():
             channel.close()
@@ -140,6 +143,8 @@ def check_ports(config: NodeConfig) -> None:
         ports.append(("blumfeld.node.port", config.node_bind))
     if config.metrics_bind is not None:
         ports.append(("blumfeld.metrics.listener", config.metrics_bind))
+    if config.registry_bind is not None:
+        ports.append(("blumfeld.registry.listener", config.registry_bind))
     for name, endpoint in ports:
         check_port(name, endpoint)
 

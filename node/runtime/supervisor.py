@@ -3,8 +3,8 @@
 The two roles are separate processes so that one's work cannot delay the other's heartbeats. Neither outlives the
 parent. A crashed controller is restarted from its journal. A crashed broker stops the whole node, because its disk may
 have failed. A role that exits because the disk is full is restarted once there is free space. The supervisor
-deletes the disk reserve file if that space is needed. A node with a metrics port has a third child, the monitor, whose
-failure never stops the node.
+deletes the disk reserve file if that space is needed. The monitor, for a metrics port, and the schema registry are
+optional children whose failure never stops the node.
 """
 
 import logging
@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 CONTROLLER_RESTARTS_PER_MINUTE = 5
 #: Delay before a role is restarted.
 RESTART_DELAY_S = 0.1
-#: Minimum time between two starts of the monitor.
+#: Minimum time between two starts of an optional child.
 MONITOR_RESTART_INTERVAL_S = 5.0
 #: Time allowed for each role to shut down before it is killed.
 BROKER_STOP_TIMEOUT_S = 20.0
@@ -39,14 +39,21 @@ class Supervisor:
     """Supervises one node. The functions run in the children and return their exit codes."""
 
     def __init__(
-        self, config: NodeConfig, controller_main: RoleMain, broker_main: RoleMain, monitor_main: RoleMain | None = None
+        self,
+        config: NodeConfig,
+        controller_main: RoleMain,
+        broker_main: RoleMain,
+        monitor_main: RoleMain | None = None,
+        registry_main: RoleMain | None = None,
     ) -> None:
         self._config = config
         self._controller_main = controller_main
         self._broker_main = broker_main
-        self._monitor_main = monitor_main
-        self._monitor: int | None = None
-        self._next_monitor_start = 0.0
+        optional = {"monitor": monitor_main, "registry": registry_main}
+        self._optional_mains = {role: main for role, main in optional.items() if main is not None}
+        #: The roles of the running optional children, by pid.
+        self._optional: dict[int, str] = {}
+        self._next_start = dict.fromkeys(optional, 0.0)
         self._controller: int | None = None
         self._broker: int | None = None
         self._restart_times: list[float] = []
@@ -61,7 +68,7 @@ class Supervisor:
         if self._config.is_broker:
             self._start_broker()
         while True:
-            self._start_monitor_if_due()
+            self._start_optional_if_due()
             received = self._signals.wait(1.0)
             if received in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
                 log.info("node %d is stopping: %s", self._config.node_id, signal.Signals(received).name)
@@ -100,16 +107,16 @@ class Supervisor:
     def _start_broker(self) -> None:
         self._broker = self._fork("broker", self._broker_main)
 
-    def _start_monitor_if_due(self) -> None:
-        if self._monitor_main is not None and self._monitor is None and monotonic() >= self._next_monitor_start:
-            self._next_monitor_start = monotonic() + MONITOR_RESTART_INTERVAL_S
-            self._monitor = self._fork("monitor", self._monitor_main)
+    def _start_optional_if_due(self) -> None:
+        for role, main in self._optional_mains.items():
+            if role not in self._optional.values() and monotonic() >= self._next_start[role]:
+                self._next_start[role] = monotonic() + MONITOR_RESTART_INTERVAL_S
+                self._optional[self._fork(role, main)] = role
 
     def _on_exit(self, pid: int, code: int) -> str | None:
         """Handle a child's exit. Return the reason if the node must stop, else None."""
-        if pid == self._monitor:
-            self._monitor = None
-            log.error("monitor %d exited (%s) and will be restarted", self._config.node_id, describe_exit(code))
+        if role := self._optional.pop(pid, None):
+            log.error("%s %d exited (%s) and will be restarted", role, self._config.node_id, describe_exit(code))
             return None
         if pid == self._broker:
             self._broker = None
@@ -155,8 +162,10 @@ class Supervisor:
         """Stop the broker first, because it needs the controllers to move its partition leaderships."""
         self._terminate(self._broker, BROKER_STOP_TIMEOUT_S, "broker")
         self._terminate(self._controller, CONTROLLER_STOP_TIMEOUT_S, "controller")
-        self._terminate(self._monitor, MONITOR_STOP_TIMEOUT_S, "monitor")
-        self._broker = self._controller = self._monitor = None
+        while self._optional:
+            pid, role = self._optional.popitem()
+            self._terminate(pid, MONITOR_STOP_TIMEOUT_S, role)
+        self._broker = self._controller = None
 
     def _terminate(self, pid: int | None, timeout_s: float, role: str) -> None:
         if pid is None:
@@ -167,8 +176,7 @@ class Supervisor:
             exited = [exited_pid for exited_pid, _ in reap()]
             if self._controller in exited:
                 self._controller = None
-            if self._monitor in exited:
-                self._monitor = None
+            self._optional = {child: name for child, name in self._optional.items() if child not in exited}
             if pid in exited:
                 return
             self._signals.wait(min(0.5, deadline - monotonic()))

@@ -27,6 +27,7 @@ from cluster.host.rng import SystemRng
 from cluster.ids import format_uuid
 from node.local.cluster import ClusterError, LocalCluster, LocalNode, create, kill_all
 from node.local.free_ports import free_ports
+from node.local.registry_process import start_registry, stop_registry
 from node.local.up import fork_node, wait_until_in_service
 from node.runtime.processes import describe_exit, fork, prepare_to_fork, reap
 from node.runtime.serving import load_roles
@@ -64,12 +65,14 @@ def _run_cluster(directory: Path, nodes: int, assignments: Sequence[str], respon
         return 1
     handler = _CommandHandler(cluster, response_fd)
     try:
+        start_registry(cluster, 0, detach=False).save()
         if not handler.respond(lambda: handler.start(cluster.nodes, started_at)):
             return 1
         while command := _next_command(parent):
             handler.run(command)
         return 0
     finally:
+        stop_registry(cluster)
         kill_all(cluster)
 
 

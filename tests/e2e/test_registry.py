@@ -2,15 +2,19 @@
 
 import json
 import signal
+import ssl
 import subprocess
 import sys
+from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import count
+from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 from blumfeld.testing import _wait_for, local_cluster
+from node.local.free_ports import free_ports
 
 
 @contextmanager
@@ -23,12 +27,14 @@ def registry(servers):
             process.kill()
 
 
-def call(url, method="GET", **body):
+def call(url, method="GET", login=None, tls=None, **body):
     request = Request(
         url, json.dumps(body).encode() if body else None, {"Content-Type": "application/json"}, method=method
     )
+    if login:
+        request.add_header("Authorization", f"Basic {b64encode(login.encode()).decode()}")
     try:
-        with urlopen(request, timeout=30) as response:
+        with urlopen(request, timeout=30, context=tls) as response:
             return json.load(response)
     except HTTPError as error:
         with error:
@@ -40,7 +46,8 @@ def record(*fields, name="Order"):
 
 
 def test_a_schema_evolves_and_its_id_is_never_given_out_again():
-    with local_cluster(1) as cluster, registry(cluster.bootstrap_servers) as (_, url):
+    with local_cluster(1) as cluster:
+        url = cluster.schema_registry_url
         subject, note = f"{url}/subjects/a%2Fb", {"name": "note", "type": "string"}
         assert call(f"{url}/subjects") == []
         assert call(f"{subject}/versions", "POST", schema=record()) == {"id": 1}
@@ -105,3 +112,51 @@ def test_acknowledged_schemas_keep_their_ids_on_all_instances_under_faults():
         _, fresh = stack.enter_context(registry(cluster.bootstrap_servers))
         for id, text in acknowledged:
             assert [call(f"{url}/schemas/ids/{id}") for url in (urls[2], fresh)] == [{"schema": text}] * 2
+
+
+def test_a_node_serves_a_registry_on_its_listener():
+    url = f"http://127.0.0.1:{free_ports(1)}"
+
+    def register():
+        with suppress(OSError):
+            return call(f"{url}/subjects/s/versions", "POST", schema="{}", schemaType="JSON")
+
+    with local_cluster(1, settings={"blumfeld.registry.listener": url}) as cluster:
+        assert _wait_for(register, lambda: "the registry does not listen") == {"id": 1}
+        assert call(f"{cluster.schema_registry_url}/schemas/ids/1") == {"schemaType": "JSON", "schema": "{}"}
+
+
+def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path):
+    def blumfeld(line, input=None):
+        command = [sys.executable, "-m", "blumfeld", *line.split(), "--dir", str(tmp_path)]
+        subprocess.run(command, check=True, input=input, text=True, stdout=subprocess.DEVNULL)
+
+    blumfeld(f"up -n 1 --secure --detach --no-console --registry-port 0 --port {free_ports(1)}")
+    try:
+        url = json.loads((tmp_path / "cluster.json").read_text())["schema_registry_url"]
+        admin = "admin:" + json.loads((tmp_path / "client.json").read_text())["sasl.password"]
+        tls = ssl.create_default_context(cafile=tmp_path / "ca.pem")
+        blumfeld("user create ann", "secret-of-ann")
+        blumfeld("acl add --allow-principal User:ann --operation Write --topic orders")
+
+        def code(path, method="GET", login="ann:secret-of-ann", **body):
+            return call(url + path, method, login, tls, **body).get("error_code")
+
+        assert [code("/config", login=login) for login in (None, "ann:wrong", "ann:", admin)] == [401, 401, 401, None]
+        assert code("/subjects/orders-value/versions", "POST", schema='"int"') is None
+        assert code("/subjects/orders-value/versions?force=true", "POST", schema='"null"') == 40301
+        assert code("/subjects/other-value/versions", "POST", schema='"int"') == 40301
+        assert code("/subjects/orders-value", "DELETE") == 40301
+        assert code("/mode/orders-value", "PUT", mode="IMPORT") == 40301
+        assert code("/config", "PUT", compatibility="NONE") == 40301
+        assert code("/config", "PUT", admin, compatibility="NONE") is None
+    finally:
+        blumfeld("down")
+
+
+def test_the_example_of_the_manual_prints_what_its_comments_say():
+    script = (Path(__file__).parents[2] / "docs" / "schemas.md").read_text().split("```")[1].removeprefix("sh")
+    command = [sys.executable, "-m", "blumfeld", "run", "-n", "1", "--", "sh", "-c", script]
+    lines = subprocess.run(command, check=True, capture_output=True, text=True).stdout.splitlines()
+    comments = [line.partition("  # ")[2] for line in script.splitlines() if "  # " in line]
+    assert [comment in line for comment, line in zip(comments, lines, strict=True)] == [True] * 3

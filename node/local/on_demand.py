@@ -1,0 +1,86 @@
+"""A server of a local cluster that starts at its first connection: the console, or the schema registry.
+
+Until then a forked process only holds the listening socket, which costs no startup time and almost no memory.
+"""
+
+import os
+import select
+import signal
+import socket
+import sys
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from node.local.cluster import CLUSTER_FILE, LocalCluster
+from node.runtime import node_lock
+from node.runtime.processes import fork
+
+#: The waiting process checks at this interval whether the cluster's directory still exists.
+_CHECK_INTERVAL_S: Final = 5.0
+_EXIT_TIMEOUT_S: Final = 5.0
+
+
+def listen(host: str, port: int | None, default_port: int) -> socket.socket:
+    """Listen on `port`. Without one, use the default port, or any free port if that is taken. Raises OSError."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    try:
+        return socket.create_server((host, default_port if port is None else port), family=family)
+    except OSError:
+        if port is not None:
+            raise
+        return socket.create_server((host, 0), family=family)
+
+
+def start(
+    cluster: LocalCluster,
+    command: str,
+    listener: socket.socket,
+    *,
+    detach: bool,
+    arguments: Sequence[str] = (),
+    variables: Mapping[str, str] | None = None,
+) -> None:
+    """Fork the process that becomes `blumfeld COMMAND`, and close this process's copy of `listener`."""
+    stop(cluster, command)
+    directory = cluster.directory / command
+    directory.mkdir(exist_ok=True)
+    with listener:
+        main = partial(_wait_for_connection, cluster, command, listener, arguments, variables or {})
+        pid = fork(command, main, parent_death_signal=None if detach else signal.SIGTERM, new_group=True)
+        # Wait for the lock, so that `stop` finds the process from now on.
+        while node_lock.owner(directory) != pid and os.waitpid(pid, os.WNOHANG)[0] == 0:
+            time.sleep(0.001)
+
+
+def stop(cluster: LocalCluster, command: str) -> None:
+    """Stop the cluster's process for this command, if it has one, and wait until it has exited."""
+    directory = cluster.directory / command
+    for signal_number in (signal.SIGTERM, signal.SIGKILL):
+        if (pid := node_lock.owner(directory)) is None:
+            return
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal_number)
+        deadline = time.monotonic() + _EXIT_TIMEOUT_S
+        while node_lock.owner(directory) is not None and time.monotonic() < deadline:
+            time.sleep(0.01)
+
+
+def _wait_for_connection(
+    cluster: LocalCluster, command: str, listener: socket.socket, arguments: Sequence[str], variables: Mapping[str, str]
+) -> int:
+    directory = cluster.directory / command
+    os.set_inheritable(node_lock.take(directory), True)
+    output = os.open(directory / f"{command}.log", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    for source, target in ((os.open(os.devnull, os.O_RDONLY), 0), (output, 1), (output, 2)):
+        os.dup2(source, target)
+    while not select.select([listener], [], [], _CHECK_INTERVAL_S)[0]:
+        if not (cluster.directory / CLUSTER_FILE).exists():
+            return 0
+    listener.set_inheritable(True)
+    options = ["--dir", str(cluster.directory), "--socket", str(listener.fileno()), *arguments]
+    return os.execve(
+        sys.executable, [sys.executable, "-P", "-m", "blumfeld", command, *options], {**os.environ, **variables}
+    )
