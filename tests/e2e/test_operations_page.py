@@ -1,4 +1,4 @@
-"""The commands of docs/operations.md run as they stand there, but for their ports."""
+"""The commands of docs/operations.md and docs/backup.md run as they stand there, but for their ports."""
 
 import re
 from pathlib import Path
@@ -8,12 +8,13 @@ import pytest
 from node.local.free_ports import free_ports
 from tests.e2e.test_testing_page import run
 
-PAGE = (Path(__file__).parents[2] / "docs" / "operations.md").read_text()
+DOCS = Path(__file__).parents[2] / "docs"
+PAGES = "".join((DOCS / name).read_text() for name in ("operations.md", "backup.md"))
 
 
 def run_section(directory, heading):
     """Run the commands of one section, and return their output."""
-    section = PAGE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    section = PAGES.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
     port = free_ports(4)
     commands = "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)).replace(
         "--detach", f"--detach --port {port}"
@@ -32,7 +33,7 @@ def run_section(directory, heading):
         ("A partition without a leader", "all from offset 2 on: broker 4 is down"),
         ("A full disk", "clicks/0 begins at offset 0"),
         ("Damage", "no damage is known"),
-        ("Backup", "order 1\norder 2\n"),
+        ("A backup and its restore", "order 1\norder 2\n"),
         ("Lost disks", "first\n"),
     ],
 )
