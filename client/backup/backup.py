@@ -11,6 +11,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from client.admin.admin import ConfigResource, ResourceType
+from client.admin.cluster import DamagedOffsets
 from client.backup.calls import BackupAdmin
 from client.backup.cut import Cut, take_cut
 from client.backup.folder import Folder
@@ -136,10 +137,13 @@ async def _copy(
     progress.begin("reading the groups and end offsets")
     cut = await take_cut(admin, skip_offline=skip_offline)
     copies = await _reusable_copies(admin, folder, cut, None if full else previous)
+    damaged: set[TopicPartition] = set()
     for _ in range(_CUTS_MAX):
-        outdated = await _copy_to(admin, folder, progress, cut, copies)
+        cut = replace(cut, skipped=cut.skipped | damaged)
+        outdated, unreadable = await _copy_to(admin, folder, progress, cut, copies, skip_offline=skip_offline)
+        damaged |= unreadable
         if not outdated:
-            return _manifest(folder, cut, copies, previous)
+            return _manifest(folder, replace(cut, skipped=cut.skipped | damaged), copies, previous)
         progress.begin("reading the groups and end offsets again")
         cut = await take_cut(admin, skip_offline=skip_offline)
     key, reason = next(iter(outdated.items()))
@@ -187,9 +191,12 @@ def can_extend_compacted(copy: PartitionCopy, age_ms: int, delete_retention_ms: 
 
 
 async def _copy_to(
-    admin: BackupAdmin, folder: Folder, progress: Progress, cut: Cut, copies: _Copies
-) -> Mapping[TopicPartition, str]:
-    """Extend `copies` to the cut. Return the partitions that need a later cut, each with the reason."""
+    admin: BackupAdmin, folder: Folder, progress: Progress, cut: Cut, copies: _Copies, *, skip_offline: bool
+) -> tuple[Mapping[TopicPartition, str], set[TopicPartition]]:
+    """Extend `copies` to the cut.
+
+    Return the partitions that need a later cut, each with the reason, and those that were skipped because of damage.
+    """
     partitions = [(key, name) for key, name in user_partitions(cut.metadata) if name not in cut.skipped]
     missing = 0
     for key, name in partitions:
@@ -197,18 +204,35 @@ async def _copy_to(
         copy = copies.setdefault(key, PartitionCopy(is_compacted=True))
         missing += max(0, cut.ends[name].offset - max(copy.end_offset, cut.starts[name].offset))
     progress.begin("copying", missing)
-    outdated = {}
+    outdated, unreadable = {}, set()
 
     async def copy_partition(partition: tuple[TopicIdPartition, TopicPartition]) -> None:
         key, name = partition
         copier = PartitionCopier(admin, folder, progress, name, key.topic_id, copies[key])
-        await copier.run(cut.starts[name].offset, cut.ends[name])
+        try:
+            await copier.run(cut.starts[name].offset, cut.ends[name])
+        except KafkaError as error:
+            damage = await admin.damage_of(name) if error.code is ErrorCode.KAFKA_STORAGE_ERROR else None
+            if damage is None:
+                raise
+            if not skip_offline:
+                raise _damage_error(damage) from None
+            unreadable.add(name)
+            return
         copies[key] = copier.copy
         if copier.outdated:
             outdated[name] = copier.outdated
 
     await work_through(partitions, copy_partition)
-    return outdated
+    return outdated, unreadable
+
+
+def _damage_error(damage: DamagedOffsets) -> BackupError:
+    state = "no replica has a sound copy" if damage.is_lost else "they are not repaired yet"
+    return BackupError(
+        f"{damage} are damaged, and {state} -> see blumfeld cluster status, or save all other partitions: "
+        "--skip-offline"
+    )
 
 
 def _manifest(folder: Folder, cut: Cut, copies: _Copies, previous: Manifest | None) -> Manifest:

@@ -6,6 +6,8 @@ from functools import partial
 from typing import Final
 
 from client.admin.admin import Admin
+from client.admin.cluster import DamagedOffsets
+from client.admin.health import unreadable_offsets
 from client.backup.folder import CHUNK_BYTES
 from client.backup.manifest import BackupError, GroupOffsets
 from client.errors import failure
@@ -116,6 +118,12 @@ class BackupAdmin(Admin):
                 raise result
             found[key] = result
         return found
+
+    async def damage_of(self, key: TopicPartition) -> DamagedOffsets | None:
+        """Return a range of offsets that the partition's leader cannot serve, or None if it reports none."""
+        topic = await self._cluster.topic(key.topic, self._cluster.deadline())
+        log_dirs = await self.describe_log_dirs([self._cluster.leader_of(topic, key.partition)])
+        return next((each for each in unreadable_offsets([topic], log_dirs) if each.partition == key), None)
 
     async def all_group_offsets(self, *, skip_offline: bool = False) -> Mapping[str, GroupOffsets]:
         """Return the offsets of every group that has some.

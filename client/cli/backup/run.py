@@ -62,7 +62,7 @@ def _echo_skipped(manifest: Manifest) -> None:
         if name in manifest.skipped:
             copy = manifest.partitions[key]
             lack = f"the records from offset {copy.end_offset} on" if copy.files else "all its records"
-            echo(f"incomplete: {name.topic}/{name.partition} was offline, so the backup lacks {lack}")
+            echo(f"incomplete: {name.topic}/{name.partition} was offline or damaged, so the backup lacks {lack}")
     for topic, consequence in _WITHOUT_COORDINATORS.items():
         if offline := sum(name.topic == topic for name in manifest.skipped):
             echo(f"incomplete: {topic} had {count(offline, 'offline partition')}, so {consequence}")

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from client.admin.cluster import DamagedOffsets
 from client.backup import calls, cut, folder, partition_copier
 from client.backup.backup import can_extend_compacted
 from client.backup.manifest import BackupError, BatchFile, PartitionCopy
@@ -320,3 +321,24 @@ def test_the_metadata_of_a_cut_is_not_that_of_a_broker_that_lags(tmp_path):
     lagging.broker.controller.image = replace(lagging.broker.controller.image, topics={}, topic_ids={}, offset=-1)
     source.broker.controller.image = replace(source.broker.controller.image, offset=7)
     assert "t" in asyncio.run(cut.take_cut(source)).metadata.topic_ids
+
+
+def test_a_lost_range_is_named_and_its_partition_is_skipped_on_request(tmp_path):
+    async def unreadable(*_):
+        raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk")
+
+    async def damage_of(key):
+        return damage
+
+    source = Rig(tmp_path, *numbered(0, 3))
+    source.back_up()
+    earlier, damage = source.visible(), None
+    source.set_log(*numbered(0, 9))
+    source.fetch_batches, source.damage_of = unreadable, damage_of
+    with pytest.raises(KafkaError, match="the disk"):
+        source.back_up(skip_offline=True)
+    damage = DamagedOffsets(partition=TopicPartition("t", 0), first_offset=5, last_offset=6, is_lost=True)
+    with pytest.raises(BackupError, match="offsets 5 to 6 of t/0 are damaged, and no replica has a sound copy"):
+        source.back_up()
+    assert source.back_up(skip_offline=True).manifest.skipped == {damage.partition}
+    assert source.restored().visible() == earlier
