@@ -86,7 +86,9 @@ class App:
             context=context,
             path=path,
             query=parse_qs(scope["query_string"].decode("latin-1"), keep_blank_values=True),
-            accepts_new_fields=headers.get("confluent-accept-unknown-properties", "").lower() == "true",
+            # confluent-kafka-python sends the first header only with a body.
+            accepts_new_fields=headers.get("confluent-accept-unknown-properties", "").lower() == "true"
+            or "confluent-client-version" in headers,
         )
         if route.action is Action.DESCRIBE:
             return route.respond(call)
