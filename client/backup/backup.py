@@ -4,17 +4,19 @@ If a log is compacted or truncated between the cut and its copy, the run takes a
 """
 
 import errno
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from client.admin.admin import ConfigResource, ResourceType
 from client.admin.cluster import DamagedOffsets
-from client.backup.calls import BackupAdmin
-from client.backup.cut import Cut, take_cut
+from client.backup.calls import BackupAdmin, NoBackupApis
+from client.backup.cut import Cut, take_cut, take_foreign_cut
 from client.backup.folder import Folder
+from client.backup.foreign_metadata import ForeignMetadata
 from client.backup.manifest import (
     BackupError,
     GroupOffsets,
@@ -56,15 +58,29 @@ class BackupResult(NamedTuple):
 
 
 async def back_up(
-    admin: BackupAdmin, folder: Folder, progress: Progress, *, full: bool = False, skip_offline: bool = False
+    admin: BackupAdmin,
+    folder: Folder,
+    progress: Progress,
+    *,
+    full: bool = False,
+    skip_offline: bool = False,
+    foreign: ForeignMetadata | None = None,
 ) -> BackupResult:
     """Raises BackupError, KafkaError and OSError.
 
     With `full`, no file of the previous backup is reused. With `skip_offline`, partitions that cannot be read are no
-    error, and are listed in the manifest.
+    error, and are listed in the manifest. With `foreign`, the cluster may be Apache Kafka.
     """
-    fingerprint, metadata = await admin.export_metadata()
-    await admin.check_releases()
+    try:
+        fingerprint, metadata = await admin.export_metadata()
+    except NoBackupApis:
+        if foreign is None:
+            raise
+        fingerprint, metadata = await foreign.read()
+        next_cut = partial(take_foreign_cut, admin, foreign, skip_offline=skip_offline)
+    else:
+        await admin.check_releases()
+        next_cut = partial(take_cut, admin, skip_offline=skip_offline)
     with folder.for_writing() as previous:
         if previous is not None and previous.fingerprint != fingerprint:
             raise BackupError(
@@ -72,7 +88,7 @@ async def back_up(
                 f"(this one has {metadata.cluster_id}) -> choose a new folder"
             )
         try:
-            manifest = await _copy(admin, folder, progress, previous, full=full, skip_offline=skip_offline)
+            manifest = await _copy(admin, folder, progress, previous, next_cut, full=full, skip_offline=skip_offline)
             if manifest.fingerprint != fingerprint:
                 raise BackupError("the bootstrap servers belong to more than one cluster -> name only one with -b")
             deleted = None
@@ -132,10 +148,17 @@ async def _truncated_logs(admin: BackupAdmin, previous: Manifest, manifest: Mani
 
 
 async def _copy(
-    admin: BackupAdmin, folder: Folder, progress: Progress, previous: Manifest | None, *, full: bool, skip_offline: bool
+    admin: BackupAdmin,
+    folder: Folder,
+    progress: Progress,
+    previous: Manifest | None,
+    next_cut: Callable[[], Awaitable[Cut]],
+    *,
+    full: bool,
+    skip_offline: bool,
 ) -> Manifest:
     progress.begin("reading the groups and end offsets")
-    cut = await take_cut(admin, skip_offline=skip_offline)
+    cut = await next_cut()
     copies = await _reusable_copies(admin, folder, cut, None if full else previous)
     damaged: set[TopicPartition] = set()
     for _ in range(_CUTS_MAX):
@@ -145,7 +168,7 @@ async def _copy(
         if not outdated:
             return _manifest(folder, replace(cut, skipped=cut.skipped | damaged), copies, previous)
         progress.begin("reading the groups and end offsets again")
-        cut = await take_cut(admin, skip_offline=skip_offline)
+        cut = await next_cut()
     key, reason = next(iter(outdated.items()))
     raise BackupError(
         f"the logs changed during each of {_CUTS_MAX} attempts, last {key.topic}/{key.partition}: {reason} -> try "

@@ -46,6 +46,10 @@ _WRITE_RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {
 _ReadGroups = Callable[[int, list[str], Deadline], Awaitable[dict[str, GroupOffsets]]]
 
 
+class NoBackupApis(BackupError):
+    """A broker lacks Blumfeld's APIs for backups."""
+
+
 class BackupAdmin(Admin):
     """`Admin` with the private APIs for backups, and with Fetch for whole batches."""
 
@@ -64,9 +68,9 @@ class BackupAdmin(Admin):
         except KafkaError as error:
             if error.code is ErrorCode.UNSUPPORTED_VERSION:
                 broker = "a broker" if node_id is None else f"broker {node_id}"
-                raise BackupError(
-                    f"{broker} is Apache Kafka or an earlier release: backup and restore need Blumfeld 0.3 or later "
-                    "on every broker -> upgrade first"
+                raise NoBackupApis(
+                    f"{broker} is Apache Kafka or an earlier release: a restore, and a backup of Blumfeld, need "
+                    "Blumfeld 0.3 or later on every broker -> upgrade first"
                 ) from None
             raise
         if response.error_code:
@@ -216,6 +220,9 @@ class BackupAdmin(Admin):
             request = FetchRequest(topics=[FetchTopic(topic=key.topic, topic_id=topic_id, partitions=[wanted])])
             response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
             data = next((each for topic in response.responses for each in topic.partitions), None)
+            if data is None and response.throttle_time_ms:
+                # Kafka responds without partitions while the client is over its quota.
+                raise failure(ErrorCode.THROTTLING_QUOTA_EXCEEDED, f"{key.topic}/{key.partition}")
             if data is None or data.error_code:
                 code = response.error_code or ErrorCode.UNKNOWN_SERVER_ERROR if data is None else data.error_code
                 raise failure(code, f"{key.topic}/{key.partition} at offset {offset}")

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from client.backup.calls import BackupAdmin
+from client.backup.foreign_metadata import ForeignMetadata
 from client.backup.group_reader import GroupReader
 from client.backup.manifest import BackupError, GroupOffsets, user_partitions
 from client.errors import ClientError, failure
@@ -87,6 +88,26 @@ async def take_cut(admin: BackupAdmin, *, skip_offline: bool = False) -> Cut:
                 "when the cluster is less busy"
             ) from None
         raise
+
+
+async def take_foreign_cut(admin: BackupAdmin, source: ForeignMetadata, *, skip_offline: bool = False) -> Cut:
+    """Like `take_cut`, for a cluster that cannot hold commits. A transaction may be cut between its partitions."""
+
+    async def attempt() -> Cut:
+        fingerprint, metadata = await source.read()
+        skipped = await _offline_partitions(admin, metadata) if skip_offline else frozenset()
+        _check_leaders(metadata, [broker.node_id for broker in (await admin.describe_cluster()).brokers], skipped)
+        return Cut(
+            fingerprint=fingerprint,
+            metadata=metadata,
+            groups=await admin.all_group_offsets(skip_offline=bool(skipped)),
+            taken_ms=admin.cluster.clock.wall_ms(),
+            ends=await _offsets(admin, metadata, LATEST, skipped),
+            starts=await _offsets(admin, metadata, EARLIEST, skipped),
+            skipped=skipped,
+        )
+
+    return await admin.cluster.retrying(attempt, admin.cluster.deadline(), _RETRIABLE)
 
 
 async def _read_during_hold(

@@ -5,18 +5,20 @@ from typing import Final
 
 from client.backup.calls import BackupAdmin
 from client.backup.folder import BatchWriter, Folder
-from client.backup.manifest import PartitionCopy
+from client.backup.manifest import BackupError, PartitionCopy
 from client.backup.progress import Progress
 from client.errors import failure
 from client.offsets import EARLIEST, OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
-from cluster.records.batch import checksum_matches, iterate_batches
+from cluster.records.batch import LOG_OVERHEAD, MAGIC, checksum_matches, iterate_batches
 from cluster.seams import Buffer
 
 #: A file is closed once it has this size. Deleted records leave the backup with their file.
 FILE_BYTES: Final = 128 * 2**20
 TOPIC_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+#: The position of the format's number in a batch of any format.
+_MAGIC_AT: Final = 16
 
 
 class _LogChanged(Exception):
@@ -105,10 +107,26 @@ class PartitionCopier:
             self.outdated, self._end_offset = "its leader changed", max(position, self.copy.end_offset)
             return False
         assert isinstance(data.records, bytes | bytearray | memoryview | None), "decoded records are one buffer"
-        has_more = self._write(data.records or b"", end)
+        has_more = self._write(self._whole_batches(data.records or b""), end)
         if self._writer is not None and self._writer.size_bytes >= FILE_BYTES:
             await self._finish_file()
         return has_more
+
+    def _whole_batches(self, records: Buffer) -> Buffer:
+        """Drop the partial batch with which Kafka may end a response. Raises BackupError for old record formats."""
+        end = 0
+        while end + _MAGIC_AT < len(records):
+            if records[end + _MAGIC_AT] < MAGIC:
+                raise BackupError(
+                    f"{self._key.topic}/{self._key.partition} has records of format {records[end + _MAGIC_AT]}, from "
+                    "before Kafka 0.11 -> delete those records, or wait until retention has"
+                )
+            size = LOG_OVERHEAD + int.from_bytes(records[end + 8 : end + LOG_OVERHEAD], "big")
+            if end + size > len(records):
+                break
+            end += size
+        # A broker always sends the first batch whole, so a partial one is left to be reported as damage.
+        return memoryview(records)[:end] if end else records
 
     def _write(self, records: Buffer, end: OffsetAndTimestamp) -> bool:
         """Write the batches below the end offset, and return whether more may follow."""

@@ -16,6 +16,7 @@ from client.admin.health import use_current_broker
 from client.backup.backup import back_up
 from client.backup.calls import BackupAdmin
 from client.backup.folder import Folder
+from client.backup.foreign_metadata import ForeignMetadata
 from client.backup.manifest import BackupError, Manifest, user_partitions, user_topics
 from client.backup.progress import Progress
 from client.backup.restore import Restore, RestoreOptions, some_of
@@ -43,9 +44,15 @@ async def backup(target: Target, path: Path, *, full: bool, skip_offline: bool =
     folder = Folder(path)
     async with _connected(target) as admin, _reporting() as progress:
         await use_current_broker(admin, target.timeout_ms)
-        manifest, copied_bytes, deleted = await back_up(admin, folder, progress, full=full, skip_offline=skip_offline)
+        foreign = ForeignMetadata(admin)
+        manifest, copied_bytes, deleted = await back_up(
+            admin, folder, progress, full=full, skip_offline=skip_offline, foreign=foreign
+        )
     echo(f"backed up {_describe(manifest)}")
     echo(f"copied {format_size(copied_bytes)} into {path}; it holds credentials and records, so keep it private")
+    if foreign.omitted:
+        echo(f"the backup was taken with Kafka's APIs, and lacks: {'; '.join(sorted(foreign.omitted))}")
+        echo("a transaction that ended during the run may be committed in only some of its partitions")
     _echo_skipped(manifest)
     if deleted is not None and deleted.topics:
         echo(f"the cluster has deleted {some_of(deleted.topics)}; the last copy is now the backup in {deleted.path}")

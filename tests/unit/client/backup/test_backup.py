@@ -342,3 +342,15 @@ def test_a_lost_range_is_named_and_its_partition_is_skipped_on_request(tmp_path)
         source.back_up()
     assert source.back_up(skip_offline=True).manifest.skipped == {damage.partition}
     assert source.restored().visible() == earlier
+
+
+def test_an_old_record_format_is_refused_by_name(tmp_path):
+    async def fetch_old(*_):
+        batch = bytearray(batch_at(0, "a"))
+        batch[16] = 1
+        return SimpleNamespace(records=batch, diverging_epoch=None)
+
+    source = Rig(tmp_path, batch_at(0, "a"))
+    source.fetch_batches = fetch_old
+    with pytest.raises(BackupError, match="t/0 has records of format 1"):
+        source.back_up()

@@ -1,0 +1,105 @@
+"""Describes a cluster that lacks ExportMetadata, such as Apache Kafka, by Kafka's own APIs."""
+
+import hashlib
+from collections.abc import Awaitable, Iterable
+from typing import Final, TypeVar
+
+from client.admin.admin import Admin, ConfigEntry, ConfigResource, ConfigSource, ResourceType
+from client.admin.quotas import ClientQuota
+from client.backup.manifest import BackupError
+from client.network.metadata import TopicMetadata
+from cluster.config.keys import TOPIC_KEYS
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import ZERO_UUID
+from cluster.metadata import records
+from cluster.metadata.image import ConfigKey, MetadataImage, PartitionImage, TopicImage
+from cluster.security.quotas import QuotaEntity, QuotaPart
+
+T = TypeVar("T")
+
+#: These keys are copied also where a topic inherits them, because another default would delete or refuse records.
+_EFFECTIVE_KEYS: Final = (
+    "cleanup.policy",
+    "delete.retention.ms",
+    "max.message.bytes",
+    "message.timestamp.type",
+    "retention.bytes",
+    "retention.ms",
+)
+_TIERED_STORAGE_PREFIXES: Final = ("remote.", "local.retention.")
+
+
+class ForeignMetadata:
+    """`read` raises BackupError and KafkaError."""
+
+    def __init__(self, admin: Admin) -> None:
+        self._admin = admin
+        #: What the last `read` had to leave out.
+        self.omitted: set[str] = set()
+
+    async def read(self) -> tuple[str, MetadataImage]:
+        """Return the cluster's fingerprint, and the metadata that this user may see."""
+        self.omitted = {"passwords", "configs of brokers and groups"}
+        cluster_id = (await self._admin.describe_cluster()).cluster_id or ""
+        topics = {topic.name: topic for topic in await self._admin.list_topics(internal=True)}
+        if any(topic.topic_id == ZERO_UUID for topic in topics.values()):
+            raise BackupError("the cluster reports no topic ids -> upgrade it to Kafka 3.0 or later")
+        configs: dict[ConfigKey, dict[str, str]] = {}
+        resources = [ConfigResource(ResourceType.TOPIC, name) for name in topics if not topics[name].is_internal]
+        for resource, entries in (await self._admin.describe_configs(resources)).items():
+            if not isinstance(entries, KafkaError):
+                configs[records.ResourceType.TOPIC, resource.name] = self._portable(entries)
+            elif entries.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                del topics[resource.name]
+            else:
+                raise entries
+        quotas = await self._if_allowed("quotas", self._admin.describe_client_quotas())
+        image = MetadataImage(
+            cluster_id=cluster_id,
+            topics={topic.topic_id: _topic_image(topic) for topic in topics.values()},
+            topic_ids={name: topic.topic_id for name, topic in topics.items()},
+            configs=configs,
+            acls=frozenset(await self._if_allowed("ACLs", self._admin.describe_acls())),
+            client_quotas={_entity(quota): quota.limits for quota in quotas},
+        )
+        return hashlib.sha256(b"foreign" + cluster_id.encode()).hexdigest(), image
+
+    def _portable(self, entries: Iterable[ConfigEntry]) -> dict[str, str]:
+        configs = {}
+        for entry in entries:
+            if entry.source is ConfigSource.TOPIC or entry.name in _EFFECTIVE_KEYS:
+                is_known = entry.name in TOPIC_KEYS and not entry.name.startswith(_TIERED_STORAGE_PREFIXES)
+                if is_known and entry.value is not None:
+                    configs[entry.name] = entry.value
+                else:
+                    self.omitted.add(f"the topic config {entry.name}")
+        return configs
+
+    async def _if_allowed(self, what: str, call: Awaitable[list[T]]) -> list[T]:
+        try:
+            return await call
+        except KafkaError as error:
+            if error.code in (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.UNSUPPORTED_VERSION):
+                self.omitted.add(f"{what} ({error.code.name})")
+            elif error.code is not ErrorCode.SECURITY_DISABLED:
+                raise
+            return []
+
+
+def _topic_image(topic: TopicMetadata) -> TopicImage:
+    partitions = tuple(
+        PartitionImage(
+            replicas=each.replicas,
+            isr=each.isr,
+            leader=each.leader_id,
+            leader_epoch=each.leader_epoch,
+            partition_epoch=0,
+        )
+        for each in topic.partitions.values()
+    )
+    return TopicImage(topic_id=topic.topic_id, name=topic.name, partitions=partitions)
+
+
+def _entity(quota: ClientQuota) -> QuotaEntity:
+    parts = (QuotaPart(kind=kind, name=name or "", is_default=name is None) for kind, name in quota.entity.items())
+    return QuotaEntity(parts=tuple(sorted(parts)))
