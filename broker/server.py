@@ -210,12 +210,12 @@ class BrokerServer:
         no_image = MetadataImage()
         logs.load(lambda partition: self._configs.log_config(no_image, partition.topic))
         log.info("%d logs loaded from %s, %d are damaged", len(logs.logs), self._config.log_dir, len(logs.corrupt))
-        for name, (end_offset, high_watermark) in logs.shortened.items():
+        for name, high_watermark in logs.shortened.items():
             log.warning(
                 "%s: the log ends at offset %d, but its high watermark was %d. The records in between were not synced, "
-                "and are lost unless the next leader has them",
+                "and are lost unless another replica has them",
                 name,
-                end_offset,
+                logs.logs[name].log_end_offset,
                 high_watermark,
             )
         identity = BrokerIdentity(

@@ -25,9 +25,11 @@ from cluster.metadata.records import ResourceType
 #:   balancing.
 #: - 5: the feature `kraft.version`.
 #: - 6: the retry delay of share groups.
-RULES: Final = 6
+#: - 7: the last known leader is elected only after its log was compared with the others.
+RULES: Final = 7
 SECURITY_RULES: Final = 3
 RESTORE_RULES: Final = 4
+CRASH_ELECTION_RULES: Final = 7
 _SHARE_RULES: Final = 4
 _RETRY_DELAY_RULES: Final = 6
 #: Broker keys that were not dynamic under rules version 0.

@@ -1,8 +1,8 @@
-"""Collect the brokers' reports on the logs of leaderless partitions, and attach them to unclean elections.
+"""Collect the brokers' reports on the logs of leaderless partitions, and attach them to elections.
 
 The state machine cannot ask a broker, so it leaves a partition with several candidates leaderless. The active
-controller proposes its election once all of them have reported, if a client requests it or the topic allows it.
-`controller/elections.py` checks the reports and chooses.
+controller proposes its election once all of them have reported, if a client requests it, the topic allows it, or the
+last known leader is back after a crash. `controller/elections.py` checks the reports and chooses.
 """
 
 import logging
@@ -19,7 +19,8 @@ from cluster.metadata.messages import Heartbeat
 from cluster.metadata.records import NO_LEADER
 from cluster.seams import Clock, NotLeader, UnknownOutcome
 from cluster.wakeup import Wakeup
-from controller.decision import UNCLEAN_ELECTION, unclean_election_allowed
+from controller.decision import UNCLEAN_ELECTION, LeaderEligibility, unclean_election_allowed
+from controller.elections import choose_leader, eligibility_of, returned_last_leader
 from controller.proposals import Proposer, TooManyInFlight
 
 log = logging.getLogger(__name__)
@@ -31,6 +32,8 @@ AUTOMATIC_ELECTIONS_MAX: Final = 500
 WAIT_MS_MAX: Final = 1000
 PAUSE_MS: Final = 20
 PROPOSAL_TIMEOUT_MS: Final = 2000
+_UNCLEAN_ALLOWED: Final = f"no in-sync replica is alive, and {UNCLEAN_ELECTION} is true"
+_ALL_CRASHED: Final = "the last known leader is back after a crash of all eligible replicas"
 
 
 class UncleanElections:
@@ -75,36 +78,54 @@ class UncleanElections:
         return command
 
     async def run(self) -> None:
-        """Elect leaders for the topics that allow unclean elections, until the task is cancelled."""
+        """Elect the leaders that need no operator, until the task is cancelled."""
         while True:
             await self._wakeup.wait()
             if self._image is not None:
                 self._drop_outdated(self._image)
-                await self._elect_where_allowed(self._image)
+                await self._elect_where_due(self._image)
             await self._clock.sleep_ms(PAUSE_MS)
 
-    async def _elect_where_allowed(self, image: MetadataImage) -> None:
-        keys = [
-            key
-            for key in self._reports
-            if unclean_election_allowed(image, image.topics[key.topic_id].name, self._allowed_by_default)
-            and _candidates(image, key)
-            and self._is_reported(image, key)
-        ][:AUTOMATIC_ELECTIONS_MAX]
-        if not keys:
-            return
-        log.warning("electing leaders for %d partitions that have no in-sync replica: %s", len(keys), UNCLEAN_ELECTION)
+    async def _elect_where_due(self, image: MetadataImage) -> None:
+        ineligible_reason = eligibility_of(image)
+        due: dict[str, list[TopicIdPartition]] = {}
+        for key in self._reports:
+            reason = self._reason_to_elect(image, key, ineligible_reason)
+            if reason is not None:
+                due.setdefault(reason, []).append(key)
+        if due:
+            # The resulting image starts the next round.
+            reason, keys = next(iter(due.items()))
+            await self._elect(image, keys[:AUTOMATIC_ELECTIONS_MAX], reason)
+
+    def _reason_to_elect(
+        self, image: MetadataImage, key: TopicIdPartition, ineligible_reason: LeaderEligibility
+    ) -> str | None:
+        topic = image.topics[key.topic_id]
+        partition = topic.partitions[key.partition]
+        last_leader = returned_last_leader(partition, ineligible_reason)
+        accepts_loss = unclean_election_allowed(image, topic.name, self._allowed_by_default)
+        candidates = _candidates(image, key) if accepts_loss or last_leader is not None else []
+        if not candidates or not self._is_reported(image, key):
+            return None
+        ends = {sender[0]: self._reports[key][sender].end for sender in candidates}
+        if choose_leader(partition, ends, last_leader, accepts_loss=accepts_loss) is None:
+            return None
+        return _UNCLEAN_ALLOWED if last_leader is None else _ALL_CRASHED
+
+    async def _elect(self, image: MetadataImage, keys: list[TopicIdPartition], reason: str) -> None:
+        log.warning("electing leaders for %d partitions: %s", len(keys), reason)
         command = ElectLeaders(
             election=ElectionType.UNCLEAN,
             partitions=tuple(TopicPartition(image.topics[key.topic_id].name, key.partition) for key in keys),
-            reason=f"no in-sync replica is alive, and {UNCLEAN_ELECTION} is true",
+            reason=reason,
             logs=self._logs(image, keys),
             only_where_allowed=True,
         )
         try:
             await self._proposer.propose(command, PROPOSAL_TIMEOUT_MS)
         except (NotLeader, UnknownOutcome, TooManyInFlight) as error:
-            log.info("the unclean election failed and will be retried: %r", error)
+            log.info("the election failed and will be retried: %r", error)
             self._wakeup.set()
 
     def _drop_outdated(self, image: MetadataImage) -> None:

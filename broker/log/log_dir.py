@@ -82,8 +82,9 @@ class LogDir:
         self.corrupt: dict[TopicPartition, LogCorrupt] = {}
         #: Their segments.
         self._unloaded: dict[TopicPartition, StoredLog] = {}
-        #: The end offset and the checkpointed high watermark of each log that was loaded without committed records.
-        self.shortened: dict[TopicPartition, tuple[int, int]] = {}
+        #: The checkpointed high watermark of each log that was loaded without committed records. The checkpoint keeps
+        #: that value until the replica manager removes the entry, so that another restart does not hide the loss.
+        self.shortened: dict[TopicPartition, int] = {}
         #: The corrupt logs to load although segments are missing, because no replica has those.
         self._accepts_missing: set[TopicPartition] = set()
         #: Called when a checkpoint cannot be written because the disk is full. It may free space for a second attempt.
@@ -194,7 +195,7 @@ class LogDir:
             remove_directory(self.disk, log.directory)
             return
         if log.log_end_offset < context.high_watermark:
-            self.shortened[partition] = (log.log_end_offset, context.high_watermark)
+            self.shortened[partition] = context.high_watermark
         self.logs[partition] = log
         log.close_idle_file()
 
@@ -326,6 +327,7 @@ class LogDir:
         log = self.logs.pop(partition, None)
         self._unloaded.pop(partition, None)
         self._accepts_missing.discard(partition)
+        self.shortened.pop(partition, None)
         self.corrupt.pop(partition, None)
         directory = names.partition_directory(partition)
         if log is not None:
@@ -439,6 +441,15 @@ class LogDir:
         """Add the entries of corrupt logs. Without them, the next start would truncate these logs."""
         stored = checkpoint.stored
         return {**{partition: stored[partition] for partition in self.corrupt if partition in stored}, **offsets}
+
+    def with_unserved(self, high_watermarks: Offsets) -> Offsets:
+        """Add the high watermarks that corrupt and shortened logs had."""
+        return {**self.with_corrupt(self.high_watermarks, high_watermarks), **self.shortened}
+
+    def has_segments_above_recovery_point(self, log: PartitionLog) -> bool:
+        """Return whether a log has sealed segments in which the next start would take damage for a torn write."""
+        recovery_point = self.recovery_points.stored.get(log.partition, 0)
+        return log.segments.active.base_offset > max(recovery_point, log.log_start_offset)
 
     def write(self, checkpoint: OffsetCheckpoint) -> None:
         """Durably write `current_offsets`. Blocks."""
@@ -564,7 +575,7 @@ class LogDir:
         self.write_manifest()
         for checkpoint in (self.recovery_points, self.log_starts, self.clean_ends):
             self.write(checkpoint)
-        self.high_watermarks.update(lambda _: self.with_corrupt(self.high_watermarks, high_watermarks))
+        self.high_watermarks.update(lambda _: self.with_unserved(high_watermarks))
         if broker_epoch is not None:
             self._write_summaries(render_summaries(summaries, broker_epoch))
             replace_file(self.disk, names.CLEAN_SHUTDOWN, render_clean_shutdown(broker_epoch))

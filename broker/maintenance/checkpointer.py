@@ -21,8 +21,7 @@ class Checkpointer:
         await self._write(checkpoint, lambda: self._logs.current_offsets(checkpoint))
 
     async def write_high_watermarks(self, high_watermarks: Callable[[], Offsets]) -> None:
-        checkpoint = self._logs.high_watermarks
-        await self._write(checkpoint, lambda: self._logs.with_corrupt(checkpoint, high_watermarks()))
+        await self._write(self._logs.high_watermarks, lambda: self._logs.with_unserved(high_watermarks()))
 
     async def _write(self, checkpoint: OffsetCheckpoint, offsets: Callable[[], Offsets]) -> None:
         async with self._offsets_lock:

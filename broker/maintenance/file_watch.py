@@ -1,4 +1,4 @@
-"""Notices the files of a log that vanish while the broker runs, because somebody has deleted them.
+"""Notices the files of a log that vanish or shrink while the broker runs, because somebody has changed them.
 
 A segment whose file is still open is copied from there. Any other is marked as missing, and so gets restored.
 """
@@ -29,7 +29,7 @@ JOB_PAUSE_MS: Final = 50
 
 
 class FileWatch:
-    """`on_vanished` is called with a log that needs `recover`."""
+    """`on_vanished` is called with a log that needs `recover`, and `on_shortened` with a segment to check."""
 
     def __init__(
         self,
@@ -38,12 +38,14 @@ class FileWatch:
         flusher: Flusher,
         clock: Clock,
         on_vanished: Callable[[TopicPartition], None],
+        on_shortened: Callable[[TopicPartition, Segment], None],
         on_storage_error: Callable[[OSError], None],
     ) -> None:
         self._logs = logs
         self._flusher = flusher
         self._clock = clock
         self._on_vanished = on_vanished
+        self._on_shortened = on_shortened
         self._on_storage_error = on_storage_error
 
     async def run(self) -> None:
@@ -59,7 +61,18 @@ class FileWatch:
 
     async def _check(self, expected: Mapping[PartitionLog, Set[str]]) -> None:
         disk, by_directory = self._logs.disk, {each.directory: file_names for each, file_names in expected.items()}
-        incomplete = await disk.start(partial(_find_incomplete, disk, by_directory)).wait()
+        segments = {
+            segment.path(names.LOG_SUFFIX): SegmentAccess(self._logs, each.partition, segment)
+            for each in expected
+            for segment in each.segments
+            if segment.size and not segment.damage
+        }
+        sizes = {path: access.segment.size for path, access in segments.items()}
+        job = disk.start(lambda: (_find_incomplete(disk, by_directory), _find_shortened(disk, sizes)))
+        incomplete, shortened = await job.wait()
+        for access in (segments[path] for path in shortened):
+            if access.current() is not None:
+                self._on_shortened(access.name, access.segment)
         for each, file_names in expected.items():
             # A deferred change, or one since the names were noted, explains a difference.
             is_changing = each.closed or self._logs.files.deferred(each.directory)
@@ -110,3 +123,11 @@ def _find_incomplete(disk: Disk, expected: Mapping[str, Set[str]]) -> set[str]:
             if file_names <= set(disk.listdir(directory)):
                 incomplete.remove(directory)
     return incomplete
+
+
+def _find_shortened(disk: Disk, sizes: Mapping[str, int]) -> list[str]:
+    shortened = []
+    for path, size in sizes.items():
+        with suppress(FileNotFoundError):
+            shortened += [path] if disk.file_size(path) < size else []
+    return shortened

@@ -127,17 +127,24 @@ class LogMaintenance:
             each.close_idle_file()
 
     async def checkpoint(self) -> None:
-        """Write the checkpoints. High watermarks are written more often, so that they are recent after a restart."""
+        """Write the checkpoints.
+
+        High watermarks are written more often, so that they are recent after a restart. So is the recovery point of a
+        log that has rolled: damage below it is repaired, and damage above it cuts off the rest of the log.
+        """
         interval_ms = self._properties.integer("replica.high.watermark.checkpoint.interval.ms")
         full_interval_ms = self._properties.integer("log.flush.offset.checkpoint.interval.ms")
-        last_full_ms = self._clock.now_ms()
+        logs, last_full_ms = self._logs, self._clock.now_ms()
         while True:
             await self._clock.sleep_ms(interval_ms)
             await self._reporting_errors(self._checkpointer.write_high_watermarks(self._replicas.high_watermarks))
-            if self._clock.now_ms() - last_full_ms >= full_interval_ms:
+            is_full = self._clock.now_ms() - last_full_ms >= full_interval_ms
+            if is_full:
                 last_full_ms = self._clock.now_ms()
-                await self._flush([each for each in self._logs.logs.values() if each.unflushed_records])
-                await self._reporting_errors(self._checkpointer.write(self._logs.recovery_points))
+            due = [each for each in logs.logs.values() if is_full or logs.has_segments_above_recovery_point(each)]
+            if due:
+                await self._flush([each for each in due if each.unflushed_records])
+                await self._reporting_errors(self._checkpointer.write(logs.recovery_points))
 
     async def write_manifest(self) -> None:
         """Record where the logs start and which segments they have."""

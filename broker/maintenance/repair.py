@@ -95,6 +95,7 @@ class LogRepair:
             flusher=flusher,
             clock=clock,
             on_vanished=self._on_vanished,
+            on_shortened=lambda name, segment: self._suspect(name, segment, None),
             on_storage_error=replicas.on_storage_error,
         )
         self._repaired_ranges = self._repaired_bytes = 0

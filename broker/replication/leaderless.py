@@ -1,4 +1,4 @@
-"""Reports where this broker's logs of leaderless partitions end, so that an unclean election can compare them.
+"""Reports where this broker's logs of leaderless partitions end, so that an election can compare them.
 
 The reports go to the active controller in heartbeats, each once per session. No I/O.
 """
@@ -10,17 +10,25 @@ from typing import Final
 from broker.replication.partition import Partition
 from cluster.ids import TopicIdPartition
 from cluster.metadata.image import PartitionImage
-from cluster.metadata.log_ends import OFFLINE_LOG, LogEnd, LogReport
+from cluster.metadata.log_ends import LogEnd, LogReport
 from cluster.metadata.records import NO_LEADER
 
 REPORTS_PER_HEARTBEAT_MAX: Final = 1000
 
 
 class LeaderlessLogs:
-    """`find` returns a replica, or None if its log cannot be opened."""
+    """`find` returns a replica, or None if its log cannot be opened.
 
-    def __init__(self, find: Callable[[TopicIdPartition], Partition | None]) -> None:
+    `stored_high_watermark` returns the high watermark from before the broker's start if a log may not reach it, or 0.
+    """
+
+    def __init__(
+        self,
+        find: Callable[[TopicIdPartition], Partition | None],
+        stored_high_watermark: Callable[[TopicIdPartition], int],
+    ) -> None:
         self._find = find
+        self._stored_high_watermark = stored_high_watermark
         self._leader_epochs: dict[TopicIdPartition, int] = {}
         self._unreported: dict[TopicIdPartition, int] = {}
 
@@ -32,7 +40,7 @@ class LeaderlessLogs:
             self._unreported.pop(key, None)
 
     def ends(self) -> dict[TopicIdPartition, LogEnd]:
-        return {key: _log_end(self._find(key)) for key in tuple(self._leader_epochs)}
+        return {key: self._end_of(key) for key in tuple(self._leader_epochs)}
 
     def on_new_session(self) -> None:
         self._unreported = dict(self._leader_epochs)
@@ -44,19 +52,23 @@ class LeaderlessLogs:
     def take_reports(self) -> tuple[LogReport, ...]:
         reports = []
         for key, leader_epoch in tuple(islice(self._unreported.items(), REPORTS_PER_HEARTBEAT_MAX)):
-            end = _log_end(self._find(key))
+            end = self._end_of(key)
             reports.append(
                 LogReport(topic_id=key.topic_id, partition=key.partition, leader_epoch=leader_epoch, end=end)
             )
             del self._unreported[key]
         return tuple(reports)
 
+    def _end_of(self, key: TopicIdPartition) -> LogEnd:
+        return _log_end(self._find(key), self._stored_high_watermark(key))
 
-def _log_end(partition: Partition | None) -> LogEnd:
+
+def _log_end(partition: Partition | None, high_watermark: int) -> LogEnd:
     if partition is None or partition.offline_reason is not None:
-        return OFFLINE_LOG
+        return LogEnd(last_epoch=-1, end_offset=-1, high_watermark=high_watermark)
     log = partition.log
     # Not the latest epoch: a leader that wrote nothing has an epoch of its own, but no more records.
     last_offset = max(log.log_end_offset - 1, log.log_start_offset)
     last_epoch = log.epochs.epoch_of(last_offset) if log.log_end_offset else -1
-    return LogEnd(last_epoch=last_epoch, end_offset=log.log_end_offset)
+    high_watermark = max(high_watermark, partition.high_watermark)
+    return LogEnd(last_epoch=last_epoch, end_offset=log.log_end_offset, high_watermark=high_watermark)

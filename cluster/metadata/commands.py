@@ -294,7 +294,7 @@ class ElectLeaders(CommandOf[LeadersElected]):
     reason: str = ""
     #: The logs among which an unclean election chooses. The active controller adds them.
     logs: tuple[BrokerLogs, ...] = ()
-    #: Whether an unclean election needs the topic's `unclean.leader.election.enable`.
+    #: Whether an unclean election needs the topic's `unclean.leader.election.enable`, or its last known leader.
     only_where_allowed: bool = False
 
 

@@ -52,4 +52,4 @@ def an_unclean_election_takes_the_first_live_replica(patch):
 
 def brokers_report_their_logs_without_the_last_epoch(patch):
     log_end = leaderless._log_end
-    patch.setattr(leaderless, "_log_end", lambda partition: replace(log_end(partition), last_epoch=0))
+    patch.setattr(leaderless, "_log_end", lambda *replica: replace(log_end(*replica), last_epoch=0))

@@ -2,7 +2,8 @@
 
 That topic loses committed records by design, so the replication invariants leave it out. Instead:
 
-- U1 an unclean election takes the most complete log of the live replicas, as it is on their disks
+- U1 an unclean election takes the most complete log of the live replicas, as it is on their disks; once the last
+  known leader is back, a log that is at least as complete as that leader's
 - U2 once the faults are over, the partition gets a leader, and its replicas become equal
 """
 
@@ -162,11 +163,16 @@ class UncleanElections:
         if before is None or after.leader in (-1, *before.partitions[0].isr, *before.partitions[0].elr):
             return
         before = before.partitions[0]
-        if after.leader_epoch == before.leader_epoch or (not before.elr and after.leader in before.last_known_elr):
+        if after.leader_epoch == before.leader_epoch:
             return
         logs = {node: self._read(node) for node in after.replicas if image.brokers[node].active}
         ends = {node: (log.epochs[-1][0] if log.epochs else -1, log.end) for node, log in logs.items() if log}
         if after.leader not in ends:
+            return
+        returned = [node for node in before.last_known_elr if not before.elr and node in logs]
+        if returned:
+            if ends[after.leader] < ends.get(returned[0], ends[after.leader]):
+                raise Violation(f"U1: broker {after.leader} has less than the last leader {returned[0]}: {ends}")
             return
         if ends[after.leader] < max(ends.values()):
             raise Violation(f"U1: broker {after.leader} was elected from logs with these last epochs and ends: {ends}")

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from broker.metadata.link.addresses import ControllerAddresses
 from cluster.ids import Endpoint, Uuid
-from cluster.metadata.features import RETRY_DELAY_MIN_LEVEL
+from cluster.metadata.features import BROKER_LEVEL
 from cluster.metadata.records import Listener
 from cluster.seams import Clock, Net, Rng
 from cluster.value_class import value_class
@@ -22,7 +22,7 @@ class BrokerIdentity:
     node_endpoint: Endpoint
     rack: str | None = None
     #: The highest feature level that this release supports. It also selects the rules in `controller.machine`.
-    feature_level_max: int = RETRY_DELAY_MIN_LEVEL
+    feature_level_max: int = BROKER_LEVEL
     previous_broker_epoch: int = -1
     directory_id: Uuid | None = None
     founding_id: Uuid | None = None

@@ -190,8 +190,8 @@ def test_an_unclean_stop_takes_a_broker_out_of_the_elr() -> None:
     assert register.cause.event == "broker 2 registered after an unclean shutdown"
 
 
-def test_the_last_known_leader_is_elected_when_no_other_replica_can_have_more() -> None:
-    world = World(min_insync_replicas=2)
+def test_the_last_known_leader_is_elected_at_once_while_an_earlier_release_is_registered() -> None:
+    world = World(min_insync_replicas=2, level=8)
     world.start(1, 2)
     world.create("t", (1, 2))
     world.fence(2)

@@ -24,6 +24,10 @@ def leaderless_world(rules=RULES, **configs):
     return world
 
 
+def log_end(last_epoch, end_offset, high_watermark=0):
+    return LogEnd(last_epoch=last_epoch, end_offset=end_offset, high_watermark=high_watermark)
+
+
 def election(world, ends):
     report = {"topic_id": world.image.topic("t").topic_id, "partition": 0}
     report["leader_epoch"] = world.partition("t").leader_epoch
@@ -31,9 +35,9 @@ def election(world, ends):
         BrokerLogs(
             broker_id=broker,
             broker_epoch=world.epoch(broker),
-            reports=(LogReport(**report, end=LogEnd(last_epoch=epoch, end_offset=offset)),),
+            reports=(LogReport(**report, end=log_end(*end)),),
         )
-        for broker, (epoch, offset) in ends.items()
+        for broker, end in ends.items()
     )
     return ElectLeaders(election=ElectionType.UNCLEAN, partitions=(TopicPartition("t", 0),), logs=logs)
 
@@ -114,3 +118,58 @@ def test_logs_are_not_compared_while_an_earlier_release_is_registered():
     world.do(registration(4, level=LOG_REPORTS_MIN_LEVEL - 1))
     world.do(election(world, {2: (0, 10), 3: (0, 11)}))
     assert world.partition("t").leader == 2
+
+
+def crashed_world(back, **configs):
+    """All replicas of t/0 crashed, and broker 1 was its last leader. The brokers in `back` are active again."""
+    world = World()
+    world.start(1, 2, 3)
+    world.create("t", (1, 2, 3), **configs)
+    for broker_id in (3, 2, 1):
+        world.fence(broker_id)
+    for broker_id in back:
+        world.restart(broker_id, 2, clean=False)
+    for broker_id in back:
+        world.unfence(broker_id)
+    return world
+
+
+@pytest.mark.parametrize(
+    ("ends", "winner"),
+    [
+        ({1: (3, 60, 50), 2: (3, 60, 50), 3: (3, 55, 50)}, 1),
+        ({1: (3, 55, 50), 2: (3, 58, 50), 3: (3, 60, 50)}, 3),
+        ({1: (3, 60, 60), 2: (4, 51, 50)}, 1),
+        ({1: (2, 15, 60), 2: (3, 60, 50)}, 2),
+        ({1: (2, 15, 0), 2: (3, 60, 50)}, 2),
+        ({1: (-1, 0, 0), 2: (3, 60, 0)}, 2),
+        ({1: (-1, -1, 60), 2: (3, 60, 60)}, 1),
+        ({1: (3, 15, 60), 2: (3, 45, 60), 3: (3, 30, 60)}, 2),
+        ({1: (3, 15, 60), 2: (3, 45, 60)}, NO_LEADER),
+        ({1: (3, 15, 60), 2: (3, 45, 60), 3: (-1, -1, 60)}, NO_LEADER),
+        ({1: (3, 15, 60), 2: (3, 45, 60), 3: (-1, -1, 45)}, 2),
+    ],
+)
+def test_after_a_crash_of_all_replicas_no_committed_record_is_lost_that_one_of_them_has(ends, winner):
+    world = crashed_world(back=ends)
+    assert world.partition("t").leader == NO_LEADER
+    world.do(replace(election(world, ends), only_where_allowed=True))
+    assert world.partition("t").leader == winner
+
+
+@pytest.mark.parametrize("by", ["operator", "topic"])
+def test_an_unclean_election_does_not_wait_for_a_replica_that_may_have_more(by):
+    ends = {1: (3, 15, 60), 2: (3, 45, 60)}
+    world = crashed_world(back=ends, unclean_leader_election_enable=str(by == "topic").lower())
+    world.do(replace(election(world, ends), only_where_allowed=by == "topic"))
+    assert world.partition("t").leader == 2
+
+
+def test_the_only_replica_leads_again_without_a_report():
+    world = World()
+    world.start(1)
+    world.create("t", (1,))
+    world.fence(1)
+    world.restart(1, 2, clean=False)
+    world.unfence(1)
+    assert world.partition("t").leader == 1

@@ -18,7 +18,7 @@ from cluster.metadata.commands import (
     UnfenceBroker,
     UpdateFeature,
 )
-from cluster.metadata.features import ADJUSTABLE_FEATURES, RETRY_DELAY_MIN_LEVEL
+from cluster.metadata.features import ADJUSTABLE_FEATURES, BROKER_LEVEL
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import CausedRecord, Listener, MetadataEntry, PartitionChangeRecord
 from cluster.metadata.results import AppliedCommand, CommandFailed, CommandResult
@@ -42,7 +42,7 @@ def registration(
     rack: str | None = None,
     cluster_id: str = "",
     directory: int = 0,
-    level: int = RETRY_DELAY_MIN_LEVEL,
+    level: int = BROKER_LEVEL,
 ) -> RegisterBroker:
     return RegisterBroker(
         broker_id=broker_id,
@@ -81,7 +81,7 @@ class World:
         #: The value of `Stamp.rules` for new commands.
         self.rules = int(stamp.get("rules", RULES))
         #: The `feature_level_max` of new registrations.
-        self.level = int(stamp.get("level", RETRY_DELAY_MIN_LEVEL))
+        self.level = int(stamp.get("level", BROKER_LEVEL))
         self._min_insync = int(stamp.get("min_insync_replicas", 1))
         self._unclean = bool(stamp.get("unclean_leader_election_enable", False))
         assert not isinstance(self.run(Bootstrap(cluster_id=CLUSTER_ID)), CommandFailed)

@@ -234,3 +234,16 @@ def test_a_new_log_start_offset_is_on_disk_within_seconds(tmp_path: Path) -> Non
         task.cancel()
 
     run(scene)
+
+
+def test_completed_segments_are_below_the_recovery_point_within_seconds(tmp_path: Path) -> None:
+    async def scene() -> None:
+        house = House(tmp_path)
+        task = asyncio.ensure_future(house.keeper.checkpoint())
+        house.fill()
+        await asyncio.sleep(6)
+        log = house.partition.log
+        assert house.logs.recovery_points.stored[log.partition] >= log.segments.active.base_offset > 0
+        task.cancel()
+
+    run(scene)

@@ -89,7 +89,7 @@ def test_whatever_one_replica_loses_is_restored_without_a_restart(what, how, pol
 
 
 @pytest.mark.parametrize("policy", ["delete", "compact"])
-@pytest.mark.parametrize("how", ["stopped", "killed"])
+@pytest.mark.parametrize("how", ["stopped", "killed", "running"])
 @pytest.mark.parametrize(
     "what", [f"{place} {how}" for place in ("first", "middle", "last") for how in ("emptied", "shortened")]
 )
@@ -99,7 +99,7 @@ def test_what_a_file_has_lost_at_its_end_counts_as_missing(what, how, policy):
         bases = brokers[0].base_offsets
         interrupt(brokers[0], how)
         lose(brokers[0], what, bases)
-        brokers[0].start()
+        resume(brokers[0])
         await settle(brokers)
         assert_whole(brokers, expected)
 
@@ -450,8 +450,11 @@ def test_a_log_that_is_loaded_without_committed_records_is_named():
         broker.logs.high_watermarks.update(lambda _: {NAME: END})
         interrupt(broker, "killed before a recovery point")
         lose(broker, "last emptied", bases)
+        broker.image = cluster_image({"t": [partition_image(leader=-1, replicas=(1,), isr=())]})
         broker.start()
-        assert broker.logs.shortened == {NAME: (bases[-1], END)}
+        (end,) = broker.replicas.leaderless.ends().values()
+        assert (end.end_offset, end.high_watermark) == (bases[-1], END)
+        assert broker.logs.with_unserved({NAME: bases[-1]}) == {NAME: END}, "the next start must notice it too"
 
     run(scene)
 

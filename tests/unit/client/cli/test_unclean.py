@@ -2,7 +2,7 @@
 
 from client.cli.topic.unclean import Outlook, format_outlook
 from cluster.ids import TopicPartition
-from cluster.metadata.log_ends import OFFLINE_LOG, LogEnd
+from cluster.metadata.log_ends import LogEnd
 
 
 def shown(up, logs=None, **known):
@@ -48,7 +48,7 @@ def test_no_winner_is_named_for_a_cluster_that_does_not_compare_logs():
 
 def test_no_offset_is_claimed_while_a_candidate_is_unknown_or_offline():
     assert "from offset" not in shown((2, 3), {2: (0, 10)})
-    text = shown((2,), {2: (OFFLINE_LOG.last_epoch, OFFLINE_LOG.end_offset)})
+    text = shown((2,), {2: (-1, -1)})
     assert "log offline" in text
     assert "from offset" not in text
 
