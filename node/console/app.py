@@ -4,14 +4,13 @@ import asyncio
 import json
 from collections.abc import Awaitable, Callable
 from functools import partial
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
 
 from starlette.applications import Starlette
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.requests import ClientDisconnect, Request
-from starlette.responses import FileResponse, JSONResponse, Response
+from starlette.responses import JSONResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
@@ -52,7 +51,7 @@ BODY_BYTES_MAX: Final = 2 * 2**20
 _REQUEST_TIMEOUT_S: Final = 60.0
 _STATUSES: Final = {ErrorKind.INVALID: 400, ErrorKind.DENIED: 403, ErrorKind.NOT_FOUND: 404, ErrorKind.FAILED: 502}
 _HEADERS: Final = {
-    # Plotly sets inline styles. Scripts come only from our own files.
+    # The bars of the test load have inline styles. Scripts come only from our own files.
     "content-security-policy": "default-src 'self'; style-src 'self' 'unsafe-inline'; frame-ancestors 'none'; "
     "base-uri 'none'; form-action 'none'",
     "x-content-type-options": "nosniff",
@@ -67,7 +66,6 @@ def create_app(session: Session, policy: AccessPolicy) -> ASGIApp:
             Route(f"/api/{path}", partial(_serve, session, handler), methods=[method])
             for (method, path), handler in ROUTES.items()
         ),
-        Route("/plotly.min.js", _plotly),
         Mount("/", StaticFiles(directory=Path(__file__).with_name("static"), html=True)),
     ]
     return partial(_guard, Starlette(routes=routes), policy)
@@ -114,11 +112,3 @@ async def _read_json(request: Request) -> Any:
 
 def _error(status: int, message: str) -> Response:
     return JSONResponse({"error": message}, status)
-
-
-async def _plotly(request: Request) -> Response:
-    """Serve the chart library from its Python package, without importing that."""
-    spec = find_spec("plotly")
-    if spec is None or spec.origin is None:
-        return _error(404, "the charts need the package plotly")
-    return FileResponse(Path(spec.origin).parent / "package_data" / "plotly.min.js")

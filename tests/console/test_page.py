@@ -68,7 +68,10 @@ def test_killing_a_leader_shows_the_new_leader_the_cause_the_stall_and_no_loss(l
     timeline = page.get_by_role("region", name="Timeline")
     expect(timeline).to_contain_text(f"You killed node {leader}")
     expect(timeline.locator(".event.decision", has_text=f"test-load/0: leader {leader} →")).to_contain_text("fenced")
-    expect(page.locator("#throughput .scatterlayer path.js-line").first).to_be_attached()
+    expect(page.locator("#throughput path.curve").first).to_be_attached()
+    page.locator("#throughput").hover()
+    expect(page.locator("#throughput .values")).to_contain_text(re.compile(r"written: [\d,.]+ records/s"))
+    page.mouse.move(0, 0)
     expect(timeline).to_contain_text("Writes resumed after")
     if picture := os.environ.get("CONSOLE_PICTURE"):
         page.wait_for_timeout(6000)

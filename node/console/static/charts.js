@@ -1,78 +1,85 @@
-// Draws curves with Plotly, which is loaded after the rest of the page.
+// Draws line charts as SVG, with the values under the pointer in a label.
+
+import { h } from "./dom.js";
+import * as format from "./format.js";
 
 export const WINDOW_MS = 120_000;
 /** A longer time between two samples is drawn as a gap. */
 const GAP_MS = 45_000;
+const MARGIN = { left: 38, right: 8, top: 6, bottom: 20 };
+const compact = new Intl.NumberFormat("en-US", { notation: "compact" });
 
-let plotly;
-
-function loadPlotly() {
-  plotly ??= new Promise((resolve, reject) => {
-    const script = Object.assign(document.createElement("script"), { src: "plotly.min.js" });
-    script.onload = () => resolve(window.Plotly);
-    script.onerror = () => reject(new Error("the chart library could not be loaded"));
-    document.head.append(script);
-  });
-  return plotly;
+function svg(tag, attributes, ...children) {
+  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  element.append(...children.flat(Infinity));
+  return element;
 }
 
-/** `curves` are { name, color, points, field }, with fixed names: Plotly would parse markup. `marks` are times. */
-export async function drawChart(element, curves, marks, nowMs, unit) {
-  const Plotly = await loadPlotly();
-  if (!element.isConnected) return;
-  const style = getComputedStyle(element);
-  const color = (name) => style.getPropertyValue(`--${name}`).trim();
-  const traces = curves.map((curve) => {
-    const points = curve.points
-      .filter((point) => point.time_ms > nowMs - WINDOW_MS - GAP_MS)
-      .flatMap((point, index, all) =>
-        index && point.time_ms - all[index - 1].time_ms > GAP_MS ? [{ time_ms: point.time_ms }, point] : [point],
-      );
-    return {
-      name: curve.name,
-      x: points.map((point) => new Date(point.time_ms)),
-      y: points.map((point) => point[curve.field] ?? null),
-      mode: "lines",
-      line: { color: color(curve.color), width: 1.75 },
-      ...(curves.length === 1 && { fill: "tozeroy", fillcolor: `${color(curve.color)}1f` }),
-      hovertemplate: `%{y:,.4~r} ${unit}`,
-    };
-  });
-  const firstMs = Math.min(nowMs - 20_000, ...traces.map((trace) => trace.x[0] ?? nowMs));
+/** `curves` are { name, color, points, field }. `marks` are times. */
+export function drawChart(element, curves, marks, nowMs, unit) {
+  const { clientWidth: width, clientHeight: height } = element;
+  const [right, bottom] = [width - MARGIN.right, height - MARGIN.bottom];
+  const firstMs = Math.min(nowMs - 20_000, ...curves.map((curve) => curve.points[0]?.time_ms ?? nowMs));
   const beginMs = Math.max(firstMs, nowMs - WINDOW_MS);
-  const highest = Math.max(1, ...traces.flatMap((trace) => trace.y));
-  const axis = { fixedrange: true, zeroline: false, gridcolor: color("line"), nticks: 4 };
-  const mark = (timeMs) => ({
-    type: "line",
-    yref: "paper",
-    y0: 0,
-    y1: 1,
-    x0: new Date(timeMs),
-    x1: new Date(timeMs),
-    line: { color: color("muted"), width: 1, dash: "dot" },
-  });
-  const layout = {
-    width: element.clientWidth,
-    height: element.clientHeight,
-    margin: { l: 38, r: 8, t: 6, b: 22 },
-    font: { family: style.fontFamily, size: 11, color: color("muted") },
-    paper_bgcolor: "rgba(0,0,0,0)",
-    plot_bgcolor: "rgba(0,0,0,0)",
-    showlegend: false,
-    hovermode: "x unified",
-    hoverlabel: { bgcolor: color("surface"), bordercolor: color("line"), font: { color: color("text") } },
-    xaxis: {
-      ...axis,
-      type: "date",
-      range: [new Date(beginMs), new Date(nowMs)],
-      showgrid: false,
-      tickformat: "%H:%M:%S",
-      tickangle: 0,
-    },
-    yaxis: { ...axis, range: [0, highest * 1.15], tickformat: highest < 1000 ? "~r" : "~s" },
-    shapes: marks.filter((timeMs) => timeMs > beginMs).map(mark),
+  const runs = curves.map((curve) => runsOf(curve, beginMs));
+  const step = roundUp(Math.max(2, ...runs.flat(2).map((sample) => sample.value)) / 2);
+  const x = (timeMs) => MARGIN.left + ((right - MARGIN.left) * (timeMs - beginMs)) / (nowMs - beginMs);
+  const y = (value) => bottom - ((bottom - MARGIN.top) * value) / (2 * step);
+  const vertical = (kind, timeMs) => svg("path", { class: kind, d: `M${x(timeMs)},${MARGIN.top}V${bottom}` });
+  const level = (value) => [
+    svg("path", { class: "grid", d: `M${MARGIN.left},${y(value)}H${right}` }),
+    svg("text", { x: MARGIN.left - 5, y: y(value) + 4, "text-anchor": "end" }, compact.format(value)),
+  ];
+  const clock = (timeMs, anchor) =>
+    svg("text", { x: x(timeMs), y: height - 4, "text-anchor": anchor }, new Date(timeMs).toLocaleTimeString("en-GB"));
+  const line = (color, run) => {
+    const d = `M${run.map((sample) => `${x(sample.timeMs)},${y(sample.value)}`).join("L")}h0`;
+    const area = svg("path", { class: `area ${color}`, d: `${d}V${bottom}H${x(run[0].timeMs)}` });
+    return [curves.length === 1 ? area : [], svg("path", { class: `curve ${color}`, d })];
   };
-  await Plotly.react(element, traces, layout, { displayModeBar: false });
+  const drawing = svg(
+    "svg",
+    { width, height },
+    [0, step, 2 * step].map(level),
+    [clock(beginMs, "start"), clock(nowMs, "end")],
+    marks.filter((timeMs) => timeMs > beginMs).map((timeMs) => vertical("mark", timeMs)),
+    curves.map((curve, index) => runs[index].map((run) => line(curve.color, run))),
+  );
+
+  function showValues() {
+    element.replaceChildren(drawing);
+    drawing.querySelector(".cursor")?.remove();
+    if (element.pointerX == null) return;
+    const distance = (sample) => Math.abs(x(sample.timeMs) - element.pointerX);
+    const nearest = runs.map((each) => each.flat().sort((a, b) => distance(a) - distance(b))[0]);
+    const timeMs = nearest.find(Boolean)?.timeMs;
+    if (timeMs == null) return;
+    const row = (curve, index) => h("div", `${curve.name}: ${format.number(nearest[index]?.value)} ${unit}`);
+    const side = element.pointerX < width / 2 ? "right" : "left";
+    drawing.append(vertical("cursor", timeMs));
+    element.append(h("div.values", { class: side }, h("b", format.time(timeMs)), curves.map(row)));
+  }
+
+  element.onpointermove = element.onpointerleave = (event) => {
+    element.pointerX = event.type === "pointerleave" ? null : event.clientX - element.getBoundingClientRect().left;
+    showValues();
+  };
+  showValues();
 }
 
-export const releaseChart = (element) => window.Plotly?.purge(element);
+/** Return the curve's samples since `beginMs`, split where a value is missing. */
+function runsOf({ points, field }, beginMs) {
+  const runs = [[]];
+  for (const { time_ms: timeMs, [field]: value } of points.filter((point) => point.time_ms >= beginMs)) {
+    if (value == null || timeMs - runs.at(-1).at(-1)?.timeMs > GAP_MS) runs.push([]);
+    if (value != null) runs.at(-1).push({ timeMs, value });
+  }
+  return runs.filter((run) => run.length);
+}
+
+/** Return the next number that is 1, 2 or 5 times a power of ten. */
+function roundUp(value) {
+  const power = 10 ** Math.floor(Math.log10(value));
+  return [1, 2, 5, 10].map((factor) => factor * power).find((each) => each >= value);
+}

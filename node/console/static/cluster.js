@@ -1,7 +1,7 @@
 // The cluster page: nodes, the test load, charts, partitions and the timeline.
 
 import { get, poll, post } from "./api.js";
-import { drawChart, releaseChart, WINDOW_MS } from "./charts.js";
+import { drawChart, WINDOW_MS } from "./charts.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import {
@@ -41,17 +41,13 @@ const NODE_ACTIONS = {
 const LANE_MS = 30_000;
 /** After an action, the page updates quickly for this long. */
 const HURRY_MS = 6000;
-/** The charts are drawn once in this many updates, because that takes most of the page's CPU time. */
-const UPDATES_PER_DRAWING = 3;
 
 export function clusterPage({ show, showStatus, guard, signal }) {
   const query = { filter: "", internal: false, problems: false, page: 0 };
   const busyNodes = new Set();
-  const chartElements = new Set();
   let view;
   let points = [];
   let hurryUntil = 0;
-  let updates = 0;
 
   const refresh = poll(signal, 1000, async () => {
     await guard(async () => {
@@ -64,7 +60,6 @@ export function clusterPage({ show, showStatus, guard, signal }) {
     if (Date.now() < hurryUntil) return 250;
     return view?.status.verdict === "healthy" && view.load.state !== "running" ? 2000 : 1000;
   });
-  signal.addEventListener("abort", () => chartElements.forEach(releaseChart));
 
   function setQuery(changes) {
     Object.assign(query, { page: 0 }, changes);
@@ -285,13 +280,10 @@ export function clusterPage({ show, showStatus, guard, signal }) {
   }
 
   function drawCharts() {
-    if (updates++ % UPDATES_PER_DRAWING) return;
     const marks = view.events.filter((event) => event.source === "action").map((event) => event.time_ms);
     for (const { id, unit, curves } of charts()) {
       const element = document.getElementById(id);
-      if (!element) continue;
-      chartElements.add(element);
-      drawChart(element, curves, marks, view.time_ms, unit).catch((error) => (element.textContent = error.message));
+      if (element) drawChart(element, curves, marks, view.time_ms, unit);
     }
   }
 
