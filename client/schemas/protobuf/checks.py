@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from itertools import accumulate
 
 from client.schemas.format import InvalidSchema
-from client.schemas.protobuf.elements import EnumValue, Field, File, Message, Range, nested_messages
+from client.schemas.protobuf.elements import Constant, EnumValue, Field, File, Message, Range, nested_messages
 
 
 def check_file(file: File) -> None:
@@ -18,6 +18,9 @@ def _check_declarations(parent: File | Message, prefix: str) -> None:
         _check_reserved(f"{prefix}{enum.name}", enum.values, enum.reserved)
     for message in nested_messages(parent):
         name, fields = f"{prefix}{message.name}", message.all_fields()
+        is_entry = any(option.name == ("map_entry",) and option.value == Constant("true") for option in message.options)
+        if is_entry and [(field.name, field.number) for field in fields] != [("key", 1), ("value", 2)]:
+            raise InvalidSchema(f"the map entry {name} must have the fields key = 1 and value = 2")
         by_number: dict[int, Field] = {}
         for field in fields:
             if (other := by_number.setdefault(field.number, field)) is not field:

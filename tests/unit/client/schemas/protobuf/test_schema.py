@@ -80,6 +80,7 @@ def test_built_in_files_need_no_reference(name):
         ("message A { B b = 1; }", "the type B of field A.b is unknown"),
         ("message A { int32 a = 1; int32 b = 1; }", "both have the number 1"),
         ("message A { reserved 1 to 3; int32 a = 2; }", "reserved number 2"),
+        ("message A { option map_entry = true; int32 key = 3; A value = 2; }", "key = 1"),
         ('import "other.proto";', "add a reference"),
         ('import "loop";', "imports itself"),
         ("message A {" * 100, "levels deep"),
