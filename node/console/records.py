@@ -7,6 +7,7 @@ as it has matched, so memory is bounded by one fetch response.
 import codecs
 import heapq
 import time
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -73,17 +74,53 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
     }
     config = session.config_for(CONSUMER_KEYS) | settings
     cluster = Cluster(consumer_config(config))
-    async with Consumer(config, cluster=cluster) as consumer, session.searches:
+    async with (
+        Consumer(config, cluster=cluster) as consumer,
+        Consumer(config | {"isolation.level": "read_uncommitted"}, cluster=cluster) as uncommitted,
+        session.searches,
+    ):
         numbers = list((await consumer.partitions_for(topic)).partitions)
         if arguments.has("partition"):
             numbers = [arguments.number("partition", high=len(numbers) - 1)]
         unconfirmed = await confirm_leaders(cluster, [topic])
         unconfirmed = {key: silent for key, silent in unconfirmed.items() if key.partition in numbers}
         ends = await consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
+        high_watermarks = await uncommitted.end_offsets(list(ends))
         is_newest = arguments.text("from", "newest") == "newest"
         starts = await _start_offsets(consumer, arguments, ends, is_filtered=wanted != RecordFilter())
-        page = await _scan(consumer, starts, ends, wanted, keep_newest=is_newest)
-    return page | {"warning": describe_unconfirmed(unconfirmed) if unconfirmed else None}
+        if is_newest and wanted == RecordFilter() and not arguments.offsets("cursor"):
+            page = await _newest(consumer, starts, ends)
+        else:
+            page, _ = await _scan(consumer, starts, ends, wanted, keep_newest=is_newest)
+        # An end that has moved meanwhile would look like an open transaction, so the stable ends are read last.
+        has_gap = any(high_watermarks[key] > end for key, end in ends.items())
+        stable = await consumer.end_offsets(list(ends)) if has_gap else ends
+    return page | {
+        "held_back": sum(max(0, high_watermarks[key] - end) for key, end in stable.items()),
+        "warning": describe_unconfirmed(unconfirmed) if unconfirmed else None,
+    }
+
+
+async def _newest(
+    consumer: Consumer, starts: dict[TopicPartition, int], ends: Mapping[TopicPartition, int]
+) -> dict[str, Any]:
+    """Step back until each partition has yielded a page of records, or its log begins.
+
+    Compaction, aborted transactions and transaction markers leave offsets without records.
+    """
+    page, counts = await _scan(consumer, starts, ends, RecordFilter(), keep_newest=True)
+    offsets = RESULTS_MAX
+    while not page["remaining"]:
+        short = {key: end for key, end in ends.items() if counts[key] < RESULTS_MAX and end - starts[key] >= offsets}
+        if not short:
+            break
+        offsets *= 4
+        starts = starts | await offsets_at(consumer, Last(offsets), short)
+        wider, counts = await _scan(consumer, starts, ends, RecordFilter(), keep_newest=True)
+        if wider["remaining"] and page["records"]:
+            break
+        page = wider
+    return page
 
 
 async def _start_offsets(
@@ -108,24 +145,30 @@ async def _scan(
     wanted: RecordFilter,
     *,
     keep_newest: bool,
-) -> dict[str, Any]:
-    """Read until the ends, the time limit, or (unless `keep_newest`) RESULTS_MAX matches."""
+) -> tuple[dict[str, Any], Counter[TopicPartition]]:
+    """Read until the ends, the time limit, or (unless `keep_newest`) RESULTS_MAX matches.
+
+    Return the page, and how many records each partition has yielded.
+    """
     cursor = dict(starts)
     unfinished = {partition for partition, offset in starts.items() if offset < ends[partition]}
     consumer.assign(unfinished)
     for partition in unfinished:
+        consumer.resume(partition)
         consumer.seek(partition, starts[partition])
     # A heap of (timestamp, partition, offset, view), so that the oldest match is dropped first.
     matches: list[tuple[int, int, int, dict[str, Any]]] = []
-    scanned = matched = 0
+    scanned: Counter[TopicPartition] = Counter()
+    matched = 0
     deadline_s = time.monotonic() + _SEARCH_S
     while unfinished and time.monotonic() < deadline_s and (keep_newest or matched < RESULTS_MAX):
         records = await consumer.poll(100, max_records=2000)
         for record in records:
             if not keep_newest and matched == RESULTS_MAX:
                 break
-            scanned += 1
-            cursor[TopicPartition(record.topic, record.partition)] = record.offset + 1
+            partition = TopicPartition(record.topic, record.partition)
+            scanned[partition] += 1
+            cursor[partition] = record.offset + 1
             if wanted.matches(record):
                 matched += 1
                 order = (record.timestamp, record.partition, record.offset)
@@ -142,11 +185,11 @@ async def _scan(
                     consumer.pause(partition)
     return {
         "records": [match[3] for match in sorted(matches, key=lambda match: match[:3])],
-        "scanned": scanned,
+        "scanned": scanned.total(),
         "omitted": matched - len(matches),
         "remaining": sum(max(0, ends[partition] - offset) for partition, offset in cursor.items()),
         "cursor": {partition.partition: offset for partition, offset in cursor.items()},
-    }
+    }, scanned
 
 
 def record_view(record: ConsumerRecord) -> dict[str, Any]:

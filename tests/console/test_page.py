@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from blumfeld.sync import ShareConsumer
+from blumfeld.sync import Producer, ShareConsumer
 from tests.e2e.consoles import cluster_with_console, standalone_console
 from tests.e2e.harness import blumfeld, wait_for
 
@@ -121,6 +121,29 @@ def test_a_topic_is_created_and_written_by_keyboard_and_its_records_stay_text(la
     expect(page.get_by_role("row", name="set for this topic 123456789")).to_be_visible()
     page.get_by_role("link", name="history").click()
     expect(page.locator(".timeline")).to_contain_text("123456789")
+
+
+def test_the_newest_records_are_found_behind_transactions_and_typed_times_are_local(lab, browser):
+    cluster, console = lab
+    cluster.create_topic("payments")
+    page = browser.new_page(timezone_id="Asia/Tokyo")
+    with Producer(bootstrap_servers=cluster.bootstrap, transactional_id="payer") as producer:
+        for count, end in ((100, producer.commit), (260, producer.abort), (3, producer.flush)):
+            producer.begin()
+            for number in range(count):
+                producer.send("payments", str(number))
+            producer.flush()
+            end()
+        page.goto(f"{console.url}#/topics/payments")
+        expect(page.locator(".record")).to_have_count(50)
+        expect(page.locator(".record code").nth(1)).to_have_text("99")
+        expect(page.get_by_role("alert")).to_contain_text("holds back 3 offsets")
+        page.get_by_label("From").fill(page.locator(".record time").last.inner_text())
+        page.get_by_label("Text contains").fill("99")
+        button(page, "Search").click()
+        expect(page.locator(".record")).to_have_count(1)
+        producer.abort()
+    page.close()
 
 
 def test_the_offsets_of_a_group_with_an_awkward_name_are_previewed_and_moved(lab, page):

@@ -30,6 +30,15 @@ export function time(ms) {
   return date.toDateString() === new Date().toDateString() ? clock : `${date.toLocaleDateString("sv")} ${clock}`;
 }
 
+export const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+
+/** Read a typed date or time without a zone in the zone of `time`, and return it in UTC. Other text is unchanged. */
+export function withZone(text) {
+  const [, day, clock] = /^(\d{4}-\d\d-\d\d)?[T ]?(\d\d:\d\d(?::\d\d(?:\.\d+)?)?)?$/.exec(text?.trim()) ?? [];
+  const date = new Date(`${day ?? new Date().toLocaleDateString("sv")}T${clock ?? "00:00"}`);
+  return (day || clock) && !Number.isNaN(date.getTime()) ? date.toISOString() : text;
+}
+
 export const sentence = (text) => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase());
 
 export function hexDump(hex) {

@@ -180,13 +180,13 @@ export function groupPage({ show, guard, signal }, name) {
         topics.map((value) => h("option", { value })),
       ),
       field(
-        "To: beginning, end, an offset, -100, 10m, or 2026-03-01T12:00Z",
+        `To: beginning, end, an offset, -100, 10m, or 2026-03-01 12:00 (${format.ZONE})`,
         h("input", { name: "to", value: "beginning", required: true }),
       ),
       checkbox("Only show the new offsets", { name: "dry_run", checked: true }),
     ];
     dialog(`Move the offsets of ${name}`, "Move", fields, async (values) => {
-      const { moves } = await post("group/seek", { ...values, name });
+      const { moves } = await post("group/seek", { ...values, name, to: format.withZone(values.to) });
       if (values.dry_run)
         return table(
           ["Partition", "#From", "#To"],

@@ -109,6 +109,7 @@ function navigate() {
     history.replaceState(null, "", location.pathname);
   }
   current.abort();
+  document.querySelector("dialog")?.close();
   current = new AbortController();
   const [name, ...path] = location.hash.slice(2).split("/").map(decodePart);
   section = Object.hasOwn(SECTIONS, name) ? name : "cluster";

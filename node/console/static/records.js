@@ -29,7 +29,13 @@ export function recordsTab({ show, signal }, topic) {
     current.busy = true;
     render();
     try {
-      const response = await post("records/search", { ...current.values, topic, cursor: current.response?.cursor });
+      const from = format.withZone(current.values.from);
+      const response = await post("records/search", {
+        ...current.values,
+        topic,
+        from,
+        cursor: current.response?.cursor,
+      });
       const records = [...current.records, ...response.records];
       current.omitted += response.omitted + Math.max(0, records.length - RECORDS_MAX);
       Object.assign(current, {
@@ -76,6 +82,7 @@ export function recordsTab({ show, signal }, topic) {
       input("Key contains", "key"),
       input("Header", "header", "name=value"),
       input("Text contains", "text"),
+      checkbox("Uncommitted too", { name: "uncommitted" }),
       h("button", "Search"),
     );
     const tools = [
@@ -83,10 +90,10 @@ export function recordsTab({ show, signal }, topic) {
       h("button.primary", { onclick: sendRecord }, "Send record"),
     ];
     const newestFirst = ["", "newest"].includes(values.from ?? "");
-    const isEmpty = response && !records.length && !response.remaining;
+    const isEmpty = response && !records.length && !response.remaining && !response.held_back;
     const progress =
       response &&
-      `${format.count(records.length, "record")} shown, ${format.number(search.scanned)} read${response.remaining ? `, ${format.number(response.remaining)} not read yet` : ""}`;
+      `${format.count(records.length, "record")} shown, ${search.omitted ? `${format.number(search.omitted)} skipped, ` : ""}${format.number(search.scanned)} read${response.remaining ? `, ${format.number(response.remaining)} not read yet` : ""}`;
     show(
       card(
         "Records",
@@ -94,10 +101,21 @@ export function recordsTab({ show, signal }, topic) {
         form,
         error && notice("bad", error),
         response?.warning && notice("warn", response.warning),
+        response?.held_back > 0 &&
+          notice(
+            "plain",
+            `an open transaction holds back ${format.count(response.held_back, "offset")} -> tick "Uncommitted too" and search again`,
+          ),
         isEmpty &&
           (search.scanned
             ? empty("No record matches", "Change the filters, or search from the beginning.")
             : empty("No records", "Send one with the button above, or tick Follow to wait for some.")),
+        records.length > 0 &&
+          h(
+            "div.record-headings",
+            { "data-key": "headings" },
+            ["Partition @ offset", `Time (${format.ZONE})`, "Key", "Value"].map((title) => h("span", title)),
+          ),
         h("div.records", { "data-key": "records" }, (newestFirst ? records.toReversed() : records).map(recordRow)),
         h(
           "div.pager",
