@@ -19,9 +19,12 @@ _LOOPBACK_BY_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}
 @click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
 @click.option("--port", type=click.IntRange(0, 65535), help="The port to listen on.  [default: 19080, or a free one]")
 @click.option("--allow-host", "names", multiple=True, metavar="NAME", help="A DNS name under which browsers reach it.")
+@click.option("--read-only", is_flag=True, help="Refuse every request that would change the cluster.")
 @click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
 @target_options
-def console(host: str, port: int | None, names: tuple[str, ...], descriptor: int | None, target: Target) -> None:
+def console(
+    host: str, port: int | None, names: tuple[str, ...], read_only: bool, descriptor: int | None, target: Target
+) -> None:
     """Serve a live web page for any Kafka-compatible cluster, until Ctrl-C.
 
     The page has the rights of the client settings given here. If they include a login, or --host is not a loopback
@@ -45,7 +48,7 @@ def console(host: str, port: int | None, names: tuple[str, ...], descriptor: int
     address, bound_port = listener.getsockname()[:2]
     if token is None and descriptor is None and (not is_loopback(address) or _has_login(target)):
         token = secrets.token_urlsafe(24)
-    policy = AccessPolicy(token=token, hosts=frozenset(name.lower() for name in (*names, host)))
+    policy = AccessPolicy(token=token, hosts=frozenset(name.lower() for name in (*names, host)), read_only=read_only)
     if descriptor is None:
         click.echo(announcement(names[0] if names else None, host, address, bound_port, token))
     local_directory = click.get_current_context().meta.get(LOCAL_DIRECTORY_KEY)

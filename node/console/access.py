@@ -25,6 +25,7 @@ class AccessPolicy:
 
     token: str | None = field(default=None, repr=False)
     hosts: frozenset[str] = frozenset()
+    read_only: bool = False
 
     def check(self, method: str, path: str, headers: Mapping[str, str]) -> Refusal | None:
         """Return why a request is refused, or None. The names in `headers` are in lower case."""
@@ -42,6 +43,8 @@ class AccessPolicy:
         # A page of another origin cannot send this content type without the server's consent.
         if method not in ("GET", "HEAD") and headers.get("content-type", "").partition(";")[0] != "application/json":
             return Refusal(415, "send the request with Content-Type: application/json")
+        if self.read_only and method not in ("GET", "HEAD") and path != "/api/records/search":
+            return Refusal(403, "this console is read-only -> to change the cluster, start it without --read-only")
         return None
 
     def _is_own_host(self, header: str) -> bool:

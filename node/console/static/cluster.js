@@ -21,7 +21,7 @@ import {
   toneOf,
 } from "./widgets.js";
 
-/** The buttons of a node by the state of its processes, as [action, label]. */
+/** The buttons of a node by the state of its processes, as [action, label]. Kill keeps its place, so that a double click cannot hit it. */
 const NODE_ACTIONS = {
   running: [
     ["kill", "Kill"],
@@ -29,14 +29,8 @@ const NODE_ACTIONS = {
     ["cut", "Cut off"],
   ],
   stopped: [["start", "Start"]],
-  paused: [
-    ["resume", "Resume"],
-    ["kill", "Kill"],
-  ],
-  "cut off": [
-    ["rejoin", "Reconnect"],
-    ["kill", "Kill"],
-  ],
+  paused: [["kill", "Kill"], ["resume", "Resume"], null],
+  "cut off": [["kill", "Kill"], null, ["rejoin", "Reconnect"]],
 };
 const LANE_MS = 30_000;
 /** After an action, the page updates quickly for this long. */
@@ -117,11 +111,11 @@ export function clusterPage({ show, showStatus, guard, signal }) {
   function nodeCard(node, isStale) {
     const brokerState = isStale ? "unknown" : (node.broker ?? node.controller ?? "unknown");
     const state = node.process && node.process !== "running" ? node.process : brokerState;
-    const button = ([action, label], index) =>
+    const button = ([action, label]) =>
       h(
         "button",
         {
-          class: node.process !== "running" && index === 0 ? "primary" : "danger",
+          class: node.process !== "running" && action !== "kill" ? "primary" : "danger",
           "aria-disabled": busyNodes.has(node.id) && "true",
           "aria-label": `${label} node ${node.id}`,
           onclick: () => actOnNode(node.id, action),
@@ -157,7 +151,11 @@ export function clusterPage({ show, showStatus, guard, signal }) {
             node.size_bytes == null ? "–" : `${format.bytes(node.size_bytes)} · ${format.bytes(node.free_bytes)} free`,
           ),
       ),
-      node.process && h("div.tools", NODE_ACTIONS[node.process].map(button)),
+      node.process &&
+        h(
+          "div.tools",
+          NODE_ACTIONS[node.process].map((each) => (each ? button(each) : h("span"))),
+        ),
     );
   }
 
@@ -217,18 +215,14 @@ export function clusterPage({ show, showStatus, guard, signal }) {
         .map(([number, from, ms]) => [number, from, from + ms])
         .filter(([number, , endMs]) => number === partition && endMs > beginMs);
       const longestMs = Math.max(0, ...stalls.map(([, from, to]) => to - from));
-      const gap = ([, from, to]) =>
-        h(
-          "i.gap",
-          { style: span(from, to), title: format.duration(to - from) },
-          to - from === longestMs && h("b", format.duration(longestMs)),
-        );
+      const gap = ([, from, to]) => h("i.gap", { style: span(from, to), title: format.duration(to - from) });
       const label = `Partition ${partition}: ${longestMs ? `stalled for ${format.duration(longestMs)}` : "no stall"}`;
       return h(
         "div.lane",
         { role: "img", "aria-label": label },
         h("span", `${load.topic}/${partition}`),
         h("div", h("i.acks", { style: span(load.began_ms, load.ended_ms) }), stalls.map(gap)),
+        h("b", longestMs > 0 && format.duration(longestMs)),
       );
     };
     const legend = h(

@@ -1,0 +1,10 @@
+"""A read-only console serves what changes nothing."""
+
+from node.console.access import AccessPolicy
+from node.console.app import ROUTES
+
+
+def test_only_reads_and_searches_are_served():
+    policy, headers = AccessPolicy(read_only=True), {"host": "127.0.0.1", "content-type": "application/json"}
+    served = {(method, path) for method, path in ROUTES if policy.check(method, f"/api/{path}", headers) is None}
+    assert served == {route for route in ROUTES if route[0] == "GET"} | {("POST", "records/search")}
