@@ -25,7 +25,7 @@ from client.admin.history import HistoryAdmin
 from client.admin.quorum import QuorumAdmin
 from client.admin.quotas import QuotaAdmin
 from client.admin.share_groups import ShareGroupAdmin
-from client.admin.signatures import check_arguments
+from client.admin.signatures import check_arguments, check_fields
 from client.admin.transactions import TransactionAdmin
 from client.admin.users import UserAdmin
 from client.errors import ClientError, failure
@@ -135,6 +135,9 @@ class NewTopic:
     replication_factor: int = BROKER_DEFAULT
     configs: Mapping[str, str] = field(default_factory=dict)
     assignments: Sequence[Sequence[int]] = ()
+
+    def __post_init__(self) -> None:
+        check_fields(self)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -128,6 +128,18 @@ class Health:
     def _unreadable(self) -> frozenset[TopicPartition]:
         return frozenset(damage.partition for damage in unreadable_offsets(self.topics, self.log_dirs))
 
+    @cached_property
+    def _not_loaded(self) -> frozenset[TopicPartition]:
+        """The partitions whose leader cannot open its damaged log, and so serves none of the offsets."""
+        leaders = {
+            (topic.name, each.partition): each.leader_id for topic in self.topics for each in topic.partitions.values()
+        }
+        return frozenset(
+            key
+            for key in self._unreadable
+            if isinstance(dirs := self.log_dirs[leaders[key]], list) and not any(key in each.replicas for each in dirs)
+        )
+
     @property
     def partitions(self) -> list[PartitionMetadata]:
         return [partition for topic in self.topics for partition in topic.partitions.values()]
@@ -186,11 +198,11 @@ class Health:
 
     def partition_state(self, topic: str, partition: PartitionMetadata) -> PartitionState:
         dead = self.silent_brokers if self.has_no_controller else frozenset()
-        if partition.leader_id < 0 or partition.leader_id in dead:
+        key = TopicPartition(topic, partition.partition)
+        if partition.leader_id < 0 or partition.leader_id in dead or key in self._not_loaded:
             return PartitionState.OFFLINE
         if not dead.isdisjoint(partition.isr):
             return PartitionState.WRITES_STOPPED
-        key = TopicPartition(topic, partition.partition)
         adding = self.adding.get(key, ())
         if len(partition.isr) < effective_min_isr(partition, self.min_insync.get(topic, 1), adding):
             return PartitionState.UNDER_MIN_ISR
@@ -259,8 +271,9 @@ class Health:
 
     def _partition_problems(self) -> Iterator[str]:
         states = self._partition_states
-        if leaderless := states[PartitionState.OFFLINE]:
-            yield f"{count(leaderless, 'partition')} without a leader: cannot be read or written"
+        if offline := states[PartitionState.OFFLINE]:
+            cause = "without a leader" + (" that can open its log" if self._not_loaded else "")
+            yield f"{count(offline, 'partition')} {cause}: cannot be read or written"
         if stopped := states[PartitionState.WRITES_STOPPED]:
             yield f"{count(stopped, 'partition')} with an in-sync replica that does not respond: writes have stopped"
         if under_min := states[PartitionState.UNDER_MIN_ISR]:

@@ -33,11 +33,7 @@ def _checked(method: Callable[..., Awaitable[object]]) -> Callable[..., Awaitabl
         signature, hints = _annotations(method)
         bound = signature.bind(*args, **kwargs)
         for name, value in bound.arguments.items():
-            try:
-                bound.arguments[name] = _convert(value, hints.get(name))
-            except _MismatchError:
-                expected = re.sub(r"\w+\.", "", inspect.formatannotation(hints[name]))
-                raise TypeError(f"{name} must be {expected}, not {_shape(value)}") from None
+            bound.arguments[name] = _checked_value(name, value, hints.get(name))
         return await method(*bound.args, **bound.kwargs)
 
     return checked
@@ -77,6 +73,20 @@ def _convert(value: Any, hint: Any) -> object:
     else:
         _require(all(hasattr(value, field) for field in (*fields, *getattr(hint, "__dataclass_fields__", ()))))
     return value
+
+
+def check_fields(value: object) -> None:
+    """Raise a TypeError that names the first field of a dataclass whose value does not have the annotated type."""
+    for name, hint in _annotations(type(value))[1].items():
+        _checked_value(f"{type(value).__name__}.{name}", getattr(value, name), hint)
+
+
+def _checked_value(name: str, value: object, hint: Any) -> object:
+    try:
+        return _convert(value, hint)
+    except _MismatchError:
+        expected = re.sub(r"\w+\.", "", inspect.formatannotation(hint))
+        raise TypeError(f"{name} must be {expected}, not {_shape(value)}") from None
 
 
 def _convert_all(values: Collection[object], hint: Any) -> Collection[object]:

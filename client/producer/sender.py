@@ -6,11 +6,14 @@ Source: KIP-98 (idempotence), KIP-91 (delivery timeout), KIP-951 (leader hints).
 """
 
 import asyncio
+import atexit
+import os
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Final
+from weakref import WeakKeyDictionary
 
 from client.config import ProducerConfig
 from client.errors import AuthenticationError, ClientError, failure, timed_out
@@ -45,6 +48,8 @@ EXIT_FLUSH_MS: Final = 5000
 _VERSION_WITH_NAMES: Final = 12
 #: The last version of Produce that does not add partitions to transactions (KIP-890).
 _VERSION_WITHOUT_IMPLICIT_ADD: Final = 11
+#: The process that started each sender. A forked child must not send its parent's records.
+_process_ids: Final[WeakKeyDictionary["Sender", int]] = WeakKeyDictionary()
 
 
 class Sender:
@@ -211,6 +216,17 @@ class Sender:
             self._cluster.start_refresher()
             self._task = asyncio.get_running_loop().create_task(self._run(), name="producer sender")
             self._task.add_done_callback(self._on_done)
+            _process_ids[self] = os.getpid()
+
+    def flush_stopped_loop(self) -> None:
+        """Send the pending records if the program has left its event loop without cancelling the tasks."""
+        loop = None if self._task is None else self._task.get_loop()
+        if loop is None or loop.is_running() or not self.counters.pending:
+            return
+        if not loop.is_closed():
+            with suppress(KafkaError):
+                loop.run_until_complete(self.flush(EXIT_FLUSH_MS))
+        self.report_unsent("the program ended")
 
     def _on_done(self, task: "asyncio.Task[None]") -> None:
         self._task = None
@@ -554,3 +570,10 @@ def _accumulator_settings(config: ProducerConfig) -> AccumulatorSettings:
         idempotent=config.enable_idempotence,
         transactional=bool(config.transactional_id),
     )
+
+
+@atexit.register
+def _flush_stopped_loops() -> None:
+    for sender, process_id in list(_process_ids.items()):
+        if process_id == os.getpid():
+            sender.flush_stopped_loop()

@@ -47,3 +47,9 @@ def test_a_plain_tuple_is_taken_as_a_partition_and_a_generator_as_a_list():
         assert await admin.delete_topics(name for name in ["o"]) == {"o": None}
 
     run(scenario)
+
+
+@pytest.mark.parametrize("wrong", [{"name": 3}, {"partitions": "3"}, {"configs": {"retention.ms": 5}}])
+def test_a_wrong_field_of_a_new_topic_is_named(wrong):
+    with pytest.raises(TypeError, match=f"NewTopic.{next(iter(wrong))} must be"):
+        NewTopic(**{"name": "orders", **wrong})

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from client.admin.cluster import DamagedOffsets, LogDir
+from client.admin.cluster import DamagedOffsets, LogDir, ReplicaSize
 from client.admin.health import PartitionState
 from client.cli.records import stalled_reads
 from cluster.ids import TopicPartition
@@ -54,9 +54,14 @@ def test_consume_says_once_why_no_record_comes(orders, fake, run, monkeypatch):
     ]
 
 
-@pytest.mark.parametrize(("node_id", "state"), [(1, PartitionState.UNREADABLE), (2, PartitionState.OK)])
-def test_only_the_damage_of_the_leader_makes_offsets_unreadable(node_id, state):
+@pytest.mark.parametrize(
+    ("node_id", "is_loaded", "state"),
+    [(1, True, PartitionState.UNREADABLE), (1, False, PartitionState.OFFLINE), (2, False, PartitionState.OK)],
+)
+def test_only_the_damage_of_the_leader_makes_offsets_unreadable(node_id, is_loaded, state):
     damage = DamagedOffsets(partition=TopicPartition("t", 0), first_offset=3, last_offset=9, is_lost=False)
-    log_dir = LogDir(path="/d", error=None, total_bytes=-1, usable_bytes=-1, replicas={}, damage=(damage,))
+    replicas = {damage.partition: ReplicaSize(100, 0, False)} if is_loaded else {}
+    log_dir = LogDir(path="/d", error=None, total_bytes=-1, usable_bytes=-1, replicas=replicas, damage=(damage,))
     found = replace(health(leader=1), log_dirs={node_id: [log_dir]})
-    assert (found.partition_state("t", found.partitions[0]), found.stops_writes) == (state, False)
+    assert found.partition_state("t", found.partitions[0]) == state
+    assert found.stops_writes == (state is PartitionState.OFFLINE)

@@ -44,6 +44,14 @@ ENDINGS = {
             for _ in range(10): await producer.send("orders", b"x")
         asyncio.run(main())
     """,
+    "asyncio, in a loop of the program": """
+        async def main():
+            producer = blumfeld.Producer(settings)
+            for _ in range(10): await producer.send("orders", b"x")
+        loop = asyncio.new_event_loop()
+        loop.set_exception_handler(lambda *_: None)  # asyncio would list the tasks that are left.
+        loop.run_until_complete(main())
+    """,
 }
 
 
@@ -65,7 +73,9 @@ def test_a_program_that_ends_sends_its_records_first(fake, ending):
     assert len(stored(fake)) == 10
 
 
-@pytest.mark.parametrize("ending", ["blocking, never closed", "asyncio, never closed"])
+@pytest.mark.parametrize(
+    "ending", ["blocking, never closed", "asyncio, never closed", "asyncio, in a loop of the program"]
+)
 def test_a_program_that_ends_says_how_many_records_it_could_not_send(fake, ending):
     fake.script(PRODUCE, InjectedFault.SILENCE)
     shorter = "from client.producer import sender; sender.EXIT_FLUSH_MS = 200"
