@@ -77,7 +77,8 @@ def _convert(value: Any, hint: Any) -> object:
 
 def check_fields(value: object) -> None:
     """Raise a TypeError that names the first field of a dataclass whose value does not have the annotated type."""
-    for name, hint in _annotations(type(value))[1].items():
+    constructor: Callable[..., object] = type(value)
+    for name, hint in _annotations(constructor)[1].items():
         _checked_value(f"{type(value).__name__}.{name}", getattr(value, name), hint)
 
 
