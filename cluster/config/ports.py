@@ -45,6 +45,20 @@ def describe_ports(config: NodeConfig) -> Iterator[str]:
             f"metrics at {config.metrics_bind}: not encrypted, read-only; {_anyone(config.metrics_bind.host)} may read "
             "the names, sizes and offsets of all topics and groups"
         )
+    if config.registry_bind is not None:
+        yield f"schema registry at {config.registry_bind}: {_registry_security(config, config.registry_bind.host)}"
+
+
+def _registry_security(config: NodeConfig, host: str) -> str:
+    uses_tls = (config.properties.string("blumfeld.registry.listener") or "").startswith("https:")
+    access = f"{_anyone(host)} may read and change all schemas"
+    if any(each.sasl for each in config.listeners):
+        access = "callers log in as users of the cluster"
+    elif file := config.properties.string("blumfeld.registry.client.config"):
+        access = f"unless {file} has a SASL login, {access}"
+    else:
+        access = f"unprotected: {access}"
+    return f"{'TLS' if uses_tls else 'not encrypted'}; {access}"
 
 
 def _client_security(listener: BoundListener) -> str:
