@@ -58,11 +58,11 @@ if ! docker image inspect "$BASE" >/dev/null 2>&1 && ! timeout 60 docker pull -q
   quietly base.log deploy/base-image.sh "$BASE" "$PYTHON"
   echo "$SECONDS s  no registry answers: the base image is made from this machine"
 fi
-read -r PORT_1 PORT_2 PORT_3 CONSOLE_PORT < <("$PYTHON" -c '
+read -r PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT < <("$PYTHON" -c '
 import socket
-probes = [socket.create_server(("127.0.0.1", 0)) for _ in range(4)]
+probes = [socket.create_server(("127.0.0.1", 0)) for _ in range(5)]
 print(*(probe.getsockname()[1] for probe in probes))')
-export PORT_1 PORT_2 PORT_3 CONSOLE_PORT
+export PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT
 quietly up.log $COMPOSE up -d --build
 echo "$SECONDS s  the image is built: $(docker image inspect -f '{{.Size}}' blumfeld | awk '{ printf "%d MB", $1 / 1e6 }')"
 
@@ -87,16 +87,27 @@ healthy() {
   echo "$1 is not healthy: $(docker inspect -f '{{json .State.Health}}' "$container")" >&2
   return 1
 }
-for node in node-1 node-2 node-3; do
-  healthy "$node"
+for service in node-1 node-2 node-3 schema-registry; do
+  healthy "$service"
 done
-echo "$SECONDS s  three containers are healthy"
+echo "$SECONDS s  three nodes and the schema registry are healthy"
+
+# register: register a schema, which must get the id 1 every time.
+register() {
+  quietly registry.log "$PYTHON" -c '
+import sys
+from tests.e2e.test_registry import call, record
+response = call(f"http://127.0.0.1:{sys.argv[1]}/subjects/orders-value/versions", "POST", schema=record())
+assert response == {"id": 1}, response' "$REGISTRY_PORT"
+}
+register
 
 # The clients' messages about broken connections are shown only if the test fails.
 "$PYTHON" -m deploy.failover "127.0.0.1:$PORT_1,127.0.0.1:$PORT_2,127.0.0.1:$PORT_3" $COMPOSE 2>"$WORK/failover.log" || {
   tail -n 30 "$WORK/failover.log" >&2
   exit 1
 }
+register
 quietly down.log $COMPOSE down -v
 
 "$PYTHON" -m deploy.others $COMPOSE 2>"$WORK/others.log" || {
