@@ -32,7 +32,7 @@ from node.local.secure_clients import client_settings, has_secure_clients, rewri
 from node.runtime.serving import check_port
 
 _TIMEOUT_MS = 60_000
-_METRICS_LISTENER = "blumfeld.metrics.listener"
+_ADDRESS_KEYS = ("listeners", "advertised.listeners", "blumfeld.metrics.listener", "blumfeld.registry.listener")
 
 
 def add_node(cluster: LocalCluster, node_id: int | None) -> int:
@@ -109,13 +109,13 @@ def _create_node(cluster: LocalCluster, node_id: int) -> LocalCluster:
     ports = [
         first.port,
         first.port + CONTROLLER_PORT_OFFSET,
-        *([config.metrics_bind.port] if config.metrics_bind else []),
+        *(bind.port for bind in (config.metrics_bind, config.registry_bind) if bind),
     ]
     if [each.bind.port for each in config.listeners] != [first.port]:
         raise ClusterError("this cluster has listeners of its own; start further nodes with: blumfeld serve")
     for port in ports:
         check_port(f"node {node_id}", Endpoint(HOST, port + shift))
-    for key in values.keys() & {"listeners", "advertised.listeners", _METRICS_LISTENER}:
+    for key in values.keys() & _ADDRESS_KEYS:
         addresses = (text.rpartition(":") for text in values[key].split(",") if text)
         values[key] = ",".join(f"{start}:{int(port) + shift}" for start, _, port in addresses)
     node.directory.mkdir(exist_ok=True)

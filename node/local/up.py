@@ -92,6 +92,9 @@ def run_up(
             for node in cluster.nodes:
                 check_ports(node.config())
                 node.partition_marker_file.unlink(missing_ok=True)
+            # These outlive nodes that were killed, and still hold their ports.
+            stop_console(cluster)
+            stop_registry(cluster)
             if with_console and console_port:
                 check_port("console", Endpoint(HOST, console_port))
             if with_registry and registry_port:
