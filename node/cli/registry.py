@@ -45,7 +45,7 @@ def registry(
     from client.cli import failures
     from cluster.config.tls import CertificateStores, Store
     from node.local.on_demand import listen
-    from node.registry.server import serve
+    from node.registry.server import serve, tls_context
     from node.registry.settings import RegistrySettings
     from node.runtime.logs import set_up_logging
 
@@ -60,6 +60,8 @@ def registry(
     )
     with reporting_errors("the registry cannot start"):
         settings.needs_login(host)
+        if certificate:
+            tls_context(certificate)
         listener = listen(host, port, port) if descriptor is None else socket.socket(fileno=descriptor)
     address = f"{f'[{host}]' if ':' in host else host}:{listener.getsockname()[1]}"
     click.echo(f"schema registry: {'https' if key_store else 'http'}://{address}")

@@ -56,6 +56,8 @@ class Subject:
     def incompatibilities(self, request: Content, earlier: list[Entry] | None = None) -> list[str]:
         """Return why the level forbids this schema after the versions `earlier`, by default the live ones."""
         content = self._canonical(request, strict=self._config.get("validateNewSchemas", True))
+        # The metadata that a registration would inherit selects the compatibility group.
+        content = replace(content, metadata=self._completed(request, 0).metadata)
         return self._check(content, self._live if earlier is None else earlier)
 
     def decide_register(self, request: Content, *, id: int | None, version: int, force: bool) -> Change:

@@ -48,13 +48,12 @@ def listen_and_serve(bind: Endpoint, settings: RegistrySettings) -> None:
 async def serve(listener: socket.socket, settings: RegistrySettings) -> None:
     """Serve until SIGINT or SIGTERM. Raises ConfigError."""
     address = Endpoint(*listener.getsockname()[:2])
+    tls = None if settings.certificate is None else tls_context(settings.certificate)
     cluster = Cluster(settings.client())
     store = Store(Topic(cluster, settings.topic), settings.compatibility)
     logins = Logins(cluster, settings.topic) if settings.needs_login(address.host) else None
     access = "requests need a login" if logins else "anyone who reaches the port may read and change all schemas"
-    log.info(
-        "the schema registry listens on %s %s TLS: %s", address, "with" if settings.certificate else "without", access
-    )
+    log.info("the schema registry listens on %s %s TLS: %s", address, "with" if tls else "without", access)
     config = uvicorn.Config(
         App(store, logins, is_on_loopback=is_loopback(address.host)),
         interface="asgi3",
@@ -69,7 +68,7 @@ async def serve(listener: socket.socket, settings: RegistrySettings) -> None:
         timeout_graceful_shutdown=1,
     )
     config.load()
-    config.ssl = None if settings.certificate is None else _tls_context(settings.certificate)
+    config.ssl = tls
     try:
         async with asyncio.TaskGroup() as tasks:
             refreshing = tasks.create_task(_refresh(store))
@@ -79,7 +78,8 @@ async def serve(listener: socket.socket, settings: RegistrySettings) -> None:
         await cluster.close()
 
 
-def _tls_context(stores: CertificateStores) -> ssl.SSLContext:
+def tls_context(stores: CertificateStores) -> ssl.SSLContext:
+    """Raises ConfigError."""
     store = stores.key_store
     content = read_file(store.path, store.key) if store.path else (store.text or "").encode()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

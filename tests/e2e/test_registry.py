@@ -8,10 +8,13 @@ import sys
 from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
+from http.client import HTTPException
 from itertools import count
 from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
+
+import pytest
 
 from blumfeld.testing import _wait_for, local_cluster
 from node.local.free_ports import free_ports
@@ -41,6 +44,23 @@ def call(url, method="GET", login=None, tls=None, **body):
             return json.load(error)
 
 
+def register_when_listening(url, **options):
+    def register():
+        with suppress(OSError):
+            return call(f"{url}/subjects/s/versions", "POST", schema="{}", schemaType="JSON", **options)
+
+    return _wait_for(register, lambda: f"no registry listens at {url}")
+
+
+@pytest.fixture
+def blumfeld(tmp_path):
+    def run(line, input=None):
+        command = [sys.executable, "-m", "blumfeld", *line.split(), "--dir", str(tmp_path)]
+        subprocess.run(command, check=True, input=input, text=True, stdout=subprocess.DEVNULL)
+
+    return run
+
+
 def record(*fields, name="Order"):
     return json.dumps({"type": "record", "name": name, "fields": fields}, separators=(",", ":"))
 
@@ -52,7 +72,7 @@ def test_a_schema_evolves_and_its_id_is_never_given_out_again():
         assert call(f"{url}/subjects") == []
         assert call(f"{subject}/versions", "POST", schema=record()) == {"id": 1}
         refusal = call(f"{subject}/versions", "POST", schema=record(note))
-        assert refusal["error_code"] == 40901
+        assert refusal["error_code"] == 409
         assert "note needs a default in the new schema" in refusal["message"]
         assert call(f"{subject}/versions", "POST", schema=record(note | {"default": 1}))["error_code"] == 42201
         assert call(f"{subject}/versions", "POST", schema=record(note | {"default": ""})) == {"id": 2}
@@ -79,7 +99,7 @@ def test_acknowledged_schemas_keep_their_ids_on_all_instances_under_faults():
         while not is_done:
             number = next(numbers)
             text = record(name=f"R{number}")
-            with suppress(OSError):
+            with suppress(OSError, HTTPException):
                 if id := call(f"{own}/subjects/s{number}/versions", "POST", schema=text).get("id"):
                     acknowledged.append((id, text))
                     found = call(f"{other}/subjects/s{number}/versions/1")
@@ -103,6 +123,8 @@ def test_acknowledged_schemas_keep_their_ids_on_all_instances_under_faults():
                 processes[2].send_signal(signal.SIGCONT)
                 cluster.heal()
                 make_progress()
+            processes[2].kill()
+            make_progress()
         finally:
             is_done = True
             processes[2].send_signal(signal.SIGCONT)
@@ -111,27 +133,44 @@ def test_acknowledged_schemas_keep_their_ids_on_all_instances_under_faults():
         assert len(dict(acknowledged)) == len(acknowledged)
         _, fresh = stack.enter_context(registry(cluster.bootstrap_servers))
         for id, text in acknowledged:
-            assert [call(f"{url}/schemas/ids/{id}") for url in (urls[2], fresh)] == [{"schema": text}] * 2
+            assert [call(f"{url}/schemas/ids/{id}") for url in (urls[1], fresh)] == [{"schema": text}] * 2
 
 
 def test_a_node_serves_a_registry_on_its_listener():
     url = f"http://127.0.0.1:{free_ports(1)}"
-
-    def register():
-        with suppress(OSError):
-            return call(f"{url}/subjects/s/versions", "POST", schema="{}", schemaType="JSON")
-
     with local_cluster(1, settings={"blumfeld.registry.listener": url}) as cluster:
-        assert _wait_for(register, lambda: "the registry does not listen") == {"id": 1}
+        assert register_when_listening(url) == {"id": 1}
         assert call(f"{cluster.schema_registry_url}/schemas/ids/1") == {"schemaType": "JSON", "schema": "{}"}
 
 
-def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path):
-    def blumfeld(line, input=None):
-        command = [sys.executable, "-m", "blumfeld", *line.split(), "--dir", str(tmp_path)]
-        subprocess.run(command, check=True, input=input, text=True, stdout=subprocess.DEVNULL)
+def test_an_added_node_has_its_own_registry_port_and_up_replaces_a_leftover_registry(blumfeld):
+    port = free_ports(5)
+    up = f"up --detach --no-console --registry-port {port + 4}"
+    blumfeld(f"{up} -n 1 --port {port} --set blumfeld.registry.listener=http://127.0.0.1:{port + 2}")
+    try:
+        blumfeld("node kill 1")
+        blumfeld(up)
+        assert register_when_listening(f"http://127.0.0.1:{port + 4}") == {"id": 1}
+        blumfeld("node add")
+        assert register_when_listening(f"http://127.0.0.1:{port + 3}") == {"id": 1}
+    finally:
+        blumfeld("down")
 
-    blumfeld(f"up -n 1 --secure --detach --no-console --registry-port 0 --port {free_ports(1)}")
+
+def test_a_restored_registry_goes_on_with_the_next_id(tmp_path):
+    with local_cluster(1) as old, local_cluster(1) as new:
+        assert call(f"{old.schema_registry_url}/subjects/s/versions", "POST", schema='"int"') == {"id": 1}
+        for verb, cluster in (("backup", old), ("restore", new)):
+            command = [sys.executable, "-m", "blumfeld", verb, tmp_path / "backup", "-b", cluster.bootstrap_servers]
+            subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+        assert call(f"{new.schema_registry_url}/subjects/s/versions", "POST", schema='"long"') == {"id": 2}
+        assert call(f"{new.schema_registry_url}/schemas/ids/1") == {"schema": '"int"'}
+
+
+def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path, blumfeld):
+    port = free_ports(2)
+    listener = f"https://127.0.0.1:{port + 1}"
+    blumfeld(f"up -n 1 --secure --detach --no-console --registry-port 0 --port {port}")
     try:
         url = json.loads((tmp_path / "cluster.json").read_text())["schema_registry_url"]
         admin = "admin:" + json.loads((tmp_path / "client.json").read_text())["sasl.password"]
@@ -150,8 +189,24 @@ def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path):
         assert code("/mode/orders-value", "PUT", mode="IMPORT") == 40301
         assert code("/config", "PUT", compatibility="NONE") == 40301
         assert code("/config", "PUT", admin, compatibility="NONE") is None
+
+        blumfeld("down")
+        blumfeld(
+            f"up --detach --no-console --no-registry --set blumfeld.registry.listener={listener} "
+            f"--set blumfeld.registry.client.config={tmp_path}/client.properties"
+        )
+        assert register_when_listening(listener, tls=tls)["error_code"] == 401
+        assert register_when_listening(listener, tls=tls, login="ann:secret-of-ann")["error_code"] == 40301
+        assert register_when_listening(listener, tls=tls, login=admin) == {"id": 2}
     finally:
         blumfeld("down")
+
+
+def test_no_address_is_printed_if_the_key_store_is_missing(tmp_path):
+    options = ["-b", f"127.0.0.1:{free_ports(1)}", "--port", "0", "--key-store", tmp_path / "missing.pem"]
+    result = subprocess.run([sys.executable, "-m", "blumfeld", "registry", *options], capture_output=True, text=True)
+    assert (result.returncode, result.stdout) == (1, "")
+    assert "missing.pem cannot be read" in result.stderr
 
 
 def test_the_example_of_the_manual_prints_what_its_comments_say():

@@ -1,0 +1,169 @@
+"""The REST API on a topic in memory: metadata, rule sets, aliases, contexts, imports and the cap on processor time."""
+
+import asyncio
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from node.registry import app
+from node.registry.state import State
+
+RULE = {"name": "positive", "kind": "CONDITION", "mode": "WRITE", "type": "CEL", "expr": "message > 0"}
+
+
+class MemoryStore:
+    def __init__(self):
+        self.state, self.log = State(), []
+        deadline = SimpleNamespace(remaining_ms=lambda: 600_000)
+        cluster = SimpleNamespace(metadata=SimpleNamespace(cluster_id="c"), deadline=lambda: deadline)
+        self.topic = SimpleNamespace(cluster=cluster)
+
+    async def catch_up(self, deadline):
+        """Start from the compacted log, so that every response also tests what compaction leaves."""
+        self.state = State()
+        newest = {record.key: offset for offset, record in enumerate(self.log)}
+        for record in (self.log[offset] for offset in sorted(newest.values())):
+            if record.value is not None:
+                assert self.state.replay(record, 0) is None
+
+    async def change(self, decide, deadline):
+        result, records = decide(self.state)
+        self.log += records
+        await self.catch_up(deadline)
+        return result
+
+
+@pytest.fixture
+def call():
+    application = app.App(MemoryStore(), None, is_on_loopback=True)
+
+    def call(line, **body):
+        """Return the response to a line such as `GET /subjects`, or the code of the error."""
+        method, target = line.split()
+        path, _, query = target.encode().partition(b"?")
+        sent = []
+
+        async def receive():
+            return {"type": "http.request", "body": json.dumps(body).encode()}
+
+        async def send(message):
+            sent.append(message)
+
+        scope = {"method": method, "raw_path": path, "query_string": query, "headers": []}
+        asyncio.run(application(scope, receive, send))
+        response = json.loads(sent[1]["body"] or b"null")
+        return response if sent[0]["status"] < 300 else response["error_code"]
+
+    return call
+
+
+def properties(**values):
+    return {"properties": values}
+
+
+def test_metadata_is_inherited_and_merged_with_the_config(call):
+    call("PUT /config/s", defaultMetadata=properties(a="default", b="default"), overrideMetadata=properties(c="config"))
+    merged = properties(a="default", b="own", c="config")
+    request = {"schema": '"int"', "metadata": properties(b="own", c="own")}
+    assert call("POST /subjects/s/versions", **request)["metadata"] == merged
+    assert (
+        call("POST /subjects/s/versions", **request)["version"] == call("POST /subjects/s", **request)["version"] == 1
+    )
+    assert call("POST /subjects/s/versions", schema='"long"')["metadata"] == merged
+    assert call("POST /subjects/s/versions", metadata=properties(b="new"))["schema"] == '"long"'
+    assert [call(f"GET /subjects/s/metadata?key=b&value={value}")["version"] for value in ("own", "new")] == [2, 3]
+    assert call("GET /subjects/s/metadata?key=b&value=none") == 40403
+
+
+def test_a_compatibility_group_compares_only_its_own_versions(call):
+    call("PUT /config/s", compatibilityGroup="major")
+    call("POST /subjects/s/versions", schema='"int"', metadata=properties(major="1"))
+    assert call("POST /subjects/s/versions", schema='"string"', metadata=properties(major="1")) == 409
+    assert call("POST /subjects/s/versions", schema='"string"', metadata=properties(major="2")) == {"id": 2}
+
+
+def test_a_check_gives_the_verdict_of_a_registration_that_inherits_its_group(call):
+    call("PUT /config/s", compatibilityGroup="major")
+    call("POST /subjects/s/versions", schema='"int"', metadata=properties(major="1"))
+    assert call("POST /subjects/s/versions", schema='"string"') == 409
+    for path in ("versions", "versions/latest"):
+        assert call(f"POST /compatibility/subjects/s/{path}", schema='"string"') == {"is_compatible": False}
+        assert call(f"POST /compatibility/subjects/s/{path}", schema="") == 42201
+
+
+def test_rule_sets_are_kept_and_belong_to_the_id(call):
+    rules = {"domainRules": [RULE | {"disabled": False}]}
+    assert call("POST /subjects/plain/versions", schema='"int"') == {"id": 1}
+    assert call("POST /subjects/s/versions", schema='"int"', ruleSet={"domainRules": [RULE]}) == {"id": 2}
+    assert call("GET /schemas/ids/2") == {"ruleSet": rules, "schema": '"int"'}
+    assert call("POST /subjects/s/versions", schema='"long"')["ruleSet"] == rules
+    assert [entry["id"] for entry in call("GET /schemas?ruleType=CEL")] == [2, 3]
+    assert call("POST /subjects/s/versions", schema='"long"', ruleSet={"migrationRules": [RULE]}) == 42210
+
+
+def test_an_alias_stands_for_its_subject(call):
+    call("PUT /config/short", alias="long")
+    assert call("POST /subjects/short/versions", schema='"int"') == {"id": 1}
+    assert call("GET /subjects") == ["long"]
+    assert call("GET /subjects/short/versions/1")["subject"] == "long"
+    assert call("POST /compatibility/subjects/short/versions", schema='"string"') == {"is_compatible": False}
+    call("DELETE /config/short")
+    assert call("GET /subjects/short/versions") == 40401
+
+
+def test_contexts_have_their_own_ids_configs_and_references(call):
+    call("POST /subjects/s/versions", schema='"int"')
+    fixed = '{"type":"fixed","name":"F","size":1}'
+    assert call("POST /contexts/.x/subjects/s/versions", schema=fixed) == {"id": 1}
+    references = [{"name": "F", "subject": "s", "version": 1}]
+    assert call("POST /subjects/:.x:user/versions", schema='["F"]', references=references) == {"id": 2}
+    assert call("GET /contexts/.x/schemas/ids/1") == {"schema": fixed}
+    assert call("GET /contexts/.x/subjects") == [":.x:s", ":.x:user"]
+    assert call("GET /contexts") == [".", ".x"]
+    call("PUT /config/:.x:", compatibility="NONE")
+    assert call("POST /subjects/s/versions", schema='"null"') == 409
+    assert call("POST /subjects/:.x:s/versions", schema='"null"') == {"id": 3}
+    assert call("DELETE /subjects/:.x:s") == 42206
+    assert call("DELETE /subjects/s") == [1]
+    assert call("DELETE /contexts/.x") == 42211
+
+
+def test_an_import_keeps_ids_and_versions(call):
+    assert call("POST /subjects/s/versions", schema='"int"', id=9) == 42205
+    call("PUT /mode", mode="IMPORT")
+    assert call("POST /subjects/s/versions", schema='"int"') == 42205
+    for _ in range(2):
+        assert call("POST /subjects/s/versions", schema='"int"', id=9, version=3) == {"id": 9}
+    assert call("POST /subjects/s/versions", schema='"null"', id=9, version=4) == 42205
+    assert call("POST /subjects/s/versions", schema='"null"', id=4, version=3) == 42205
+    assert call("POST /subjects/s/versions", schema='"null"', id=4, version=1) == {"id": 4}
+    call("PUT /mode", mode="READWRITE")
+    assert call("POST /subjects/s/versions", schema='"long"') == {"id": 10}
+    assert call("GET /subjects/s/versions") == [1, 3, 4]
+    assert call("PUT /mode", mode="IMPORT") == 42205
+
+
+def test_a_version_that_is_imported_after_a_soft_delete_is_live(call):
+    call("PUT /mode", mode="IMPORT")
+    call("POST /subjects/s/versions", schema='"int"', id=1, version=5)
+    call("DELETE /subjects/s")
+    call("POST /subjects/s/versions", schema='"long"', id=2, version=2)
+    assert call("GET /subjects/s/versions") == [2]
+
+
+def test_a_permanently_deleted_subject_begins_again_with_a_live_version(call):
+    call("POST /subjects/s/versions", schema='"int"')
+    call("DELETE /subjects/s")
+    call("DELETE /subjects/s?permanent=true")
+    assert call("POST /subjects/s/versions", schema='"int"') == {"id": 2}
+    assert call("GET /subjects/s/versions") == [1]
+
+
+def test_a_request_ends_at_its_cap_on_processor_time(call, monkeypatch):
+    monkeypatch.setattr(app, "_PROCESSOR_TIME_S_MAX", 0.3)
+    old = {"type": "object", "patternProperties": {"^(a+)+$": {}}}
+    call("POST /subjects/s/versions", schema=json.dumps(old), schemaType="JSON")
+    new = old | {"properties": {"a" * 60 + "!": {"type": "string"}}}
+    assert call("POST /subjects/s/versions", schema=json.dumps(new), schemaType="JSON") == 42209
+    assert call("GET /subjects/s/versions") == [1]
