@@ -50,7 +50,7 @@ from node.local.secure_clients import (
 from node.runtime.build import describe_build
 from node.runtime.logs import as_text_line, set_up_logging
 from node.runtime.processes import SignalQueue, describe_exit, fork, prepare_to_fork, reap
-from node.runtime.serving import check_port, check_ports, load_roles, run_node
+from node.runtime.serving import check_port, check_ports, load_roles, node_ports, run_node
 
 DEFAULT_NODES = 3
 #: Timeout for the cluster to become ready for clients.
@@ -95,10 +95,9 @@ def run_up(
             # These outlive nodes that were killed, and still hold their ports.
             stop_console(cluster)
             stop_registry(cluster)
-            if with_console and console_port:
-                check_port("console", Endpoint(HOST, console_port))
-            if with_registry and registry_port:
-                check_port("schema registry", Endpoint(HOST, registry_port))
+            _check_server_ports(
+                cluster, console_port if with_console else None, registry_port if with_registry else None
+            )
         except (OSError, ClusterError):
             if is_new:
                 # Remove the cluster file, so that the cluster can be created again on other ports.
@@ -142,6 +141,17 @@ def run_up(
         click.echo("Ctrl-C stops them")
         _monitor(cluster, pids, signals)
         return 0
+
+
+def _check_server_ports(cluster: LocalCluster, console_port: int | None, registry_port: int | None) -> None:
+    """Raise ClusterError or OSError if a chosen port is taken, or will be once the nodes run."""
+    owners = {bind.port: f"node {node.node_id}" for node in cluster.nodes for _, bind in node_ports(node.config())}
+    for name, port in (("console", console_port), ("schema registry", registry_port)):
+        if port:
+            if port in owners:
+                raise ClusterError(f"{owners[port]} uses port {port}; choose another port for the {name}")
+            check_port(name, Endpoint(HOST, port))
+            owners[port] = f"the {name}"
 
 
 def wait_until_in_service(

@@ -136,6 +136,12 @@ def _lock_log_dir(config: NodeConfig) -> int:
 
 def check_ports(config: NodeConfig) -> None:
     """Check that all the node's ports can be bound. Raises OSError for the first that cannot."""
+    for name, endpoint in node_ports(config):
+        check_port(name, endpoint)
+
+
+def node_ports(config: NodeConfig) -> list[tuple[str, Endpoint]]:
+    """Return the name and the address of each port that the node opens."""
     ports = [(listener.advertised.name, listener.bind) for listener in config.listeners]
     if config.controller_bind is not None:
         ports.append(("CONTROLLER", config.controller_bind))
@@ -145,8 +151,7 @@ def check_ports(config: NodeConfig) -> None:
         ports.append(("blumfeld.metrics.listener", config.metrics_bind))
     if config.registry_bind is not None:
         ports.append(("blumfeld.registry.listener", config.registry_bind))
-    for name, endpoint in ports:
-        check_port(name, endpoint)
+    return ports
 
 
 def check_port(name: str, endpoint: Endpoint) -> None:

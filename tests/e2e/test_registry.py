@@ -17,6 +17,7 @@ from urllib.request import Request, urlopen
 import pytest
 
 from blumfeld.testing import _wait_for, local_cluster
+from node.local.cluster import CONTROLLER_PORT_OFFSET
 from node.local.free_ports import free_ports
 
 
@@ -207,6 +208,15 @@ def test_no_address_is_printed_if_the_key_store_is_missing(tmp_path):
     result = subprocess.run([sys.executable, "-m", "blumfeld", "registry", *options], capture_output=True, text=True)
     assert (result.returncode, result.stdout) == (1, "")
     assert "missing.pem cannot be read" in result.stderr
+
+
+@pytest.mark.parametrize(("offset", "owner"), [(CONTROLLER_PORT_OFFSET, "node 1"), (1, "the console")])
+def test_up_starts_nothing_if_the_registry_would_share_a_port(tmp_path, offset, owner):
+    port = free_ports(2)
+    options = f"-n 1 --dir {tmp_path} --port {port} --console-port {port + 1} --registry-port {port + offset}"
+    result = subprocess.run([sys.executable, "-m", "blumfeld", "up", *options.split()], capture_output=True, text=True)
+    assert f"{owner} uses port {port + offset}" in result.stderr
+    assert not (tmp_path / "node-1" / "node.log").exists()
 
 
 def test_the_example_of_the_manual_prints_what_its_comments_say():
