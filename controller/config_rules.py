@@ -13,6 +13,7 @@ from cluster.config.resource_keys import KEYS_BY_RESOURCE_TYPE
 from cluster.config.values import ConfigError, ConfigType, Key, did_you_mean
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
+from cluster.metadata.mirroring import MIRROR_KEY_PREFIX, MIRROR_SOURCE, MIRROR_SWITCH, SOURCE_FORMAT, SWITCH_FORMAT
 from cluster.metadata.records import ResourceType
 
 #: The current version of the validation rules. Increment it whenever the set of accepted commands changes, and keep
@@ -25,11 +26,12 @@ from cluster.metadata.records import ResourceType
 #:   balancing.
 #: - 5: the feature `kraft.version`.
 #: - 6: the retry delay of share groups.
-#: - 7: the last known leader is elected only after its log was compared with the others.
+#: - 7: the last known leader is elected only after its log was compared with the others; mirrored topics.
 RULES: Final = 7
 SECURITY_RULES: Final = 3
 RESTORE_RULES: Final = 4
 CRASH_ELECTION_RULES: Final = 7
+_MIRROR_RULES: Final = 7
 _SHARE_RULES: Final = 4
 _RETRY_DELAY_RULES: Final = 6
 #: Broker keys that were not dynamic under rules version 0.
@@ -80,6 +82,8 @@ _BOUNDS_BEFORE_RULES_4: Final = {
 }
 
 VALUE_CHARS_MAX = 4096
+#: The switch of a mirrored topic lists an offset for each partition.
+_SWITCH_CHARS_MAX: Final = 2**18
 NAME_CHARS_MAX = 249
 
 #: Keys whose values have a format beyond their type: (pattern, description for error messages).
@@ -91,6 +95,8 @@ _FORMATS: Final[Mapping[str, tuple[re.Pattern[str], str]]] = {
     **dict.fromkeys(
         (JOINED_BROKERS, DRAINED_BROKERS), (re.compile(r"|[0-9]{1,10}( *, *[0-9]{1,10})*"), "broker ids, such as 4,5")
     ),
+    MIRROR_SOURCE: (SOURCE_FORMAT, "CLUSTER_ID/TOPIC_ID@HOST:PORT"),
+    MIRROR_SWITCH: (SWITCH_FORMAT, "PRODUCER_ID:OFFSET,OFFSET ..."),
     "max.connections.per.ip.overrides": (re.compile(r"|[^,:]+:[0-9]+(,\s*[^,]+:[0-9]+)*"), "address:number,..."),
     "compression.gzip.level": (re.compile(r"-1|\+?[1-9]"), "-1, or 1 to 9"),
     "share.auto.offset.reset": (re.compile(r"latest|earliest|by_duration:P.+"), "latest, earliest or by_duration:P..."),
@@ -116,6 +122,8 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
         key = _key_before_rules_4(key)
     if key is not None and rules < _RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every broker is newer than 0.3.0")
+    if key is not None and rules < _MIRROR_RULES and name.startswith(MIRROR_KEY_PREFIX):
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.4.0")
     if rules == 0 and resource_type is ResourceType.BROKER and (key is None or name in _STATIC_UNDER_RULES_0):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name[:200]} is not a dynamic config")
     if key is None:
@@ -143,8 +151,9 @@ def validate(rules: int, resource_type: ResourceType, name: str, value: str) -> 
     """Validate one value. Raises KafkaError that names the key, the value and the allowed values."""
     code = ErrorCode.INVALID_REQUEST if resource_type is ResourceType.BROKER else ErrorCode.INVALID_CONFIG
     key = key_definition(rules, resource_type, name)
-    if len(value) > VALUE_CHARS_MAX:
-        raise KafkaError(code, f"{name} has {len(value)} characters; at most {VALUE_CHARS_MAX} are allowed")
+    chars_max = _SWITCH_CHARS_MAX if key is not None and name == MIRROR_SWITCH else VALUE_CHARS_MAX
+    if len(value) > chars_max:
+        raise KafkaError(code, f"{name} has {len(value)} characters; at most {chars_max} are allowed")
     if key is None:
         return
     try:

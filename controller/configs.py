@@ -34,6 +34,7 @@ from controller.decision import (
     with_cause,
 )
 from controller.elections import PartitionChanges, eligibility_of
+from controller.mirrors import check_mirror_change
 
 RESOURCES_MAX = 10_000
 CHANGES_MAX = 1000
@@ -135,6 +136,8 @@ def _decide(
                 check_consistency(rules, kind, new)
             _check_min_insync(kind, name, old, new)
             _check_balancing(context.image, kind, name, old, new)
+            if kind is ResourceType.TOPIC and (topic := context.image.topic(name)) is not None:
+                check_mirror_change(topic, old, new)
             records += _config_records(kind, name, old, new)
         except KafkaError as error:
             result = AlteredConfigs(

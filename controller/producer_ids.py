@@ -6,6 +6,7 @@ from cluster.metadata.records import ProducerIdsRecord
 from cluster.metadata.results import ProducerIdBlock
 from controller.config_rules import RESTORE_RULES
 from controller.decision import Context, Decision, current_broker, reject, with_cause
+from controller.mirrors import has_mirrors
 
 BLOCK_SIZE = 1000
 PRODUCER_ID_MAX = 2**63 - 1
@@ -27,13 +28,20 @@ def decide_allocate_producer_ids(context: Context, command: AllocateProducerIds)
 
 
 def decide_reserve_producer_ids(context: Context, command: ReserveProducerIds) -> Decision:
-    """Skip the ids below `next_producer_id`. This is rejected once a broker has a block, which it would go on using."""
+    """Skip the ids below `next_producer_id`.
+
+    A broker goes on using the block that it has. So this is rejected once there is one, except for the switch of
+    mirrored topics, whose leaders keep the producers of the two clusters apart.
+    """
     if context.stamp.rules < RESTORE_RULES:
         return reject(ErrorCode.UNSUPPORTED_VERSION, "a node runs an earlier release, which cannot restore a backup")
     if not 0 < command.next_producer_id <= PRODUCER_ID_MAX - BLOCK_SIZE:
         return reject(ErrorCode.INVALID_REQUEST, f"{command.next_producer_id} cannot be the next producer id")
     if context.image.next_producer_id == command.next_producer_id:
         return Decision()
+    if has_mirrors(context.image):
+        record = ProducerIdsRecord(next_producer_id=max(command.next_producer_id, context.image.next_producer_id))
+        return Decision(records=(with_cause(record, "an operator switched mirrored topics"),))
     if context.image.next_producer_id:
         return reject(ErrorCode.POLICY_VIOLATION, "the cluster is not new: it has handed out producer ids")
     record = ProducerIdsRecord(next_producer_id=command.next_producer_id)

@@ -51,6 +51,7 @@ from controller.decision import (
     reject,
     with_cause,
 )
+from controller.mirrors import check_new_mirror
 from controller.placement import Candidate, place
 
 REPLICAS_MAX = 32_767
@@ -186,6 +187,7 @@ def _create_topic(context: Context, topic: NewTopic, topic_id: Uuid) -> tuple[Cr
             raise KafkaError(ErrorCode.INVALID_CONFIG, "duplicate config key")
         configs[config.key] = config.value
     check_consistency(context.stamp.rules, ResourceType.TOPIC, configs)
+    check_new_mirror(context.image, topic.name, configs)
     for key, value in configs.items():
         record = ConfigRecord(resource_type=ResourceType.TOPIC, resource_name=topic.name, key=key, value=value)
         records.append(with_cause(record, event))

@@ -21,6 +21,11 @@ _OFFSET_MAX: Final = 2**62
 _BATCHES_MAX: Final = 2**16
 
 
+def check_log_start(offset: int) -> None:
+    if not 0 <= offset <= _OFFSET_MAX:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"{offset} cannot be a log start offset")
+
+
 def check_restored(
     batches: bytearray, previous_end_offset: int, log_start_offset: int
 ) -> list[tuple[int, BatchHeader]]:

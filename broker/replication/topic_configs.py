@@ -9,6 +9,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError, Value
 from cluster.metadata.features import LARGE_BATCHES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.mirroring import is_read_only, switch_of
 from cluster.records.batch import TimestampType
 from cluster.records.compression import CompressionType
 
@@ -91,13 +92,15 @@ class TopicConfigs:
     def _log_config(self, image: MetadataImage, topic: str) -> LogConfig:
         values = _Values(self, image, topic)
         codec = values.string("compression.type")
+        # The log start offset of a copy follows that of its source.
+        is_copy = is_read_only(image.topic_config(topic))
         return LogConfig(
             segment_bytes=values.integer("segment.bytes"),
             segment_ms=values.integer("segment.ms"),
             segment_index_bytes=values.integer("segment.index.bytes"),
             index_interval_bytes=values.integer("index.interval.bytes"),
-            retention_ms=values.integer("retention.ms"),
-            retention_bytes=values.integer("retention.bytes"),
+            retention_ms=-1 if is_copy else values.integer("retention.ms"),
+            retention_bytes=-1 if is_copy else values.integer("retention.bytes"),
             max_message_bytes=min(values.integer("max.message.bytes"), self._batch_bytes_max),
             flush_messages=values.integer("flush.messages"),
             flush_ms=values.integer("flush.ms"),
@@ -121,6 +124,8 @@ class TopicConfigs:
             min_insync_replicas=values.integer("min.insync.replicas"),
             group_commit=values.integer("flush.messages") == 1,
             replica_lag_time_max_ms=self._properties.integer("replica.lag.time.max.ms"),
+            is_read_only=is_read_only(image.topic_config(topic)),
+            mirror_switch=switch_of(image.topic_config(topic)),
         )
 
 

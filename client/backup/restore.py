@@ -19,6 +19,7 @@ from cluster.metadata import records
 from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
 from cluster.metadata.commands import UserCredential
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.mirroring import MIRROR_SOURCE, MIRROR_SWITCH
 
 T = TypeVar("T")
 
@@ -28,12 +29,14 @@ PRODUCER_ID_MARGIN: Final = 10**9
 #: The most topics, ACLs or credentials in one request, and the most partitions unless one topic has more.
 _ITEMS_PER_REQUEST: Final = 100
 _PARTITIONS_PER_REQUEST: Final = 500
-#: These configs name brokers of the old cluster, and are not restored.
-_BROKER_LISTS: Final = (
+#: These configs name brokers or mirrors of the old cluster, and are not restored.
+_LOCAL_KEYS: Final = (
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
     DRAINED_BROKERS,
     JOINED_BROKERS,
+    MIRROR_SOURCE,
+    MIRROR_SWITCH,
 )
 _MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
 _CLUSTER_DEFAULTS: Final = (records.ResourceType.BROKER, "")
@@ -99,8 +102,8 @@ class Restore:
             names = {part.kind: None if part.is_default else part.name for part in entity.parts}
             await self._admin.alter_client_quotas(names, limits)
         # ACLs come last, because they may take rights from the user who restores.
-        for acls in _sliced([] if self._options.skip_acls else sorted(self._source.acls)):
-            _raise_first((await self._admin.create_acls(acls)).values())
+        for acls in sliced([] if self._options.skip_acls else sorted(self._source.acls)):
+            raise_first((await self._admin.create_acls(acls)).values())
 
     # Checks.
 
@@ -168,7 +171,7 @@ class Restore:
             replicas = self._options.replicas or min(original, brokers)
             if replicas < original and self._options.replicas is None:
                 reduced.add(topic.name)
-            configs = _without_broker_lists(self._source.topic_config(topic.name))
+            configs = without_local_keys(self._source.topic_config(topic.name))
             self._topics.append(
                 NewTopic(
                     name=topic.name,
@@ -181,14 +184,14 @@ class Restore:
             self.notes.append(f"reduced to {count(brokers, 'replica')}, one for each broker: {some_of(reduced)}")
 
     async def _create_topics(self, *, validate_only: bool = False) -> None:
-        for topics in _in_requests(self._topics):
+        for topics in in_requests(self._topics):
             for name, result in (await self._admin.create_topics(topics, validate_only=validate_only)).items():
                 if isinstance(result, KafkaError):
                     raise result
                 self._created[name] = result
 
     async def _set_cluster_defaults(self, *, validate_only: bool = False) -> None:
-        values = _without_broker_lists(self._source.configs.get(_CLUSTER_DEFAULTS, {}))
+        values = without_local_keys(self._source.configs.get(_CLUSTER_DEFAULTS, {}))
         # Every cluster has this default, chosen for its size. The safer of the two is kept.
         if int(values.get(_MIN_INSYNC_REPLICAS, 0)) <= int(
             self._target.configs.get(_CLUSTER_DEFAULTS, {}).get(_MIN_INSYNC_REPLICAS, 0)
@@ -216,9 +219,9 @@ class Restore:
         group_id, group = item
         if group.is_share:
             starts = {key: at.offset for key, at in group.offsets.items()}
-            _raise_first((await self._admin.alter_share_group_offsets(group_id, starts)).values())
+            raise_first((await self._admin.alter_share_group_offsets(group_id, starts)).values())
         else:
-            _raise_first((await self._admin.alter_group_offsets(group_id, group.offsets)).values())
+            raise_first((await self._admin.alter_group_offsets(group_id, group.offsets)).values())
 
     async def _restore_users(self) -> None:
         """Users of the new cluster keep their credentials, because its operator and its nodes log in with them."""
@@ -229,7 +232,7 @@ class Restore:
         ]
         # A request may name a user only once.
         for mechanism in sorted({each.mechanism for each in credentials}):
-            for some in _sliced(
+            for some in sliced(
                 [each for each in credentials if each.mechanism is mechanism and each.user not in existing]
             ):
                 await self._admin.restore_metadata(credentials=some)
@@ -237,7 +240,7 @@ class Restore:
             self.notes.append(f"kept the passwords that the new cluster already had for: {some_of(kept)}")
 
 
-def _in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
+def in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
     some: list[NewTopic] = []
     for topic in topics:
         partitions = sum(each.partitions for each in (*some, topic))
@@ -249,19 +252,19 @@ def _in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
         yield some
 
 
-def _sliced(items: Sequence[T]) -> Iterator[Sequence[T]]:
+def sliced(items: Sequence[T]) -> Iterator[Sequence[T]]:
     return (items[start : start + _ITEMS_PER_REQUEST] for start in range(0, len(items), _ITEMS_PER_REQUEST))
 
 
-def _without_broker_lists(configs: Mapping[str, str]) -> dict[str, str]:
-    return {key: value for key, value in configs.items() if key not in _BROKER_LISTS}
+def without_local_keys(configs: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in configs.items() if key not in _LOCAL_KEYS}
 
 
 def _changes(values: Mapping[str, str]) -> list[ConfigChange]:
     return [ConfigChange(key, value) for key, value in values.items()]
 
 
-def _raise_first(errors: Iterable[KafkaError | None]) -> None:
+def raise_first(errors: Iterable[KafkaError | None]) -> None:
     for error in errors:
         if error is not None:
             raise error

@@ -23,6 +23,8 @@ BALANCING_MIN_LEVEL: Final = 7
 VOTER_CHANGES_MIN_LEVEL: Final = 7
 #: The lowest `feature_level_max` of a broker that applies the retry delay of share groups.
 RETRY_DELAY_MIN_LEVEL: Final = 8
+#: The lowest `feature_level_max` of a broker that keeps mirrored topics read-only.
+MIRROR_MIN_LEVEL: Final = 9
 #: The `feature_level_max` of this release's brokers. From 9 on, reports of logs include the high watermark.
 BROKER_LEVEL: Final = 9
 

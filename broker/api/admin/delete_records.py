@@ -65,6 +65,7 @@ class DeleteRecordsApi:
                 raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{topic} is written by brokers only")
             partition = self._replicas.partition(topic, item.partition_index)
             partition.leader_role()
+            partition.check_writable()
             if partition.log.config.cleanup_policy == {CleanupPolicy.COMPACT}:
                 raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{topic} has cleanup.policy=compact")
             low_watermark = partition.delete_records(item.offset)

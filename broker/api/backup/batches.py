@@ -1,4 +1,4 @@
-"""RestoreBatches (21003): a leader appends the batches of a backup at their original offsets.
+"""RestoreBatches (21003): a leader appends the batches of a backup or a mirror at their original offsets.
 
 The response waits for the ISR, as with acks=all. The log start offset is then raised to that of the original log.
 """
@@ -29,6 +29,10 @@ class Replicas(Protocol):
         """See `Partition.append_restored`."""
         ...
 
+    def follow_log_start(self, partition: Partition, offset: int) -> None:
+        """See `Partition.follow_log_start`."""
+        ...
+
 
 class RestoreBatchesApi:
     def __init__(self, *, replicas: Replicas, clock: Clock) -> None:
@@ -45,6 +49,13 @@ class RestoreBatchesApi:
             partition = self._replicas.partition_by_id(request.topic_id, request.partition)
             if partition.topic in INTERNAL_TOPICS:
                 raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{partition.topic} is written by brokers only")
+            if not request.is_mirror:
+                partition.check_writable()
+            elif not partition.config.is_read_only:
+                raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.topic} is not a read-only copy")
+            elif not records:
+                self._replicas.follow_log_start(partition, start_offset)
+                return RestoreBatchesResponse()
             end_offset = self._replicas.append_restored(
                 partition, bytearray(records), request.previous_end_offset, start_offset
             )

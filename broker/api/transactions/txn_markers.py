@@ -80,7 +80,9 @@ class TxnMarkersApi:
             except KafkaError as error:
                 _set_error((result for _, result in items), error.code)
             else:
-                self._write(partition, items, pending_markers)
+                # A read-only copy has no transaction of this cluster to end. A coordinator would retry an error.
+                if not partition.config.is_read_only:
+                    self._write(partition, items, pending_markers)
         pending_markers.on_written()
         return pending_markers.result
 

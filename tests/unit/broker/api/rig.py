@@ -143,6 +143,9 @@ class Replicas:
     def append_as_coordinator(self, partition: Partition, batches: bytearray | memoryview, wall_ms: int) -> AppendInfo:
         return partition.append(batches, ACKS_ALL, wall_ms, origin=AppendOrigin.COORDINATOR)
 
+    def follow_log_start(self, partition: Partition, offset: int) -> None:
+        partition.follow_log_start(offset)
+
     def append_restored(self, partition, batches, previous_end_offset, log_start_offset):
         return partition.append_restored(batches, previous_end_offset, log_start_offset)
 

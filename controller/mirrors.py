@@ -1,0 +1,40 @@
+"""The life of a mirrored topic: created with a source, switched once, and then free of both configs. No I/O."""
+
+from collections.abc import Mapping
+
+from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.features import MIRROR_MIN_LEVEL
+from cluster.metadata.image import MetadataImage, TopicImage
+from cluster.metadata.mirroring import MIRROR_SOURCE, MIRROR_SWITCH, is_read_only, switch_of
+from cluster.metadata.records import ResourceType
+from cluster.topic_names import INTERNAL_TOPICS
+
+
+def has_mirrors(image: MetadataImage) -> bool:
+    """Return whether any topic is a copy, switched or not."""
+    return any(kind is ResourceType.TOPIC and MIRROR_SOURCE in config for (kind, _), config in image.configs.items())
+
+
+def check_new_mirror(image: MetadataImage, name: str, config: Mapping[str, str]) -> None:
+    """Check the config of a new topic. Raises KafkaError."""
+    if MIRROR_SWITCH in config:
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{MIRROR_SWITCH} is set by `blumfeld mirror --switch` only")
+    if MIRROR_SOURCE in config and name in INTERNAL_TOPICS:
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} is written by brokers, and cannot be mirrored")
+    if MIRROR_SOURCE in config and not image.supports(MIRROR_MIN_LEVEL):
+        raise KafkaError(ErrorCode.INVALID_CONFIG, "a topic can be mirrored only once every broker is newer than 0.4.0")
+
+
+def check_mirror_change(topic: TopicImage, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    """Check a change of a topic's config. Raises KafkaError."""
+    before, after = ((config.get(MIRROR_SOURCE), config.get(MIRROR_SWITCH)) for config in (old, new))
+    if before == after or (after == (None, None) and not is_read_only(old)):
+        return
+    switch = switch_of(new)
+    if not is_read_only(old) or before[0] != after[0] or switch is None:
+        raise KafkaError(
+            ErrorCode.INVALID_CONFIG,
+            f"{MIRROR_SOURCE} and {MIRROR_SWITCH} are kept by `blumfeld mirror`: its --switch makes a copy writable",
+        )
+    if len(switch.end_offsets) != len(topic.partitions):
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{MIRROR_SWITCH} needs one end offset for each partition")
