@@ -7,6 +7,7 @@ DEFAULT_BUILD  := build/default
 COMPILED_BUILD := build/compiled
 COMPILED_SIM   := build/sim
 PROTOC         := build/protoc
+SITE_TOOLS     := build/mkdocs
 BIOME          := npx --yes @biomejs/biome@2.6.11
 PLAYWRIGHT     := playwright==1.66.1
 IS_SUPPORTED   := -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Blumfeld needs Python 3.11 or newer, but " \
@@ -18,7 +19,7 @@ MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
 E2E      := $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder tests/e2e
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test test-long console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs coverage lock format clean
+.PHONY: help demo check test test-long console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs site coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -64,6 +65,11 @@ $(COMPILED_SIM)/ready: $(VENV)/development $(SOURCES) $(wildcard tests/sim/*.py)
 $(PROTOC)/ready: Makefile
 	@$(PYTHON) -m venv $(PROTOC)
 	@$(PROTOC)/bin/pip install --quiet --disable-pip-version-check grpcio-tools==1.62.3
+	@touch $@
+
+$(SITE_TOOLS)/ready:
+	@$(PYTHON) -m venv $(SITE_TOOLS)
+	@$(SITE_TOOLS)/bin/pip install --quiet --disable-pip-version-check mkdocs==1.6.1
 	@touch $@
 
 demo: $(VENV)/runtime          ## start three nodes, kill a leader under load, and check that nothing is lost
@@ -146,8 +152,11 @@ proto: $(PROTOC)/ready         ## generate cluster/rpc from proto/
 		$(patsubst proto/%,blumfeld/cluster/rpc/%,$(wildcard proto/*.proto))
 	mv $(PROTOC)/blumfeld/cluster/rpc/* cluster/rpc/
 
-docs: $(VENV)/development      ## regenerate the pages about commands, APIs and the Python client
+docs: $(VENV)/development      ## regenerate the pages about commands, settings, APIs and the Python client
 	$(BIN)/python docs/generate.py
+
+site: $(SITE_TOOLS)/ready      ## build the manual as a site with search in build/site, and check its links
+	$(SITE_TOOLS)/bin/mkdocs build --strict
 
 coverage: $(VENV)/development  ## branch coverage of the unit tests; PICK=tests/unit/broker/log for some of them
 	$(BIN)/coverage run -m pytest $(or $(PICK),tests/unit)

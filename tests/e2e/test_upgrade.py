@@ -12,7 +12,9 @@ from node.local.cluster import secure
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.secured import lay_out
 
-LAST_RELEASE = "e3d6442"
+LAST_RELEASE = "48509a2"
+#: The release that introduced the current data format.
+FORMAT_3_RELEASE = "e3d6442"
 #: The last release in which the voters cannot change.
 STATIC_VOTERS_RELEASE = "a4c0d31"
 OLD_CODE_MARK = "an earlier release runs"
@@ -39,7 +41,7 @@ def extract(release, directory):
 
 @pytest.mark.parametrize(
     ("release", "has_certificates"),
-    [(LAST_RELEASE, False), (LAST_RELEASE, True), (STATIC_VOTERS_RELEASE, False)],
+    [(LAST_RELEASE, False), (FORMAT_3_RELEASE, True), (STATIC_VOTERS_RELEASE, False)],
     ids=["logins-for-clients-only", "certificates", "static-voters"],
 )
 def test_old_and_new_nodes_replicate_and_nothing_is_lost(

@@ -131,7 +131,8 @@ class _Progress:
             return
         written = self._counters.acknowledged if self.committed is None else self.committed
         outcome = f"acknowledged by {_ACKNOWLEDGED_BY[self._acks]}" if self.committed is None else "committed"
-        missing = f", {self.sent - written:,} not" if written < self.sent else ""
+        opposite = "unacknowledged" if self.committed is None else "uncommitted"
+        missing = f", {self.sent - written:,} {opposite}" if written < self.sent else ""
         click.echo(
             f"{prefix}{count(self.sent, 'record')} to {self.topic}: {written:,} {outcome}{missing}"
             f"{self._rate(self._clock.now_ms())}",

@@ -74,7 +74,7 @@ def test_a_rejected_record_fails_the_command_with_the_reason(fake: FakeCluster, 
     result = run("produce", "orders", given=b"one\n")
     assert result.exit_code == 4
     assert result.stderr.splitlines() == [
-        "failed: 1 record to orders: 0 acknowledged by every in-sync replica, 1 not",
+        "failed: 1 record to orders: 0 acknowledged by every in-sync replica, 1 unacknowledged",
         "TOPIC_AUTHORIZATION_FAILED orders/0: this user is not authorized for this operation on the topic -> "
         "ask an administrator for "
         "the permission, or use other credentials",

@@ -126,7 +126,7 @@ def test_an_invalid_line_aborts_its_transaction(run: Run, fake: FakeCluster) -> 
     arguments = ("produce", "orders", "--transactional-id", "t", "--commit-every", "2", "-k", ":")
     output = run(*arguments, given="k:a\nk:b\nk:c\nd\n")
     assert output.exit_code == EXIT_FAILED
-    assert "failed: 3 records to orders: 2 committed, 1 not" in output.output
+    assert "failed: 3 records to orders: 2 committed, 1 uncommitted" in output.output
     assert True not in [ended.is_committed for ended in fake.transactions.ended[1:]]
 
 
@@ -135,7 +135,7 @@ def test_a_rejected_record_is_reported_with_its_cause(run: Run, fake: FakeCluste
     fake.script(PRODUCE, refusal(ErrorCode.INVALID_RECORD), answer_produce)
     output = run("produce", "orders", "--transactional-id", "t", given="a\n")
     assert output.exit_code == EXIT_FAILED
-    assert "failed: 1 record to orders: 0 committed, 1 not" in output.output
+    assert "failed: 1 record to orders: 0 committed, 1 uncommitted" in output.output
     assert "INVALID_RECORD orders/0: the topic does not accept a record" in output.output
     assert True not in [ended.is_committed for ended in fake.transactions.ended]
 

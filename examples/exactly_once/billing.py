@@ -1,0 +1,31 @@
+"""Writes one bill for each order, however often this program is killed and started again.
+
+The bills and the consumer's position are committed in one transaction. Read the bills with
+`blumfeld consume bills --from beginning --committed -e`.
+"""
+
+import os
+
+from blumfeld.sync import Consumer, Producer
+
+#: The program ends when no order has arrived for this long.
+IDLE_MS = 10_000
+
+settings = {"bootstrap.servers": os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092")}
+reading = {
+    "group.id": "billing",
+    "auto.offset.reset": "earliest",
+    # Only the transaction may commit offsets.
+    "enable.auto.commit": "false",
+    "isolation.level": "read_committed",
+}
+
+# A new producer with this id aborts the transaction that its predecessor left open.
+with Producer(settings, transactional_id="billing-1") as producer, Consumer(settings | reading) as consumer:
+    consumer.subscribe("orders")
+    while orders := consumer.poll(IDLE_MS):
+        with producer.transaction():
+            for order in orders:
+                producer.send("bills", b"a bill for " + (order.value or b""), key=order.key)
+            producer.send_offsets(consumer.consumed(), consumer.group_metadata)
+        print(f"billed {len(orders)} orders")

@@ -1,0 +1,45 @@
+# `make site` builds the manual into build/site, and fails on a broken link.
+site_name: Blumfeld
+site_dir: build/site
+use_directory_urls: false
+theme: { name: readthedocs, highlightjs: false }
+hooks: [docs/site_files.py]
+not_in_nav: |
+  /docs/README.md
+  /bench/README.md
+  /docs/adr/*
+validation: { omitted_files: warn, unrecognized_links: warn, anchors: warn }
+nav:
+  - README.md
+  - Using:
+      - docs/tutorial.md
+      - examples/README.md
+      - docs/client.md
+      - docs/queues.md
+      - docs/schemas.md
+      - docs/testing.md
+      - docs/console.md
+  - Operating:
+      - docs/configuration.md
+      - docs/deployment.md
+      - docs/security.md
+      - docs/monitoring.md
+      - docs/operations.md
+      - docs/backup.md
+      - docs/upgrading.md
+      - docs/performance.md
+      - docs/limits.md
+  - Reference:
+      - docs/cli.md
+      - docs/settings.md
+      - docs/client-reference.md
+      - docs/protocol.md
+      - docs/unsupported.md
+      - docs/glossary.md
+  - Developing:
+      - CONTRIBUTING.md
+      - ARCHITECTURE.md
+      - docs/internals.md
+      - docs/invariants.md
+      - docs/verification.md
+      - CHANGELOG.md

@@ -1,0 +1,40 @@
+"""The tutorial and the Python programs in examples/ run as written, except for their ports."""
+
+import re
+import sys
+
+from node.local.free_ports import free_ports
+from tests.e2e.harness import blumfeld, running_cluster
+from tests.e2e.test_first_pages import ROOT, run_page
+from tests.e2e.test_testing_page import run
+
+EXAMPLES = ROOT / "examples"
+
+
+def test_the_tutorial_keeps_four_records_and_loses_one(tmp_path):
+    try:
+        output = run_page("docs/tutorial.md", tmp_path, free_ports(3))
+    finally:
+        blumfeld("down", "--dir", str(tmp_path / "lab"), check=False)
+    records = re.findall(r"^\d (\w+)$", output, re.MULTILINE)
+    assert records == ["one", "two", "three", "one", "two", "three", "four", "safe"]
+    page = (ROOT / "docs" / "tutorial.md").read_text()
+    for line in re.findall(r"^.* acknowledged by .*$", page, re.MULTILINE):
+        assert line in output
+
+
+def test_the_service_passes_its_own_tests():
+    command = (sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-c", "/dev/null", "--rootdir", ".", ".")
+    assert "1 passed" in run(EXAMPLES / "service", *command)
+
+
+def test_each_order_is_billed_once(tmp_path):
+    program = (EXAMPLES / "exactly_once" / "billing.py").read_text()
+    with running_cluster(tmp_path) as cluster:
+        servers = {"KAFKA_BOOTSTRAP_SERVERS": cluster.bootstrap}
+        for topic in ("orders", "bills"):
+            cluster.create_topic(topic, partitions=1)
+        run(tmp_path, "sh", "-ec", "echo tea | blumfeld produce orders", **servers)
+        assert run(tmp_path, sys.executable, "-c", program, **servers) == "billed 1 orders\n"
+        (read_bills,) = re.findall(r"`(blumfeld consume .*)`", program)
+        assert run(tmp_path, "sh", "-ec", read_bills, **servers) == "a bill for tea\n"
