@@ -11,6 +11,8 @@ from cluster.metadata.image import MetadataImage
 from cluster.metrics import Metric
 from cluster.seams import Clock, Disk, Net, Quorum, Rng, Spawner, StateMachine
 from cluster.security.initial_users import parse_initial_users
+from controller.balancing.leader_balancer import Rebalancer, RebalanceSettings
+from controller.balancing.replica_balancer import ReplicaBalancer
 from controller.history.service import HistoryService
 from controller.joining import Joining
 from controller.liveness import LivenessSettings
@@ -20,8 +22,6 @@ from controller.metrics import ControllerMetrics
 from controller.proposals import Proposer, StampDefaults
 from controller.raft.quorum import PySyncObjQuorum
 from controller.raft.settings import RaftSettings
-from controller.rebalancer import Rebalancer, RebalanceSettings
-from controller.replica_balancer import ReplicaBalancer
 from controller.service import ControllerService, MetadataFanOut, known_controllers
 from controller.sessions import Sessions
 from controller.unclean_elections import UncleanElections

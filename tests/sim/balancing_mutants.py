@@ -3,8 +3,9 @@
 from dataclasses import replace
 
 from broker.replication import leaderless
-from controller import automatic_moves, elections, move_policy, replica_balancer, replica_sets
-from controller.move_policy import BrokerTimes
+from controller import elections, replica_sets
+from controller.balancing import automatic_moves, move_policy, replica_balancer
+from controller.balancing.move_policy import BrokerTimes
 
 
 def brokers_are_replaced_as_soon_as_they_stop(patch):

@@ -1,4 +1,4 @@
-"""Run automatic balancing while this controller is active. `controller/move_policy.py` chooses the moves."""
+"""Run automatic balancing while this controller is active. `move_policy.py` chooses the moves."""
 
 import asyncio
 import logging
@@ -12,7 +12,7 @@ from cluster.metadata.features import BALANCING_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import Heartbeat
 from cluster.seams import Clock, NotLeader, UnknownOutcome
-from controller.move_policy import BrokerTimes, Situation, next_step
+from controller.balancing.move_policy import BrokerTimes, Situation, next_step
 from controller.proposals import Proposer, TooManyInFlight
 
 log = logging.getLogger(__name__)

@@ -1,7 +1,7 @@
 """Move leadership back to preferred replicas, both periodically and soon after a broker is unfenced.
 
 An unfenced broker rejoins its ISRs within seconds. A series of quick passes returns its leaderships as it does, so that
-it is not idle until the next periodic pass. `controller/balancing.py` selects the partitions.
+it is not idle until the next periodic pass. `preferred_leaders.py` selects the partitions.
 
 A process that loses its lease repeatedly gets its leaderships back later each time, because every such failure
 interrupts them for seconds. A restarted broker begins afresh. Only the active controller remembers the failures.
@@ -13,7 +13,7 @@ from cluster.metadata.commands import ElectionType, ElectLeaders
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock, NotLeader, UnknownOutcome
 from cluster.value_class import value_class
-from controller.balancing import partitions_to_move
+from controller.balancing.preferred_leaders import partitions_to_move
 from controller.proposals import Proposer, TooManyInFlight
 
 log = logging.getLogger(__name__)

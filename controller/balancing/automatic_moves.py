@@ -1,7 +1,7 @@
 """Start and cancel the moves of automatic balancing, and keep its lists of brokers. No I/O.
 
 An automatic move is a reassignment that exchanges one replica, and is marked in its partition. The old replica stays
-until the new one is in sync. `controller/move_policy.py` chooses the moves from an image that may be outdated when the
+until the new one is in sync. `move_policy.py` chooses the moves from an image that may be outdated when the
 command is applied, so each move is checked again here, and is skipped if anything about it has changed.
 """
 

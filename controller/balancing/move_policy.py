@@ -18,7 +18,7 @@ from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import NO_LEADER
 from cluster.replica_plans import Move, Placement, plan_fill, plan_replacement
 from cluster.value_class import value_class
-from controller.automatic_moves import can_cancel, is_copying
+from controller.balancing.automatic_moves import can_cancel, is_copying
 from controller.decision import min_insync_replicas
 from controller.replica_sets import is_reassigning, original_replicas
 

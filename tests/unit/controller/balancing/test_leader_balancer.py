@@ -8,10 +8,10 @@ import pytest
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.commands import AlterPartitions
 from cluster.metadata.image import MetadataImage
-from controller.balancing import MOVES_MAX, partitions_to_move
+from controller.balancing.leader_balancer import Rebalancer, RebalanceSettings
+from controller.balancing.preferred_leaders import MOVES_MAX, partitions_to_move
 from controller.machine import ControllerMachine
 from controller.proposals import Proposer, StampDefaults
-from controller.rebalancer import Rebalancer, RebalanceSettings
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.sim.host import SimRng
