@@ -7,7 +7,6 @@ a schema imports is passed in as text.
 from collections.abc import Mapping
 from dataclasses import dataclass
 from importlib import import_module
-from importlib.util import find_spec
 from typing import Protocol, Self
 
 #: The values of `schemaType` in the registry's API.
@@ -72,11 +71,6 @@ class Schema(Protocol):
         """
 
 
-def supported_types() -> list[str]:
-    """Return those of `SCHEMA_TYPES` that have an implementation."""
-    return [name for name in SCHEMA_TYPES if find_spec(f"{__package__}.{_PACKAGES[name]}") is not None]
-
-
 def parse(schema_type: str, text: str, imports: Mapping[str, str] | None = None, *, strict: bool = True) -> Schema:
     """Parse `text`, or raise InvalidSchema.
 
@@ -90,8 +84,6 @@ def parse(schema_type: str, text: str, imports: Mapping[str, str] | None = None,
         raise InvalidSchema(f"the schema is larger than {TEXT_BYTES_MAX:,} bytes: move types into referenced schemas")
     if schema_type not in SCHEMA_TYPES:
         raise InvalidSchema(f"the schema type {schema_type[:40]!r} is unknown: use AVRO, PROTOBUF or JSON")
-    if schema_type not in supported_types():
-        raise InvalidSchema(f"this release does not support the schema type {schema_type}")
     module = import_module(f"{__package__}.{_PACKAGES[schema_type]}.schema")
     schema: Schema = module.parse(text, imports or {}, strict=strict)
     return schema

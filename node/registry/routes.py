@@ -9,7 +9,7 @@ from enum import Enum, auto
 from typing import Any, Final, NamedTuple, TypeVar
 
 from client import VERSION
-from client.schemas.format import InvalidSchema, supported_types
+from client.schemas.format import SCHEMA_TYPES, InvalidSchema
 from node.registry import configs, deletion, queries, subjects
 from node.registry.content import INT32_MAX, Json, optional, read_content, without_nulls
 from node.registry.errors import Code, RegistryError, no_schema, no_version
@@ -154,7 +154,7 @@ def _root(call: Call) -> Json:
 
 @_route("GET", Action.DESCRIBE, "/schemas/types")
 def _types(call: Call) -> list[str]:
-    return supported_types()
+    return list(SCHEMA_TYPES)
 
 
 @_route("GET", Action.READ, "/v1/metadata/id")
