@@ -12,7 +12,7 @@ BIOME          := npx --yes @biomejs/biome@2.6.11
 PLAYWRIGHT     := playwright==1.66.1
 IS_SUPPORTED   := -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Blumfeld needs Python 3.11 or newer, but " \
 	+ sys.executable + " is " + sys.version.split()[0] + "; name a newer one, for example: make demo PYTHON=python3.13")'
-SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py' -o -name '*.c' -o -path '*/static/*')
+SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py' -o -name '*.[ch]' -o -path '*/static/*')
 # Benchmarks measure what users install.
 MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
@@ -24,7 +24,7 @@ E2E      := $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder tests/e2e
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
 
-$(VENV)/runtime: pyproject.toml setup.py $(wildcard cluster/records/*.c)
+$(VENV)/runtime: pyproject.toml setup.py $(wildcard cluster/records/*.[ch])
 	@# Replace an environment that an old Python has left, such as the 3.9 of macOS.
 	@$(BIN)/python $(IS_SUPPORTED) 2>/dev/null || { $(PYTHON) $(IS_SUPPORTED) && $(PYTHON) -m venv --clear $(VENV); }
 	@echo "installing blumfeld into $(VENV) ..."

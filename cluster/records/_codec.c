@@ -9,6 +9,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "_reader.h"
+
 /* Writing. Each record is written twice: first without a buffer, to check its types and to measure it. */
 
 typedef struct {
@@ -100,10 +102,6 @@ decline:
 
 /* Reading. A function that returns NULL without an exception has found malformed input. */
 
-typedef struct {
-    const uint8_t *at, *end;
-} Reader;
-
 /* What the records of a batch share. `template` is a record whose other fields every result copies. */
 typedef struct {
     PyObject *template;
@@ -113,20 +111,6 @@ typedef struct {
 
 /* The fields of ConsumerRecord that differ between the records of a batch. */
 enum { OFFSET = 2, TIMESTAMP = 3, KEY = 5, VALUE = 6, HEADERS = 7, FIELD_COUNT = 9 };
-
-static inline bool read_varint(Reader *reader, int64_t *value)
-{
-    uint64_t zigzag = 0;
-    for (int shift = 0; shift < 64 && reader->at < reader->end; shift += 7) {
-        uint64_t byte = *reader->at++;
-        zigzag |= (byte & 0x7F) << shift;
-        if (byte < 0x80) {
-            *value = (int64_t)(zigzag >> 1) ^ -(int64_t)(zigzag & 1);
-            return shift < 63 || byte <= 1;
-        }
-    }
-    return false;
-}
 
 /* Read a length and go past that many bytes. A negative length means null. */
 static inline bool read_span(Reader *reader, const char **data, int64_t *size)

@@ -12,6 +12,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "_reader.h"
+
 /* --- SipHash (Aumasson and Bernstein, 2012) */
 
 typedef struct {
@@ -93,10 +95,6 @@ static inline Slot *find(Table table, Digest digest)
 /* --- Records */
 
 typedef struct {
-    const uint8_t *at, *end;
-} Reader;
-
-typedef struct {
     /* The whole record, with its length. */
     Reader bytes;
     int64_t timestamp_delta, offset_delta;
@@ -106,21 +104,7 @@ typedef struct {
     bool has_value;
 } Record;
 
-/* Like all functions below, returns false for malformed input. Releases before 0.4.0 stored any number of 64 bits. */
-static inline bool read_varint(Reader *reader, int64_t *value)
-{
-    uint64_t zigzag = 0;
-    for (int shift = 0; shift < 64 && reader->at < reader->end; shift += 7) {
-        uint64_t byte = *reader->at++;
-        zigzag |= (byte & 0x7F) << shift;
-        if (byte < 0x80) {
-            *value = (int64_t)(zigzag >> 1) ^ -(int64_t)(zigzag & 1);
-            return shift < 63 || byte <= 1;
-        }
-    }
-    return false;
-}
-
+/* Like all functions below, returns false for malformed input. */
 static inline bool read_record(Reader *payload, Record *record)
 {
     int64_t length;
