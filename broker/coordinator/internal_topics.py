@@ -170,8 +170,8 @@ class InternalTopic:
             )
 
 
-def missing_replicas(image: MetadataImage, name: str, spec: int) -> tuple[PartitionReassignment, ...]:
-    """Return the reassignments that bring a topic's partitions up to `spec` replicas, as far as brokers allow.
+def missing_replicas(image: MetadataImage, name: str, replica_count: int) -> tuple[PartitionReassignment, ...]:
+    """Return the reassignments that bring a topic's partitions up to `replica_count` replicas, as far as brokers allow.
 
     Existing replicas stay. New ones prefer other racks, and then the brokers with the fewest replicas of the topic.
     Partitions that are being reassigned are skipped.
@@ -185,17 +185,17 @@ def missing_replicas(image: MetadataImage, name: str, spec: int) -> tuple[Partit
     for number, partition in enumerate(topic.partitions):
         if partition.adding_replicas or partition.removing_replicas:
             continue
-        replicas = _with_added_replicas(image, partition, spec, active, load)
+        replicas = _with_added_replicas(image, partition, replica_count, active, load)
         if len(replicas) > len(partition.replicas):
             reassignments.append(PartitionReassignment(topic=name, partition=number, replicas=replicas))
     return tuple(reassignments)
 
 
 def _with_added_replicas(
-    image: MetadataImage, partition: PartitionImage, spec: int, active: list[int], load: Counter[int]
+    image: MetadataImage, partition: PartitionImage, replica_count: int, active: list[int], load: Counter[int]
 ) -> tuple[int, ...]:
     replicas = partition.replicas
-    while len(replicas) < spec:
+    while len(replicas) < replica_count:
         racks = {image.brokers[replica].rack for replica in replicas if replica in image.brokers}
         free = [broker_id for broker_id in active if broker_id not in replicas]
         if not free:

@@ -5,7 +5,7 @@ from typing import Final
 
 from cluster.ids import Uuid
 
-#: With `OTHER_TOPICS`, this many topics fit the lowest limit on a metric's series.
+#: One less than the lowest value of blumfeld.metrics.series.max, as `OTHER_TOPICS` needs a series for the rest.
 TOPICS_MAX = 999
 #: The name under which all further topics are counted together. It is not a legal topic name.
 OTHER_TOPICS: Final = "(other)"

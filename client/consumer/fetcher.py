@@ -99,7 +99,7 @@ class _Partition:
     )
 
     def __init__(self) -> None:
-        #: Identifies the current position. A new object is unique, also if the partition is revoked and reassigned.
+        #: Identifies the current position. A new object is unique, even if the partition is revoked and reassigned.
         self.generation = object()
         #: Offset of the next record to return, or None while it is being looked up.
         self.position: int | None = None

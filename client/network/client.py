@@ -268,7 +268,7 @@ class Cluster:
         return await self.connection(self.metadata.controller_id)
 
     async def leader_connection(self, partition: TopicPartition, deadline: Deadline) -> tuple[Connection, int]:
-        """Return (connection to the leader, leader epoch). Raises ClientError, also if the topic or leader is
+        """Return (connection to the leader, leader epoch). Raises ClientError, also when the topic or leader is
         unknown.
         """
         topic = await self.topic(partition.topic, deadline)

@@ -108,7 +108,7 @@ class Intake:
     def append(
         self, partition: TopicPartition, record: NewRecord, size_bytes: int, transaction: int
     ) -> tuple[Delivery, bool]:
-        """See `Sender.append`. Raises as `check_open` does, also if that transaction has ended meanwhile."""
+        """See `Sender.append`. Raises as `check_open` does, also when that transaction has ended meanwhile."""
         if self.is_closed:
             raise closed_error("producer")
         if self._transactions is not None:

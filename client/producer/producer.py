@@ -211,7 +211,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
         """Add a consumer group's offsets to the transaction, so that they are committed with it.
 
         `offsets` are the next offsets to read, as returned by `consumer.consumed()`. `group` is
-        `consumer.group_metadata`. The consumer must have enable.auto.commit=false. Raises AbortableError (also if the
+        `consumer.group_metadata`. The consumer must have enable.auto.commit=false. Raises AbortableError (also when the
         partitions were reassigned to another member), FatalError or REQUEST_TIMED_OUT.
         """
         transactions, session = self._require_transactions(), self._require_session()

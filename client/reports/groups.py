@@ -17,7 +17,7 @@ SHARE_COUNTS: Final = ("lag", "waiting", "held", "given_up", "delayed")
 _STATES: Final = {
     "Stable": "every member has its partitions",
     "Empty": "it has no members; what it committed stays until it expires",
-    "PreparingRebalance": "members are joining: the group waits until all have let go of their partitions",
+    "PreparingRebalance": "members are joining: the group waits until all have revoked their partitions",
     "CompletingRebalance": "all members have joined; one of them divides the partitions",
     "Assigning": "the coordinator divides the partitions",
     "Reconciling": "partitions are on their way from one member to another",

@@ -100,7 +100,8 @@ class RegisterBroker(CommandOf[BrokerRegistered]):
     previous_broker_epoch: int = -1
     #: The id of the broker's log directory (KIP-858). A changed id means that the broker has lost all its data.
     directory_id: Uuid | None = None
-    #: The random id from the cluster's bootstrap that is stored in the log directory, if any; see `ClusterRecord`.
+    #: The random id of the cluster's bootstrap, as stored in the log directory. Operators choose `cluster_id`, so only
+    #: this id shows that the controllers have lost their disks and have started a new cluster of the same name.
     founding_id: Uuid | None = None
 
 
@@ -335,7 +336,7 @@ class BalanceReplicas(CommandOf[Done]):
     moves: tuple[AutomaticMove, ...]
     #: No move starts while this many are running.
     moves_max: int
-    #: The joined brokers that will get no more replicas.
+    #: The new brokers that have received their share of the replicas.
     filled: tuple[int, ...] = ()
 
 

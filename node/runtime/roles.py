@@ -185,7 +185,10 @@ async def _report(
 
 
 def _port_factory(config: NodeConfig, net: LoopNet) -> Callable[[BoundListener], SecurePort | None]:
-    """Return a factory for the listeners' ports. The inter-broker one also serves `net`, unless `net` has its own."""
+    """Return a factory for the listeners' ports.
+
+    Traffic between nodes shares the inter-broker port, unless blumfeld.node.port is set.
+    """
     tls_ports = None
     if any(listener.tls for listener in config.listeners):
         # Imported late because nodes without TLS do not need the library.

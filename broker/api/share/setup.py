@@ -33,7 +33,10 @@ class Replicas(runtime.Replicas, sessions.Replicas, StorageErrors, Protocol):
 
 
 class ShareGroups:
-    """The parts of a broker that serve share groups. `create_topic` creates `__share_group_state`."""
+    """The parts of a broker that serve share groups, wired together.
+
+    `create_topic` is called when the topic `__share_group_state` is first needed.
+    """
 
     def __init__(
         self,

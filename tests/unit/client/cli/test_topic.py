@@ -118,7 +118,7 @@ def test_describe_shows_the_guarantee_configs_and_offsets(fake: FakeCluster, run
         "config  retention.ms=60000",
         "P  LEADER  EPOCH  REPLICAS  ISR    START  END  SIZE  STATE",
         "0  n1      0      1,2,3     1,2,3  0      5    ?     ok",
-        "1  -       4      2,3,1     2,3,1  ?      ?    ?     no leader: it can be neither read nor written; see "
+        "1  -       4      2,3,1     2,3,1  ?      ?    ?     no leader: cannot be read or written; see "
         "blumfeld topic elect --help",
     ]
 

@@ -80,7 +80,7 @@ def test_the_guarantee_states_the_effect_of_power_loss() -> None:
         (1, (1, 2), 2, "under-replicated: 3 not in sync, one more loss stops acks=all"),
         (1, (1, 2), 1, "under-replicated: 3 not in sync"),
         (1, (1,), 2, "under min.insync.replicas (1 of 2): acks=all is refused"),
-        (-1, (1,), 2, "no leader: it can be neither read nor written; see blumfeld topic elect --help"),
+        (-1, (1,), 2, "no leader: cannot be read or written; see blumfeld topic elect --help"),
     ],
 )
 def test_the_state_of_a_partition_is_described(
