@@ -17,6 +17,7 @@ nav:
       - docs/client.md
       - docs/queues.md
       - docs/schemas.md
+      - docs/schema-records.md
       - docs/testing.md
       - docs/console.md
   - Operating:

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from client import Admin as Admin
     from client import AlterOperation as AlterOperation
     from client import AuthenticationError as AuthenticationError
+    from client import Avro as Avro
     from client import Broker as Broker
     from client import ClientError as ClientError
     from client import ClientQuota as ClientQuota
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
     from client import Headers as Headers
     from client import Identity as Identity
     from client import Json as Json
+    from client import JsonSchema as JsonSchema
     from client import KafkaError as KafkaError
     from client import LogDir as LogDir
     from client import LogEnd as LogEnd
@@ -62,6 +64,7 @@ if TYPE_CHECKING:
     from client import Permission as Permission
     from client import Producer as Producer
     from client import ProducerId as ProducerId
+    from client import Protobuf as Protobuf
     from client import QuorumDescription as QuorumDescription
     from client import Reassignment as Reassignment
     from client import RebalanceEvent as RebalanceEvent
@@ -69,6 +72,11 @@ if TYPE_CHECKING:
     from client import RecordMetadata as RecordMetadata
     from client import ReplicaSize as ReplicaSize
     from client import ResourceType as ResourceType
+    from client import SchemaReference as SchemaReference
+    from client import SchemaRegistry as SchemaRegistry
+    from client import SchemaRegistryError as SchemaRegistryError
+    from client import SchemaText as SchemaText
+    from client import SchemaVersion as SchemaVersion
     from client import ScramCredentialInfo as ScramCredentialInfo
     from client import ScramMechanism as ScramMechanism
     from client import SerializationContext as SerializationContext

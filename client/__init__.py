@@ -67,6 +67,14 @@ if TYPE_CHECKING:
     from client.producer.encoder import HeaderPairs as HeaderPairs
     from client.producer.intake import Partitioner as Partitioner
     from client.producer.producer import Producer as Producer
+    from client.schemas.records.serializers import Avro as Avro
+    from client.schemas.records.serializers import JsonSchema as JsonSchema
+    from client.schemas.records.serializers import Protobuf as Protobuf
+    from client.schemas.registry import SchemaReference as SchemaReference
+    from client.schemas.registry import SchemaRegistry as SchemaRegistry
+    from client.schemas.registry import SchemaRegistryError as SchemaRegistryError
+    from client.schemas.registry import SchemaText as SchemaText
+    from client.schemas.registry import SchemaVersion as SchemaVersion
     from client.serializers import Deserializer as Deserializer
     from client.serializers import Json as Json
     from client.serializers import SerializationContext as SerializationContext
@@ -133,6 +141,14 @@ _MODULES = {
     "client.producer.encoder": ("HeaderPairs",),
     "client.producer.intake": ("Partitioner",),
     "client.producer.producer": ("Producer",),
+    "client.schemas.records.serializers": ("Avro", "JsonSchema", "Protobuf"),
+    "client.schemas.registry": (
+        "SchemaReference",
+        "SchemaRegistry",
+        "SchemaRegistryError",
+        "SchemaText",
+        "SchemaVersion",
+    ),
     "client.serializers": ("Deserializer", "Json", "SerializationContext", "Serializer"),
     "client.share.consumer": ("ShareConsumer",),
     "client.share.record": ("ShareRecord",),

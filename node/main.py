@@ -29,6 +29,7 @@ COMMANDS = {
     "produce": "Send lines of standard input as records.",
     "consume": "Print records.",
     "cat": "Produce, consume and list with the flags of kcat.",
+    "schema": "List, show, register, check, compare, delete schemas.",
     "group": "List, describe, seek, delete consumer groups.",
     "transaction": "List, describe, abort transactions; find hanging ones.",
     "user": "Create, list, delete users and their passwords.",
@@ -58,7 +59,7 @@ _MODULES = {
             "watch",
         )
     },
-    **{name: f"client.cli.{name}.command" for name in ("explain", "doctor")},
+    **{name: f"client.cli.{name}.command" for name in ("explain", "doctor", "schema")},
     **{name: f"client.cli.records.{name}" for name in ("produce", "consume", "cat")},
     **dict.fromkeys(("backup", "restore"), "client.cli.backup.command"),
     "salvage": "node.salvage.commands",

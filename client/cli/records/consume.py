@@ -5,6 +5,8 @@ import sys
 import click
 
 from client.cli.options import HELP_OPTIONS, Target, target_options
+from client.cli.schema.options import registry_options
+from client.registry_target import RegistryTarget
 
 
 @click.command(context_settings=HELP_OPTIONS)
@@ -49,8 +51,15 @@ from client.cli.options import HELP_OPTIONS, Target, target_options
 )
 @click.option("--json", "as_json", is_flag=True, help="A line of JSON for each record.")
 @click.option("--committed", is_flag=True, help="Skip records of open and aborted transactions.")
+@click.option(
+    "--decode/--raw",
+    default=None,
+    help="Print keys and values that have a schema id as JSON, or as stored.  [default: decode if a registry is known; "
+    "with only SCHEMA_REGISTRY_URL, on a terminal]",
+)
 @click.option("-q", "--quiet", is_flag=True, help="Print only records.")
 @target_options
+@registry_options
 def consume(
     topic: str,
     begin: str | None,
@@ -63,8 +72,9 @@ def consume(
     template: str | None,
     as_json: bool,
     committed: bool,
+    decode: bool | None,
     quiet: bool,
-    target: Target,
+    registry: RegistryTarget,
 ) -> None:
     """Print the records of a topic, in order within each partition, and wait for new ones.
 
@@ -91,8 +101,11 @@ def consume(
         raise click.UsageError("--from and --tail cannot be combined")
     if tail is not None and group is not None:
         raise click.UsageError("--group resumes at its committed offsets: it does not take --tail")
+    if decode is None:
+        # The variable may be meant for the program that reads the pipe, and that program expects the stored bytes.
+        decode = registry.address() is not None and (sys.stdout.isatty() or not registry.is_from_environment)
     start(
-        target,
+        registry.target,
         topic,
         begin=f"-{tail}" if tail is not None else begin or "end",
         partitions=partitions,
@@ -104,6 +117,7 @@ def consume(
         as_json=as_json,
         committed=committed,
         quiet=quiet,
+        registry=registry if decode else None,
     )
 
 
@@ -123,6 +137,7 @@ def start(
     until: str | None = None,
     like_kcat: bool = False,
     shows_nulls: bool = False,
+    registry: RegistryTarget | None = None,
 ) -> None:
     """Validate the options and run the consume command. Raises click exceptions.
 
@@ -156,6 +171,10 @@ def start(
         raise click.BadParameter(str(error), param_hint="-f") from None
     except PositionError as error:
         raise click.BadParameter(str(error), param_hint="-o" if like_kcat else "--from") from None
+    if registry is not None:
+        from client.cli.records.schemas import decoding
+
+        render = decoding(render, registry)
     if share is not None:
         from client.cli.records import run_share
 

@@ -4,7 +4,9 @@ from typing import IO
 
 import click
 
-from client.cli.options import HELP_OPTIONS, Target, parse_assignments, target_options
+from client.cli.options import HELP_OPTIONS, parse_assignments, target_options
+from client.cli.schema.options import registry_options
+from client.registry_target import RegistryTarget
 
 
 @click.command(context_settings=HELP_OPTIONS)
@@ -49,8 +51,14 @@ from client.cli.options import HELP_OPTIONS, Target, parse_assignments, target_o
     metavar="N",
     help="With --transactional-id: commit every N records, for long-running input.",
 )
+@click.option("--encode", is_flag=True, help="Values are JSON: encode them with the latest schema of TOPIC-value.")
+@click.option("--encode-key", is_flag=True, help="Keys are JSON: encode them with the latest schema of TOPIC-key.")
+@click.option("--subject", metavar="NAME", help="Encode values with the latest schema of this subject.")
+@click.option("--schema-id", type=click.IntRange(1, 2**31 - 1), metavar="N", help="Encode values with this schema.")
+@click.option("--message", metavar="NAME", help="Encode values as this Protobuf message.  [default: the first]")
 @click.option("-q", "--quiet", is_flag=True, help="Print nothing unless something fails.")
 @target_options
+@registry_options
 def produce(
     topic: str,
     key_separator: str | None,
@@ -64,8 +72,13 @@ def produce(
     create_topic: bool,
     transactional_id: str | None,
     commit_every: int | None,
+    encode: bool,
+    encode_key: bool,
+    subject: str | None,
+    schema_id: int | None,
+    message: str | None,
     quiet: bool,
-    target: Target,
+    registry: RegistryTarget,
 ) -> None:
     """Send every line of the standard input as a record, and report how many were acknowledged.
 
@@ -75,6 +88,7 @@ def produce(
     \b
       echo hello | blumfeld produce orders
       blumfeld produce users -k : --file users.txt        lines like  anna:{"age": 7}
+      echo '{"id": 7}' | blumfeld produce orders --encode
       seq 1000000 | blumfeld produce numbers -z lz4 -X batch.size=262144
       blumfeld produce bills --file bills.txt --transactional-id billing-1         all of the file, or nothing
     """
@@ -89,6 +103,17 @@ def produce(
         raise click.UsageError("--transactional-id needs a name")
     if commit_every is not None and transactional_id is None:
         raise click.UsageError("--commit-every is for transactions: it needs --transactional-id")
+    if subject is not None and schema_id is not None:
+        raise click.UsageError("--subject and --schema-id cannot be combined")
+    if encode_key and key is None and key_separator is None:
+        raise click.UsageError("--encode-key needs keys: pass -k or --key")
+    key_encoder = value_encoder = None
+    encode = encode or any(each is not None for each in (subject, schema_id, message))
+    if encode or encode_key:
+        from client.cli.records.schemas import encoder
+
+        key_encoder = encoder(registry, f"{topic}-key") if encode_key else None
+        value_encoder = encoder(registry, schema_id or subject or f"{topic}-value", message) if encode else None
     line_format = run_produce.LineFormat(
         topic=topic,
         separator=None if key_separator is None else key_separator.encode(),
@@ -96,6 +121,8 @@ def produce(
         headers=tuple((name, value.encode()) for name, value in headers),
         partition=partition,
         tombstones=tombstones,
+        key_encoder=key_encoder,
+        value_encoder=value_encoder,
     )
     settings = {"acks": acks, "compression.type": compression}
     if transactional_id is not None:
@@ -103,7 +130,7 @@ def produce(
     record_input = run_produce.Input(source=source)
     failures.run(
         run_produce.produce(
-            target,
+            registry.target,
             line_format,
             record_input,
             settings,

@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine
 from dataclasses import dataclass
 from typing import IO, Any, Final
 
@@ -46,11 +46,16 @@ class LineFormat:
     #: kcat's rules: a line without the separator is a value, an empty line is skipped, and with `tombstones` an empty
     #: key is null.
     like_kcat: bool = False
+    #: These turn JSON into the bytes of a schema, or raise ValueError.
+    key_encoder: Callable[[bytes], bytes] | None = None
+    value_encoder: Callable[[bytes], bytes] | None = None
 
     def should_skip(self, line: bytes) -> bool:
-        """Return whether to skip a line: a blank line in keyed input, or with `like_kcat` any empty line."""
+        """Return whether to skip a line: a blank line in keyed or JSON input, or with `like_kcat` any empty line."""
         if self.like_kcat:
             return not line
+        if self.separator is None and self.value_encoder is not None and not self.tombstones:
+            return not line.strip()
         return self.separator is not None and not line.strip() and self.separator not in line
 
     def split(self, line: bytes, number: int) -> tuple[bytes | None, bytes | None]:
@@ -64,6 +69,19 @@ class LineFormat:
                 raise CommandFailed(f"line {number} has no {self.separator.decode()!r} between key and value")
         if self.tombstones:
             return key or (None if self.like_kcat else key), value or None
+        return key, value
+
+    def encode(self, key: bytes | None, value: bytes | None, number: int) -> tuple[bytes | None, bytes | None]:
+        """Apply the encoders. Raises CommandFailed."""
+        field = "key"
+        try:
+            if key is not None and self.key_encoder is not None:
+                key = self.key_encoder(key)
+            field = "value"
+            if value is not None and self.value_encoder is not None:
+                value = self.value_encoder(value)
+        except ValueError as error:
+            raise CommandFailed(f"the {field} of record {number} cannot be encoded: {error}") from None
         return key, value
 
 
@@ -288,6 +306,8 @@ async def _send_all(
                 if line_format.should_skip(line):
                     continue
                 key, value = line_format.split(line, progress.sent + 1)
+                if line_format.value_encoder or line_format.key_encoder:
+                    key, value = line_format.encode(key, value, progress.sent + 1)
                 await producer.send(
                     line_format.topic, value, key=key, partition=line_format.partition, headers=line_format.headers
                 )

@@ -1,0 +1,1 @@
+"""`blumfeld schema`. `command.py` declares the commands; `run.py` implements them and is imported lazily."""

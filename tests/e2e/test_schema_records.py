@@ -1,0 +1,168 @@
+"""Records with schemas: the serializers against Confluent's, and the commands, with a real registry."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from datetime import UTC, datetime
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+from confluent_kafka import serialization
+from confluent_kafka.schema_registry import SchemaRegistryClient, header_schema_id_serializer
+from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
+from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
+from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
+from google.protobuf.message_factory import GetMessageClass
+
+from blumfeld import Avro, JsonSchema, Protobuf, SchemaRegistry, SchemaRegistryError, SerializationContext
+from blumfeld.testing import local_cluster
+from client.schemas.format import parse
+from client.schemas.records.as_json import JsonDecoder
+from node.main import main
+
+AVRO = json.dumps(
+    {
+        "type": "record",
+        "name": "Order",
+        "fields": [
+            {"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}},
+            {"name": "price", "type": {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2}},
+            {"name": "note", "type": ["null", "string"], "default": None},
+        ],
+    }
+)
+ORDER = {"at": datetime(2026, 3, 1, tzinfo=UTC), "price": Decimal("9.90"), "note": "é"}
+JSON_SCHEMA = json.dumps({"title": "Order", "type": "object", "properties": {"id": {"type": "integer"}}})
+MONEY = 'syntax = "proto3"; package shop; message Money { int32 cents = 1; }'
+PROTO = """syntax = "proto3"; package shop; import "shop/money.proto"; import "google/protobuf/timestamp.proto";
+message Ping {}
+message Order { map<string, int32> tags = 1; message Line { Money price = 1; google.protobuf.Timestamp sent_at = 2; } }
+"""
+FILE = parse("PROTOBUF", PROTO, {"shop/money.proto": MONEY}).file_descriptor()
+Line = GetMessageClass(FILE.message_types_by_name["Order"].nested_types_by_name["Line"])
+LINE = Line(price={"cents": 5}, sent_at={"seconds": 60})
+
+FORMATS = {
+    "avro": (
+        ORDER,
+        '{"at":"2026-03-01T00:00:00+00:00","price":"9.90","note":"é"}',
+        lambda url: Avro(url, AVRO),
+        lambda client, conf: (AvroSerializer(client, AVRO, conf=conf), AvroDeserializer(client)),
+    ),
+    "json": (
+        {"id": 7},
+        '{"id":7}',
+        lambda url: JsonSchema(url, JSON_SCHEMA),
+        lambda client, conf: (JSONSerializer(JSON_SCHEMA, client, conf=conf), JSONDeserializer(None, None, client)),
+    ),
+    "protobuf": (
+        LINE,
+        '{"price":{"cents":5},"sent_at":"1970-01-01T00:01:00Z"}',
+        lambda url: Protobuf(url, Line),
+        lambda client, conf: (ProtobufSerializer(Line, client, conf), ProtobufDeserializer(Line, None, client)),
+    ),
+}
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with local_cluster(nodes=1) as running:
+        yield running
+
+
+@pytest.fixture
+def run(cluster, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def invoke(line, input=None, code=0):
+        target = ["-b", cluster.bootstrap_servers]
+        target += [] if line.startswith("topic") else ["--registry", cluster.schema_registry_url]
+        result = CliRunner().invoke(main, [*line.split(), *target], input, catch_exceptions=False)
+        assert result.exit_code == code, result.output
+        return result
+
+    return invoke
+
+
+@pytest.mark.parametrize("in_header", [False, True])
+@pytest.mark.parametrize("name", FORMATS)
+def test_confluents_serializers_and_ours_read_each_other(cluster, name, in_header):
+    value, text, make_ours, make_theirs = FORMATS[name]
+    url, topic = cluster.schema_registry_url, f"{name}-{in_header}"
+    conf = {"schema.id.serializer": header_schema_id_serializer} if in_header else None
+    ours, (serialize, deserialize) = make_ours(url), make_theirs(SchemaRegistryClient({"url": url}), conf)
+
+    written = ours.serialize(value, SerializationContext(topic, "value", ()))
+    assert deserialize(written, serialization.SerializationContext(topic, "value")) == value
+
+    headers = []
+    data = serialize(value, serialization.SerializationContext(topic, "value", headers))
+    assert bool(headers) == in_header
+    assert ours.deserialize(data, SerializationContext(topic, "value", tuple(headers))) == value
+    decoded = JsonDecoder(SchemaRegistry(url), "value").decode(data, tuple(headers))
+    assert json.loads(decoded.text) == json.loads(text)
+    assert SchemaRegistry(url).versions(f"{topic}-value") == [1]
+
+
+def test_without_registering_an_unknown_schema_is_refused(cluster):
+    with pytest.raises(SchemaRegistryError) as caught:
+        Avro(cluster.schema_registry_url, AVRO, register=False).serialize(ORDER, SerializationContext("new", "key", ()))
+    assert caught.value.error_code == 40401
+
+
+def test_lines_of_json_are_encoded_and_decoded_with_references(run):
+    Path("money.proto").write_text(MONEY)
+    Path("order.proto").write_text(PROTO)
+    Path("key.avsc").write_text('"long"')
+    run("topic create lines -p 1")
+    run("schema register money money.proto")
+    run("schema register lines-value order.proto --reference shop/money.proto=money")
+    run("schema register lines-key key.avsc")
+    line = f"7|{FORMATS['protobuf'][1]}\n"
+    failed = run("produce lines -k | --encode-key --message Order.Line", line + '8|{"cost": 1}\n', code=1)
+    assert "the value of record 2 cannot be encoded" in failed.stderr
+    run("produce lines", b"plain\n\0\0\0\7\7unknown\n")
+
+    decoded = run(r"consume lines --from beginning -e -f %k|%s\n")
+    assert decoded.stdout == f"{line}|plain\n|\0\0\0\7\7unknown\n"
+    assert "lines/0 at offset 2: schema 1799" in decoded.stderr
+    assert run("consume lines --from beginning -n 1 --raw").stdout_bytes.startswith(b"\0\0\0\0")
+
+
+def test_a_subject_is_checked_compared_and_deleted(run):
+    def write(*fields):
+        Path("a.avsc").write_text(json.dumps({"type": "record", "name": "A", "fields": fields}))
+
+    write()
+    assert "no versions yet" in run("schema check a/b a.avsc").stdout
+    assert "version 1" in run("schema register a/b a.avsc").stdout
+    write({"name": "price", "type": "int"})
+    for command in ("check", "register"):
+        assert re.search(r"price.* -> ", run(f"schema {command} a/b a.avsc", code=12).stderr)
+    run("schema check other - --type avro", "{", code=12)
+    write({"name": "price", "type": "int", "default": 0})
+    assert "BACKWARD" in run("schema check a/b a.avsc").stdout
+    run("schema register a/b a.avsc")
+    assert '+      "name": "price",' in run("schema diff a/b").stdout
+    assert re.search(r"a/b +2 +\d+ +AVRO", run("schema list").stdout)
+    assert json.loads(run("schema show a/b --version 1").stdout)["fields"] == []
+
+    assert run("schema delete a/b --version 1").stdout == "deleted version 1 of a/b\n"
+    run("schema delete a/b --permanent", code=2)
+    run("schema delete a/b")
+    assert "permanently" in run("schema delete a/b --permanent --yes").stdout
+    run("schema show a/b", code=3)
+
+
+def test_the_examples_of_the_manual_print_what_their_comments_say(tmp_path):
+    page = (Path(__file__).parents[2] / "docs" / "schema-records.md").read_text()
+    shell, program = re.findall(r"```\w+\n(.*?)```", page, re.DOTALL)
+    (tmp_path / "example.py").write_text(program)
+    command = [sys.executable, "-m", "blumfeld", "run", "-n", "1", "--", "sh", "-ec", shell + "python example.py"]
+    variables = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+    result = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, env=variables, timeout=90)
+    assert result.stdout.splitlines() == re.findall(r"  # (.*)", shell + program), result.stderr
