@@ -101,6 +101,12 @@ def pair(tmp_path):
     return leader, follower, stream
 
 
+def test_a_read_in_a_gap_between_the_newest_batches_begins_with_the_next_batch(pair):
+    leader, _, _ = pair
+    leader.append_restored(bytearray(batch_at(0, "a") + batch_at(5, "b")), 0, 0)
+    assert [parse_header(leader.log.read(offset, 1).data).base_offset for offset in (0, 1, 4, 5)] == [0, 5, 5, 5]
+
+
 def test_followers_copy_a_restored_log_that_starts_late_and_has_gaps(pair):
     leader, follower, stream = pair
     leader.append_restored(bytearray(batch_at(100, "a", epoch=9) + batch_at(105, "b", epoch=9)), 0, 100)
