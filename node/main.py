@@ -21,6 +21,7 @@ COMMANDS = {
     "doctor": "Find out why a client cannot use a cluster.",
     "backup": "Copy a running cluster into a folder.",
     "restore": "Restore a backup into a new cluster.",
+    "mirror": "Copy and follow any Kafka with every offset kept.",
     "salvage": "Recover metadata or records after disks were lost.",
     "serve": "Run one node from a server.properties.",
     "config": "Check a server.properties; look up its keys.",
@@ -59,7 +60,7 @@ _MODULES = {
             "watch",
         )
     },
-    **{name: f"client.cli.{name}.command" for name in ("explain", "doctor", "schema")},
+    **{name: f"client.cli.{name}.command" for name in ("explain", "doctor", "schema", "mirror")},
     **{name: f"client.cli.records.{name}" for name in ("produce", "consume", "cat")},
     **dict.fromkeys(("backup", "restore"), "client.cli.backup.command"),
     "salvage": "node.salvage.commands",

@@ -1,4 +1,4 @@
-"""The requests of backup and restore that `Admin` does not have. All methods raise KafkaError."""
+"""The requests of backup, restore and mirror that `Admin` does not have. All methods raise KafkaError."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
@@ -204,7 +204,9 @@ class BackupAdmin(Admin):
             groups[group.group_id] = GroupOffsets(is_share=True, offsets=offsets)
         return groups
 
-    async def fetch_batches(self, key: TopicPartition, topic_id: Uuid, offset: int, last_epoch: int) -> PartitionData:
+    async def fetch_batches(
+        self, key: TopicPartition, topic_id: Uuid, offset: int, last_epoch: int, max_bytes: int | None = None
+    ) -> PartitionData:
         """Fetch from the leader. Unless `last_epoch` is -1, it checks that its log has not diverged below `offset`."""
         deadline = self._cluster.deadline()
 
@@ -215,7 +217,7 @@ class BackupAdmin(Admin):
                 current_leader_epoch=leader_epoch,
                 fetch_offset=offset,
                 last_fetched_epoch=last_epoch,
-                partition_max_bytes=CHUNK_BYTES,
+                partition_max_bytes=max_bytes or CHUNK_BYTES,
             )
             request = FetchRequest(topics=[FetchTopic(topic=key.topic, topic_id=topic_id, partitions=[wanted])])
             response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
@@ -229,6 +231,43 @@ class BackupAdmin(Admin):
             return data
 
         return await self._cluster.retrying(attempt, deadline, _READ_RETRIABLE)
+
+    async def fetch_many(
+        self, wanted: Sequence[tuple[TopicPartition, Uuid, int, int]], max_bytes: int
+    ) -> dict[TopicPartition, PartitionData]:
+        """Fetch once from the leader of the first partition. Each item has the arguments of `fetch_batches`.
+
+        A partition may have an error, or be missing because it has another leader or the client is over its quota.
+        """
+        deadline = self._cluster.deadline()
+        by_topic: dict[tuple[str, Uuid], list[FetchPartition]] = {}
+        connection, _ = await self._cluster.leader_connection(wanted[0][0], deadline)
+        for key, topic_id, offset, last_epoch in wanted:
+            # A follower would respond too, and a lagging one would report a divergence.
+            leader, leader_epoch = await self._cluster.leader_connection(key, deadline)
+            if leader is not connection:
+                continue
+            item = FetchPartition(
+                partition=key.partition,
+                current_leader_epoch=leader_epoch,
+                fetch_offset=offset,
+                last_fetched_epoch=last_epoch,
+                partition_max_bytes=min(max_bytes, CHUNK_BYTES),
+            )
+            by_topic.setdefault((key.topic, topic_id), []).append(item)
+        topics = [
+            FetchTopic(topic=name, topic_id=topic_id, partitions=items) for (name, topic_id), items in by_topic.items()
+        ]
+        request = FetchRequest(max_bytes=max_bytes, topics=topics)
+        response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+        if response.error_code:
+            raise failure(response.error_code, "fetch")
+        names = {topic.topic_id: topic.topic for topic in topics}
+        return {
+            TopicPartition(topic.topic or names[topic.topic_id], data.partition_index): data
+            for topic in response.responses
+            for data in topic.partitions
+        }
 
     async def restore_metadata(self, *, next_producer_id: int = -1, credentials: Sequence[UserCredential] = ()) -> None:
         deadline = self._cluster.deadline()
@@ -246,7 +285,14 @@ class BackupAdmin(Admin):
         await self._cluster.retrying(attempt, deadline, _WRITE_RETRIABLE)
 
     async def restore_batches(
-        self, key: TopicPartition, topic_id: Uuid, batches: Buffer, *, previous_end_offset: int, log_start_offset: int
+        self,
+        key: TopicPartition,
+        topic_id: Uuid,
+        batches: Buffer,
+        *,
+        previous_end_offset: int,
+        log_start_offset: int,
+        is_mirror: bool = False,
     ) -> None:
         """Append batches at their offsets, and wait until the in-sync replicas have them."""
         deadline = self._cluster.deadline()
@@ -257,6 +303,7 @@ class BackupAdmin(Admin):
             log_start_offset=log_start_offset,
             previous_end_offset=previous_end_offset,
             records=batches,
+            is_mirror=is_mirror,
         )
 
         async def attempt() -> None:

@@ -27,14 +27,14 @@ async def restore_log(
     for data, batches in folder.read(copy, key):
         first = next((each for each in batches if each[1].next_offset > copy.start_offset), None)
         if first is not None:
-            await send(_from_offset(data, *first, copy.start_offset), previous_end_offset=end_offset)
+            await send(from_offset(data, *first, copy.start_offset), previous_end_offset=end_offset)
             end_offset = batches[-1][1].next_offset
         progress.advance(len(data), len(data))
     if closing_batches:
         await send(closing_batches, previous_end_offset=end_offset)
 
 
-def _from_offset(data: bytes, position: int, header: BatchHeader, start_offset: int) -> Buffer:
+def from_offset(data: bytes, position: int, header: BatchHeader, start_offset: int) -> Buffer:
     """Return the batches from `position` on, without the records below `start_offset`.
 
     Every replica's first segment then begins at the log start offset, which no crash can move back.

@@ -4,21 +4,18 @@ from dataclasses import replace
 from typing import Final
 
 from client.backup.calls import BackupAdmin
+from client.backup.fetched_batches import checked_batches, has_diverged, whole_batches
 from client.backup.folder import BatchWriter, Folder
-from client.backup.manifest import BackupError, PartitionCopy
+from client.backup.manifest import PartitionCopy
 from client.backup.progress import Progress
-from client.errors import failure
 from client.offsets import EARLIEST, OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
-from cluster.records.batch import LOG_OVERHEAD, MAGIC, checksum_matches, iterate_batches
 from cluster.seams import Buffer
 
 #: A file is closed once it has this size. Deleted records leave the backup with their file.
 FILE_BYTES: Final = 128 * 2**20
 TOPIC_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-#: The position of the format's number in a batch of any format.
-_MAGIC_AT: Final = 16
 
 
 class _LogChanged(Exception):
@@ -100,52 +97,32 @@ class PartitionCopier:
             self._discard()
             self._start_at(min(start_offset, end.offset))
             return self._position < end.offset
-        if data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0:
+        if has_diverged(data):
             raise _LogChanged
         if not data.records and max(position, data.high_watermark) < end.offset:
             # The log was truncated, or the high watermark of a new leader lags. The next cut waits for that.
             self.outdated, self._end_offset = "its leader changed", max(position, self.copy.end_offset)
             return False
         assert isinstance(data.records, bytes | bytearray | memoryview | None), "decoded records are one buffer"
-        has_more = self._write(self._whole_batches(data.records or b""), end)
+        # A broker always sends the first batch whole, so a partial one is left to be reported as damage.
+        has_more = self._write(whole_batches(self._key, data) or data.records or b"", end)
         if self._writer is not None and self._writer.size_bytes >= FILE_BYTES:
             await self._finish_file()
         return has_more
 
-    def _whole_batches(self, records: Buffer) -> Buffer:
-        """Drop the partial batch with which Kafka may end a response. Raises BackupError for old record formats."""
-        end = 0
-        while end + _MAGIC_AT < len(records):
-            if records[end + _MAGIC_AT] < MAGIC:
-                raise BackupError(
-                    f"{self._key.topic}/{self._key.partition} has records of format {records[end + _MAGIC_AT]}, from "
-                    "before Kafka 0.11 -> delete those records, or wait until retention has"
-                )
-            size = LOG_OVERHEAD + int.from_bytes(records[end + 8 : end + LOG_OVERHEAD], "big")
-            if end + size > len(records):
-                break
-            end += size
-        # A broker always sends the first batch whole, so a partial one is left to be reported as damage.
-        return memoryview(records)[:end] if end else records
-
     def _write(self, records: Buffer, end: OffsetAndTimestamp) -> bool:
         """Write the batches below the end offset, and return whether more may follow."""
         began_at, size_bytes, last = self._position, 0, None
-        is_past_end = not records
-        for position, header in iterate_batches(records):
-            if header.base_offset >= end.offset:
-                is_past_end = True
-                break
-            is_in_order = header.base_offset >= self._position or (self._epoch < 0 and position == 0)
-            if not (checksum_matches(records, header, position) and is_in_order and header.last_offset >= began_at):
-                detail = f"the batch at offset {header.base_offset} is damaged"
-                raise failure(ErrorCode.CORRUPT_MESSAGE, f"{self._key.topic}/{self._key.partition}", detail)
+        for header, has_gap in checked_batches(
+            self._key, records, began_at, end.offset, may_begin_earlier=self._epoch < 0
+        ):
             if header.next_offset > end.offset or header.leader_epoch > end.leader_epoch >= 0:
                 raise _LogChanged
-            if header.base_offset > self._position or header.record_count <= header.last_offset_delta:
+            if has_gap:
                 self._on_gap(header.next_offset)
             self._position, self._epoch = header.next_offset, header.leader_epoch
-            size_bytes, last = position + header.size, header
+            size_bytes, last = size_bytes + header.size, header
+        is_past_end = not records or size_bytes < len(records)
         if last is not None:
             self._writer = self._writer or self._folder.new_file()
             self._writer.append(memoryview(records)[:size_bytes], last)

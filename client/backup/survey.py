@@ -12,7 +12,7 @@ from cluster.records.batch import NO_TIMESTAMP, BatchHeader, parse_header, stamp
 from cluster.records.record import ControlType, EndTxnMarker, assemble, build_empty_batch, build_end_txn_marker
 
 #: The cluster never hands out producer ids this high, so a client made them up and they cannot collide.
-_PRODUCER_ID_MAX: Final = 2**62
+PRODUCER_ID_MAX: Final = 2**62
 
 
 @dataclass(slots=True)
@@ -29,7 +29,7 @@ class LogSurvey:
     def add(self, header: BatchHeader) -> None:
         self.end_offset = header.next_offset
         self.max_timestamp = max(self.max_timestamp, header.latest_timestamp)
-        if self.max_producer_id < header.producer_id < _PRODUCER_ID_MAX:
+        if self.max_producer_id < header.producer_id < PRODUCER_ID_MAX:
             self.max_producer_id = header.producer_id
         if header.is_control:
             if header.record_count:

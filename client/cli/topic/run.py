@@ -34,6 +34,7 @@ from client.cli.terminal import echo
 from client.cli.topic import view as topic_view
 from client.cli.topic.unclean import format_outlook, read_outlooks
 from client.errors import ClientError, failure
+from client.mirror.status import MirrorView, describe_mirrors
 from client.network.metadata import ClusterDescription, TopicMetadata
 from client.offset_search import offsets_at
 from client.offsets import EARLIEST, LATEST, OffsetAndTimestamp
@@ -150,6 +151,7 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
                 views.append(view_of(topic, entries, cluster, quorum))
             elif names or entries.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                 errors.append(entries)
+        mirrors: dict[str, MirrorView] = {}
         if style != "kafka":
             # Without a controller a dead leader is never replaced, so use a short timeout.
             views = await _with_offsets(admin, views, OPTIONAL_TIMEOUT_MS if is_outage(quorum) else None)
@@ -158,15 +160,20 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
             )
             adding = {} if is_outage(quorum) else await adding_replicas(admin, topics, OPTIONAL_TIMEOUT_MS)
             views = [_with_moves(_with_logs(view, log_dirs), adding) for view in views]
+            mirrors = await describe_mirrors(admin, views)
     if is_outage(quorum):
         echo(_NO_CONTROLLER, err=True)
     if style == "json":
-        echo(as_json([topic_view.topic_json(view) for view in views]))
+        echo(as_json([topic_view.topic_json(view, mirrors.get(view.topic.name)) for view in views]))
     elif style == "kafka":
         for view in views:
             echo(topic_view.format_kafka_description(view))
     else:
-        echo("\n\n".join(topic_view.format_description(view, wide=style == "wide") for view in views), nl=bool(views))
+        texts = (
+            topic_view.format_description(view, wide=style == "wide", mirror=mirrors.get(view.topic.name))
+            for view in views
+        )
+        echo("\n\n".join(texts), nl=bool(views))
     if not views and not errors and style == "table":
         echo("no topics yet -> create one: blumfeld topic create orders", err=True)
     fail_on_errors(errors)

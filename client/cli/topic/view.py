@@ -10,10 +10,12 @@ from typing import Any, Final
 from client.admin.admin import ConfigSource
 from client.admin.cluster import DamagedOffsets
 from client.admin.health import effective_min_isr
-from client.cli.output import as_json, format_size, join_ids, table
+from client.cli.output import as_json, count, format_size, join_ids, table
+from client.mirror.status import MirrorView
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from client.reports.topics import TopicView as TopicView
 from cluster.ids import format_uuid
+from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.renamed import add_former_names
 
 #: The config keys that determine a topic's durability guarantee.
@@ -36,9 +38,15 @@ def format_created(view: TopicView, *, wide: bool, note: str) -> str:
     )
 
 
-def format_description(view: TopicView, *, wide: bool) -> str:
+def format_description(view: TopicView, *, wide: bool, mirror: MirrorView | None = None) -> str:
     lines = [format_headline(view), f"guarantee  {view.guarantee}"]
-    others = {name: value for name, value in view.own_configs.items() if name not in DURABILITY_KEYS}
+    others = {
+        name: value
+        for name, value in view.own_configs.items()
+        if name not in DURABILITY_KEYS and not name.startswith(MIRROR_KEY_PREFIX)
+    }
+    if mirror is not None:
+        lines += [f"mirror  {line}" for line in _mirror_lines(mirror)]
     if others:
         lines.append("config  " + " ".join(f"{name}={value}" for name, value in others.items()))
     if view.least_free is not None:
@@ -49,6 +57,13 @@ def format_description(view: TopicView, *, wide: bool) -> str:
         )
     lines.append(_partitions(view, wide=wide))
     return "\n".join(lines)
+
+
+def _mirror_lines(mirror: MirrorView) -> list[str]:
+    origin = f"a read-only copy from {mirror.servers} (cluster {mirror.cluster_id})"
+    if mirror.lag is None or mirror.age_s is None:
+        return [f"{origin}; the lag is unknown", *mirror.problems]
+    return [f"{origin}; lag {count(mirror.lag, 'offset')} as of {count(mirror.age_s, 'second')} ago", *mirror.problems]
 
 
 def format_list(
@@ -72,7 +87,7 @@ def format_move(copies: int, replicas: Sequence[int] | None) -> str:
     return f"moves to {join_ids(replicas)}{'' if len(replicas) == copies else change}"
 
 
-def topic_json(view: TopicView) -> dict[str, Any]:
+def topic_json(view: TopicView, mirror: MirrorView | None = None) -> dict[str, Any]:
     """Return the information of `format_description` as JSON data."""
     return {
         "name": view.topic.name,
@@ -83,6 +98,7 @@ def topic_json(view: TopicView) -> dict[str, Any]:
         "flush": view.durability.flush,
         "guarantee": view.guarantee,
         "configs": view.own_configs,
+        **({} if mirror is None else {"mirror": mirror._asdict()}),
         "size_bytes": view.size_bytes,
         "free_bytes": None if view.least_free is None else view.least_free[0],
         "partitions": [

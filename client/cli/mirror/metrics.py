@@ -1,0 +1,39 @@
+"""Serves the state of a running mirror to Prometheus."""
+
+from collections import Counter
+from collections.abc import Iterator
+
+from prometheus_client import CollectorRegistry, Metric, start_http_server
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+from prometheus_client.registry import Collector
+
+from client.mirror.follower import Mirror
+
+
+def serve_metrics(mirror: Mirror, host: str, port: int) -> None:
+    """Serve from a thread until the process ends. Raises OSError."""
+    registry = CollectorRegistry()
+    registry.register(_MirrorCollector(mirror))
+    start_http_server(port, host, registry)
+
+
+class _MirrorCollector(Collector):
+    """The mirror replaces its table of partitions and never changes it, so another thread may read it."""
+
+    def __init__(self, mirror: Mirror) -> None:
+        self._mirror = mirror
+
+    def collect(self) -> Iterator[Metric]:
+        mirror, lags = self._mirror, Counter[str]()
+        partitions = list(mirror.partitions.values())
+        for each in partitions:
+            lags[each.key.topic] += each.lag
+        lag = GaugeMetricFamily(
+            "blumfeld_mirror_lag_offsets", "Offsets not copied yet, as last read.", labels=["topic"]
+        )
+        for topic, offsets in lags.items():
+            lag.add_metric([topic], offsets)
+        yield lag
+        yield CounterMetricFamily("blumfeld_mirror_copied_bytes", "Bytes copied by this run.", mirror.copied_bytes)
+        failing = len(mirror.problems) + bool(mirror.error) + sum(bool(each.error) for each in partitions)
+        yield GaugeMetricFamily("blumfeld_mirror_problems", "Topics, partitions and steps that fail.", failing)

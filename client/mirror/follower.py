@@ -1,0 +1,273 @@
+"""Follows a source in rounds: first its metadata and groups, then for a few seconds its records."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Final
+
+from client.backup.calls import BackupAdmin
+from client.backup.foreign_metadata import ForeignMetadata
+from client.backup.manifest import BackupError, GroupOffsets
+from client.backup.progress import work_through
+from client.backup.restore import some_of
+from client.mirror.access import AccessCopy
+from client.mirror.checkpoints import read_checkpoints, write_checkpoints
+from client.mirror.groups import read_groups, write_groups
+from client.mirror.options import MirrorError, MirrorOptions
+from client.mirror.partition import Bounds, PartitionMirror
+from client.mirror.topics import TopicCopies, TopicPlan, plan_topics
+from client.offsets import EARLIEST, LATEST
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+from cluster.metadata.image import MetadataImage
+from cluster.wire.messages.fetch import PartitionData
+
+_ROUND_MS: Final = 5000
+_RETRY_DELAY_S: Final = 1.0
+#: The wait after a fetch without records.
+_LINGER_S: Final = 0.2
+_FETCH_BYTES: Final = 4 * 2**20
+#: The partitions of a source's broker are split among this many loops, so that one fetches while another writes.
+_LOOPS_PER_BROKER: Final = 2
+#: The most responses in memory.
+_FETCHES_AT_ONCE: Final = 6
+
+
+class Mirror:
+    """One run. Call `prepare` first. All methods raise MirrorError, BackupError and KafkaError.
+
+    `report` gets each note and each problem once, as a sentence.
+    """
+
+    def __init__(
+        self, source: BackupAdmin, destination: BackupAdmin, options: MirrorOptions, report: Callable[[str], None]
+    ) -> None:
+        self.source = source
+        self.destination = destination
+        self.options = options
+        self._report = report
+        self._metadata = ForeignMetadata(source)
+        self._topics = TopicCopies(destination, options)
+        self._access = AccessCopy(destination, options)
+        self._fetches = asyncio.Semaphore(_FETCHES_AT_ONCE)
+        self._throttled_until_ms = 0.0
+        self._notes: set[str] = set()
+        self._reported_problems: set[str] = set()
+        self._refused_groups: dict[str, str] = {}
+        self.image = MetadataImage()
+        self.plan = TopicPlan()
+        self.partitions: dict[TopicPartition, PartitionMirror] = {}
+        self.copied_bytes = 0
+        #: Why the last round failed, or "".
+        self.error = ""
+
+    @property
+    def omitted(self) -> set[str]:
+        """What cannot be copied."""
+        return {"transactional ids", *self._metadata.omitted}
+
+    @property
+    def problems(self) -> list[str]:
+        """Why topics and partitions have stopped for good."""
+        taken = f"the destination has other topics named {some_of(self.plan.taken)} -> delete them, or --exclude-topic"
+        stopped = [each.problem for each in self.partitions.values() if each.problem]
+        return [taken] * bool(self.plan.taken) + [*self.plan.problems.values(), *stopped]
+
+    @property
+    def lag(self) -> int:
+        """The number of offsets that remain to be copied, as far as known."""
+        return sum(each.lag for each in self.partitions.values())
+
+    def note(self, text: str) -> None:
+        if text not in self._notes:
+            self._notes.add(text)
+            self._report(text)
+
+    async def prepare(self) -> None:
+        """Check both clusters, without changing anything."""
+        _, destination = await self.destination.export_metadata()
+        _, self.image = await self._metadata.read()
+        self.plan = plan = plan_topics(self.image, destination, self.options)
+        if plan.taken:
+            raise MirrorError("\n".join(self.problems))
+        if not (plan.missing or plan.mirrored or plan.switched or plan.problems):
+            raise MirrorError("the source has no topic that matches the patterns and that this user may describe")
+        await self._access.check(self.image)
+        await self._topics.create(self.image, plan.missing, validate_only=True)
+
+    @property
+    def is_switched(self) -> bool:
+        plan = self.plan
+        return bool(plan.switched) and not (plan.missing or plan.mirrored or plan.problems)
+
+    async def follow(self) -> None:
+        """Copy until every selected topic has been switched. Failures of either cluster are reported and retried."""
+        while not self.is_switched:
+            try:
+                await self.refresh()
+                await self.locate()
+                await self.save_checkpoints()
+                await self._copy_groups()
+                self.error = ""
+            except KafkaError as error:
+                self.error = str(error)
+            self._report_problems()
+            if not self.is_switched:
+                await self.copy_records()
+
+    async def refresh(self) -> None:
+        """Copy ACLs, quotas, topics and configs."""
+        _, image = await self._metadata.read()
+        if image.cluster_id != self.image.cluster_id:
+            raise MirrorError(f"{self.options.servers} now belongs to another cluster, {image.cluster_id}")
+        self.image = image
+        await self.source.cluster.refresh(self.source.cluster.deadline())
+        # The ACLs protect the records, so they come first.
+        await self._access.update(image, self._metadata.omitted)
+        self.plan = await self._topics.update(image)
+        partitions = {}
+        for topic, copy in self.plan.mirrored:
+            for number in range(len(topic.partitions)):
+                key = TopicPartition(topic.name, number)
+                each = self.partitions.get(key)
+                if each is None or each.copy_id != copy.topic_id:
+                    each = PartitionMirror(
+                        self.source,
+                        self.destination,
+                        key,
+                        source_id=topic.topic_id,
+                        copy_id=copy.topic_id,
+                        note=self.note,
+                    )
+                each.on_config(image.topic_config(topic.name))
+                partitions[key] = each
+        self.partitions = partitions
+
+    async def locate(self) -> None:
+        """Find the position of each partition that is new or has failed."""
+        due = [each for each in self.partitions.values() if not each.is_located and not each.problem]
+        for each in due:
+            if self._leader_of(each) < 0:
+                each.error = f"{each.name} has no leader at the source"
+        due = [each for each in due if self._leader_of(each) >= 0]
+        if not due:
+            return
+        checkpoints = await read_checkpoints(self.destination)
+        copies = await read_bounds(self.destination, (each.key for each in due))
+        sources = await read_bounds(self.source, (each.key for each in due))
+
+        async def locate(each: PartitionMirror) -> None:
+            copy, source = copies[each.key], sources[each.key]
+            if isinstance(copy, KafkaError):
+                each.error = f"at the destination: {copy}"
+            elif isinstance(source, KafkaError):
+                each.error = f"at the source: {source}"
+            else:
+                await _attempt(each, each.locate(copy, source, checkpoints.get(each.key)))
+
+        await work_through(due, locate)
+
+    async def save_checkpoints(self) -> None:
+        known = {key: each.checkpoint for key, each in self.partitions.items() if each.is_located or each.problem}
+        await write_checkpoints(self.destination, known)
+
+    async def read_groups(self) -> dict[str, GroupOffsets]:
+        """Return the offsets that the source's groups have in the partitions that are being copied."""
+        located = {key for key, each in self.partitions.items() if each.is_located}
+        return await read_groups(self.source, self.options.groups, located)
+
+    async def _copy_groups(self) -> None:
+        positions = {key: each.position for key, each in self.partitions.items()}
+        self._refused_groups = await write_groups(self.destination, await self.read_groups(), positions)
+
+    def _report_problems(self) -> None:
+        errors = sorted({each.error for each in self.partitions.values() if each.error and not each.problem})
+        retried = [f"retrying: {error}" for error in (self.error, *errors[:3]) if error]
+        problems = [*self.problems, *self._refused_groups.values(), *retried]
+        for problem in problems:
+            if problem not in self._reported_problems:
+                self._report(problem)
+        self._reported_problems = set(problems)
+
+    # Records.
+
+    async def copy_records(self, *, until_current: bool = False) -> None:
+        """Copy for one round. With `until_current`, the round ends once nothing is left."""
+        by_leader: dict[int, list[PartitionMirror]] = {}
+        for each in self.partitions.values():
+            if each.is_located:
+                by_leader.setdefault(self._leader_of(each), []).append(each)
+        end_ms = self.source.cluster.clock.now_ms() + _ROUND_MS
+        async with asyncio.TaskGroup() as tasks:
+            for partitions in by_leader.values():
+                # Those that were read longest ago come first, because a response may have no room for the last.
+                partitions.sort(key=lambda each: each.checkpoint.read_ms)
+                for loop in range(_LOOPS_PER_BROKER):
+                    tasks.create_task(
+                        self._copy_from_leader(partitions[loop::_LOOPS_PER_BROKER], end_ms, until_current)
+                    )
+        if not any(each.is_located for each in self.partitions.values()):
+            await asyncio.sleep(_RETRY_DELAY_S)
+
+    async def _copy_from_leader(self, partitions: list[PartitionMirror], end_ms: int, until_current: bool) -> None:
+        clock, rate = self.source.cluster.clock, self.options.bytes_per_second
+        while partitions and clock.now_ms() < end_ms:
+            if self._throttled_until_ms > clock.now_ms():
+                await asyncio.sleep((min(self._throttled_until_ms, end_ms) - clock.now_ms()) / 1000)
+                continue
+            async with self._fetches:
+                sizes = await self._copy_once(partitions, min(_FETCH_BYTES, rate or _FETCH_BYTES))
+            size_bytes = sum(sizes.values())
+            self.copied_bytes += size_bytes
+            if rate:
+                self._throttled_until_ms = max(self._throttled_until_ms, clock.now_ms()) + 1000 * size_bytes / rate
+            partitions = [each for each in partitions if each.is_located and (each.lag or not until_current)]
+            partitions.sort(key=lambda each: bool(sizes.get(each.key)))
+            if partitions and not size_bytes:
+                await asyncio.sleep(_LINGER_S)
+
+    async def _copy_once(self, partitions: list[PartitionMirror], max_bytes: int) -> dict[TopicPartition, int]:
+        """Fetch from one broker, and return how many bytes each partition has got."""
+        wanted = [(each.key, each.source_id, each.position, each.epoch) for each in partitions]
+        try:
+            fetched = await self.source.fetch_many(wanted, max_bytes)
+        except KafkaError as error:
+            for each in partitions:
+                each.is_located, each.error = False, f"at the source: {error}"
+            return {}
+        is_empty = not any(data.records for data in fetched.values())
+        sizes = {}
+
+        async def write(each: PartitionMirror, data: PartitionData) -> None:
+            sizes[each.key] = await each.on_fetched(data, is_response_empty=is_empty)
+
+        answered = [each for each in partitions if each.key in fetched]
+        await work_through(answered, lambda each: _attempt(each, write(each, fetched[each.key])))
+        return sizes
+
+    def _leader_of(self, partition: PartitionMirror) -> int:
+        topic = self.image.topics.get(partition.source_id)
+        is_known = topic is not None and partition.key.partition < len(topic.partitions)
+        return topic.partitions[partition.key.partition].leader if topic is not None and is_known else -1
+
+
+async def read_bounds(admin: BackupAdmin, keys: Iterable[TopicPartition]) -> dict[TopicPartition, Bounds | KafkaError]:
+    starts = await admin.list_offsets(dict.fromkeys(keys, EARLIEST))
+    ends = await admin.list_offsets({key: LATEST for key in starts if not isinstance(starts[key], KafkaError)})
+    bounds: dict[TopicPartition, Bounds | KafkaError] = {}
+    for key, start in starts.items():
+        if isinstance(start, KafkaError):
+            bounds[key] = start
+        else:
+            end = ends[key]
+            bounds[key] = end if isinstance(end, KafkaError) else Bounds(start.offset, end.offset)
+    return bounds
+
+
+async def _attempt(partition: PartitionMirror, step: Awaitable[None]) -> None:
+    """Keep a failure with its partition, so that the others go on."""
+    try:
+        await step
+    except KafkaError as error:
+        partition.is_located, partition.error = False, str(error)
+    except (MirrorError, BackupError) as error:
+        partition.is_located, partition.problem = False, str(error)

@@ -1,0 +1,43 @@
+"""Describes read-only copies from what the destination knows, whether or not a mirror is running."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from time import time
+from typing import NamedTuple
+
+from client.admin.admin import Admin
+from client.mirror.checkpoints import Checkpoint, read_checkpoints
+from client.reports.topics import OPTIONAL_TIMEOUT_MS, TopicView
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+from cluster.metadata.mirroring import is_read_only, source_of
+
+
+class MirrorView(NamedTuple):
+    servers: str
+    cluster_id: str
+    #: The offsets that the copy lacked when the source was last read, and how long ago that was. None if unknown.
+    lag: int | None
+    age_s: int | None
+    problems: tuple[str, ...]
+
+
+async def describe_mirrors(admin: Admin, topics: Sequence[TopicView]) -> dict[str, MirrorView]:
+    """Return a view of each topic that is a read-only copy."""
+    copies = [(view, source_of(view.own_configs)) for view in topics if is_read_only(view.own_configs)]
+    checkpoints: dict[TopicPartition, Checkpoint] = {}
+    if copies:
+        with suppress(KafkaError):
+            checkpoints = await read_checkpoints(admin, OPTIONAL_TIMEOUT_MS)
+    views = {}
+    for view, source in copies:
+        assert source is not None, "the controller has checked the format"
+        name, lag, age_s = view.topic.name, None, None
+        keys = [TopicPartition(name, number) for number in view.topic.partitions]
+        own = [checkpoints[key] for key in keys if key in checkpoints]
+        if len(own) == len(keys) and all(each.read_ms for each in own):
+            lag = sum(max(0, each.source_end_offset - each.offset) for each in own)
+            age_s = max(0, int(time() - min(each.read_ms for each in own) / 1000))
+        problems = tuple(dict.fromkeys(each.problem for each in own if each.problem))
+        views[name] = MirrorView(source.servers, source.cluster_id, lag, age_s, problems)
+    return views

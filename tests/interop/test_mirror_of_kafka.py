@@ -1,0 +1,147 @@
+"""Apache Kafka is mirrored into Blumfeld while the command and a leader are killed, and then switched."""
+
+import asyncio
+import json
+import subprocess
+from contextlib import contextmanager
+from urllib.request import urlopen
+
+from confluent_kafka import Consumer, Producer
+
+from blumfeld.sync import Admin
+from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
+from client.backup.calls import BackupAdmin
+from client.backup.fetched_batches import whole_batches
+from client.offsets import OffsetAndMetadata
+from cluster.ids import TopicPartition
+from cluster.records.batch import iterate_batches
+from node.local.free_ports import free_ports
+from tests.e2e.harness import BLUMFELD, blumfeld, running_cluster, wait_for
+from tests.e2e.test_backup import bounds, read, write
+from tests.interop.apache_kafka import running_kafka
+
+TOPICS = {"codecs": 3, "compacted": 1, "late": 1, "transactions": 1, "trimmed": 1}
+COMPACT_SOON = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
+TRIMMED = TopicPartition("trimmed", 0)
+
+
+@contextmanager
+def following(*arguments):
+    process = subprocess.Popen([*BLUMFELD, *arguments])
+    try:
+        yield process
+    finally:
+        process.kill()
+        process.wait()
+
+
+async def batches(config, topic, partitions):
+    """Return the offset and the checksum of each batch. The checksum covers all but the leader epoch."""
+    found = []
+    async with BackupAdmin(config) as admin:
+        topic_id = (await admin.wait_for_topic(topic)).topic_id
+        for key in (TopicPartition(topic, number) for number in range(partitions)):
+            offset = 0
+            while records := whole_batches(key, await admin.fetch_batches(key, topic_id, offset, -1)):
+                for _, header in iterate_batches(records):
+                    found.append((key, header.base_offset, header.crc))
+                    offset = header.next_offset
+    return found
+
+
+def contents(config):
+    stored = [asyncio.run(batches(config, name, TOPICS[name])) for name in ("codecs", "transactions")]
+    with Admin(config) as admin:
+        quotas = admin.describe_client_quotas()
+    return bounds(config, TOPICS), read(config, TOPICS), read(config, TOPICS, "read_committed"), stored, quotas
+
+
+def transactional(config, name):
+    producer = Producer({**config, "transactional.id": name})
+    producer.init_transactions(60)
+    return producer
+
+
+def begin(producer, topic, value):
+    producer.begin_transaction()
+    producer.produce(topic, value)
+    assert producer.flush(30) == 0
+
+
+def fill(source, admin):
+    topics = [NewTopic(name=name, partitions=2 if name == "codecs" else 1) for name in ("codecs", "transactions")]
+    admin.create_topics([*topics, NewTopic(name="trimmed"), NewTopic(name="open")])
+    admin.create_topic(NewTopic(name="compacted", configs=COMPACT_SOON))
+    for codec in ("none", "gzip", "snappy", "lz4", "zstd"):
+        write(source, "codecs", range(200), **{"compression.type": codec})
+        write(source, "compacted", range(20), keys=5, **{"compression.type": codec})
+    write(source, "trimmed", range(20), **{"linger.ms": 100})
+    admin.delete_records({TRIMMED: 3})
+    admin.alter_group_offsets("audit", {TRIMMED: OffsetAndMetadata(5)})
+    admin.alter_client_quotas({"user": "alice"}, {"producer_byte_rate": 1000.0})
+    producer = transactional(source, "payments")
+    for end in (producer.commit_transaction, producer.abort_transaction, producer.commit_transaction):
+        begin(producer, "transactions", end.__name__.encode())
+        end(30)
+    wait_for(lambda: len(read(source, {"compacted": 1})["compacted", 0]) <= 25 or None, "compaction")
+    begin(producer, "open", b"never ended")
+    return producer
+
+
+def test_offsets_batches_and_groups_survive_kills_and_the_switch(tmp_path):
+    with (
+        running_kafka(tmp_path, {"log.cleaner.backoff.ms": "100"}) as places,
+        running_cluster(tmp_path / "new") as cluster,
+        Admin(bootstrap_servers=places["PLAINTEXT"]) as admin,
+    ):
+        source, destination = ({"bootstrap.servers": each} for each in (places["PLAINTEXT"], cluster.bootstrap))
+        mirror = ("mirror", "--from", places["PLAINTEXT"], "-b", cluster.bootstrap, "-r", "3")
+        # Both clusters hand out producer id 0 first.
+        resident, _unfinished = transactional(destination, "resident"), fill(source, admin)
+        assert "would copy 5 topics, 1 group, 0 ACLs, 1 quota" in blumfeld(*mirror, "--dry-run").stdout
+
+        def describe(name):
+            output = blumfeld("topic", "describe", name, "-b", cluster.bootstrap, "--format", "json", check=False)
+            return next(iter(json.loads(output.stdout)), {})
+
+        port = free_ports(1)
+        with following(*mirror, "--metrics", f"127.0.0.1:{port}"):
+            wait_for(lambda: describe("codecs").get("mirror", {}).get("age_s") is not None or None, "a checkpoint")
+            with urlopen(f"http://127.0.0.1:{port}/metrics") as response:
+                assert b'blumfeld_mirror_lag_offsets{topic="codecs"}' in response.read()
+            write(source, "codecs", range(3000))
+        errors, producer = [], Producer(destination)
+        producer.produce("trimmed", b"too early", on_delivery=lambda error, _: errors.append(error.name()))
+        assert (producer.flush(30), errors) == (0, ["POLICY_VIOLATION"])
+
+        with following(*mirror) as follower:
+            admin.create_topic(NewTopic(name="late"))
+            admin.create_partitions("codecs", 3)
+            admin.alter_configs(ConfigResource(ResourceType.TOPIC, "codecs"), [ConfigChange("retention.ms", "-1")])
+            write(source, "codecs", range(3000))
+            victim = cluster.leader("codecs")
+            cluster.kill(victim)
+            write(source, "codecs", range(3000))
+            write(source, "late", range(5))
+            cluster.start(victim)
+            admin.delete_records({TRIMMED: 4})
+            admin.alter_group_offsets("audit", {TRIMMED: OffsetAndMetadata(7)})
+            refused = blumfeld(*mirror, "--switch", check=False)
+            assert (refused.returncode, "open transactions in open/0" in refused.stderr) == (1, True), refused.stderr
+            forced = blumfeld(*mirror, "--switch", "--force", "--topic", "open").stdout
+            assert "aborted 1 open transaction in open/0" in forced
+            assert "switched 5 topics" in blumfeld(*mirror, "--switch").stdout
+            assert follower.wait(30) == 0
+
+        assert contents(destination) == contents(source)
+        assert describe("codecs")["configs"]["retention.ms"] == "-1"
+        consumer = Consumer({**destination, "group.id": "audit"})
+        consumer.subscribe(["trimmed"])
+        assert consumer.poll(30).offset() == 7
+        consumer.close()
+        for topic in ("open", "transactions"):
+            begin(resident, topic, b"new")
+            resident.commit_transaction(30)
+        committed = read(destination, {"open": 1, "transactions": 1}, "read_committed")
+        assert [record[3] for record in committed["open", 0]] == [b"new"]
+        assert (committed["transactions", 0][-1][0], committed["transactions", 0][-1][3]) == (6, b"new")
