@@ -35,6 +35,10 @@ class RegistryTarget:
     def address(self) -> str | None:
         return self.url or self._local_url()
 
+    def has_login(self) -> bool:
+        """Return whether a login has been given for the registry alone."""
+        return self.url is not None and ("@" in self.url or bool(os.environ.get(LOGIN_VARIABLE)))
+
     def open(self) -> "SchemaRegistry":
         """Return a client, which has not connected yet. Raises ConfigError, also if no registry is known."""
         from client.schemas.registry import SchemaRegistry

@@ -6,8 +6,9 @@ import socket
 
 import click
 
-from client.cli.options import HELP_OPTIONS, Target, target_options
-from client.local_cluster import LOCAL_DIRECTORY_KEY
+from client.cli.options import HELP_OPTIONS, target_options
+from client.cli.schema.options import registry_options
+from client.registry_target import RegistryTarget
 from cluster.config.addresses import is_loopback
 from node.cli.errors import reporting_errors
 
@@ -22,8 +23,14 @@ _LOOPBACK_BY_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}
 @click.option("--read-only", is_flag=True, help="Refuse every request that would change the cluster.")
 @click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
 @target_options
+@registry_options
 def console(
-    host: str, port: int | None, names: tuple[str, ...], read_only: bool, descriptor: int | None, target: Target
+    host: str,
+    port: int | None,
+    names: tuple[str, ...],
+    read_only: bool,
+    descriptor: int | None,
+    registry: RegistryTarget,
 ) -> None:
     """Serve a live web page for any Kafka-compatible cluster, until Ctrl-C.
 
@@ -46,13 +53,12 @@ def console(
     with reporting_errors("the console cannot listen"):
         listener = listen(host, port) if descriptor is None else socket.socket(fileno=descriptor)
     address, bound_port = listener.getsockname()[:2]
-    if token is None and descriptor is None and (not is_loopback(address) or _has_login(target)):
+    if token is None and descriptor is None and (not is_loopback(address) or _has_login(registry)):
         token = secrets.token_urlsafe(24)
     policy = AccessPolicy(token=token, hosts=frozenset(name.lower() for name in (*names, host)), read_only=read_only)
     if descriptor is None:
         click.echo(announcement(names[0] if names else None, host, address, bound_port, token))
-    local_directory = click.get_current_context().meta.get(LOCAL_DIRECTORY_KEY)
-    failures.run(serve(target, local_directory and local_directory.absolute(), listener, policy))
+    failures.run(serve(registry, listener, policy))
 
 
 def announcement(name: str | None, host: str, address: str, port: int, token: str | None) -> str:
@@ -71,6 +77,9 @@ def _is_url_safe(token: str) -> bool:
     return token.replace("-", "a").replace("_", "a").isalnum()
 
 
-def _has_login(target: Target) -> bool:
+def _has_login(registry: RegistryTarget) -> bool:
     """Return whether the client settings may give rights that other users of this machine do not have."""
-    return str(target.config().get("security.protocol", "PLAINTEXT")).upper() != "PLAINTEXT"
+    return (
+        registry.has_login()
+        or str(registry.target.config().get("security.protocol", "PLAINTEXT")).upper() != "PLAINTEXT"
+    )

@@ -8,10 +8,12 @@ import hmac
 import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from cluster.config.addresses import is_loopback
+
+_READING_POSTS: Final = ("/api/records/search", "/api/subject/check")
 
 
 class Refusal(NamedTuple):
@@ -43,7 +45,7 @@ class AccessPolicy:
         # A page of another origin cannot send this content type without the server's consent.
         if method not in ("GET", "HEAD") and headers.get("content-type", "").partition(";")[0] != "application/json":
             return Refusal(415, "send the request with Content-Type: application/json")
-        if self.read_only and method not in ("GET", "HEAD") and path != "/api/records/search":
+        if self.read_only and method not in ("GET", "HEAD") and path not in _READING_POSTS:
             return Refusal(403, "this console is read-only -> to change the cluster, start it without --read-only")
         return None
 

@@ -16,10 +16,11 @@ from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from client.reports.errors import ErrorKind, kind_of
+from client.schemas.registry import SchemaRegistryError
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 from cluster.wire.primitives import EncodeError
-from node.console import groups, overview, records, topics
+from node.console import groups, overview, records, schemas, topics
 from node.console.access import AccessPolicy
 from node.console.arguments import Arguments, BadRequest
 from node.console.session import Session
@@ -41,6 +42,9 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "topic/configure"): topics.configure,
     ("POST", "records/search"): records.search,
     ("POST", "records/send"): records.send,
+    ("GET", "subjects"): schemas.list_subjects,
+    ("GET", "subject"): schemas.describe_subject,
+    ("POST", "subject/check"): schemas.check,
     ("GET", "groups"): groups.list_groups,
     ("GET", "group"): groups.describe_group,
     ("POST", "group/seek"): groups.seek,
@@ -93,6 +97,9 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
         return _error(400, str(error))
     except KafkaError as error:
         return _error(_STATUSES[kind_of(error)], session.format_error(error))
+    except SchemaRegistryError as error:
+        # The page takes 401 to be about its own token.
+        return _error(error.status if error.status in (403, 404, 422) else 502, str(error))
     except TimeoutError:
         return _error(504, f"the request took more than {_REQUEST_TIMEOUT_S:.0f} s; check the cluster's status")
 

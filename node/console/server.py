@@ -2,12 +2,11 @@
 
 import asyncio
 import socket
-from pathlib import Path
 from typing import Final
 
 import uvicorn
 
-from client.target import Target
+from client.registry_target import RegistryTarget
 from node.console.access import AccessPolicy
 from node.console.app import create_app
 from node.console.session import Session
@@ -17,9 +16,9 @@ from node.monitoring.http_protocol import EvictingHttpProtocol
 _CONNECTIONS_MAX: Final = 200
 
 
-async def serve(target: Target, local_directory: Path | None, listener: socket.socket, policy: AccessPolicy) -> None:
+async def serve(registry: RegistryTarget, listener: socket.socket, policy: AccessPolicy) -> None:
     """Serve until SIGINT or SIGTERM. Raises ConfigError, and any unexpected error of the monitor."""
-    session = Session(target, local_directory)
+    session = Session(registry)
     config = uvicorn.Config(
         create_app(session, policy),
         interface="asgi3",

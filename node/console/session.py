@@ -4,16 +4,16 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
-from pathlib import Path
 from typing import Final
 
 from client.admin.admin import Admin
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
 from client.monitor.monitor import Monitor
 from client.network.client import Cluster
+from client.registry_target import RegistryTarget
 from client.reports.errors import describe_error
-from client.target import Target
 from cluster.errors import KafkaError
+from node.console.decoding import RecordDecoding
 from node.console.load import LoadRunner
 from node.local.cluster import ClusterError, load
 
@@ -28,8 +28,11 @@ _SEARCHES_MAX: Final = 2
 class Session:
     """`local_directory` is the directory of a local cluster, or None. The constructor raises ConfigError."""
 
-    def __init__(self, target: Target, local_directory: Path | None) -> None:
-        self.local_directory = local_directory
+    def __init__(self, registry: RegistryTarget) -> None:
+        target = registry.target
+        self.registry = registry
+        self.decoding = RecordDecoding(registry)
+        self.local_directory = registry.directory
         self.bootstrap_servers = target.bootstrap_servers
         self._config = target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}, client_id="blumfeld-console")
         self._admin_config = self.config_for({key: None for key in PRODUCER_KEYS if key in CONSUMER_KEYS})

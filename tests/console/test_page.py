@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 
+from blumfeld import Avro
 from blumfeld.sync import Producer, ShareConsumer
 from tests.e2e.consoles import cluster_with_console, standalone_console
 from tests.e2e.harness import blumfeld, wait_for
@@ -190,6 +191,64 @@ def test_a_share_group_shows_its_waiting_held_and_given_up_records(lab, page):
     expect(page.get_by_role("row", name="Delivery limit 5")).to_be_visible()
     page.get_by_role("link", name="dlq.jobs").click()
     expect(page.locator(".record")).to_have_count(2)
+
+
+def test_records_with_a_schema_are_decoded_searched_and_sent_and_their_subject_is_shown(lab, page):
+    cluster, console = lab
+    cluster.create_topic("bills")
+    fields = [{"name": "cents", "type": "long"}, {"name": "note", "type": "string", "default": MARKUP}]
+    for count in (1, 2):
+        bills = Avro(cluster.local.schema_registry_url, {"type": "record", "name": "Bill", "fields": fields[:count]})
+        with Producer(bootstrap_servers=cluster.bootstrap, value_serializer=bills) as producer:
+            producer.send("bills", {"cents": 1000 * count})
+    page.goto(f"{console.url}#/topics/bills")
+    expect(page.locator(".record")).to_have_count(2)
+    expect(page.locator(".record").first).to_contain_text(f'{{"cents":2000,"note":"{MARKUP}"}}')
+
+    button(page, "Send record").click()
+    page.locator("textarea[name=value]").fill('{"cents": "many"}')
+    button(page, "Send").click()
+    expect(page.get_by_role("dialog")).to_contain_text("$.cents: expected long")
+    page.locator("textarea[name=value]").fill('{"cents": 3000, "note": "\\u0085"}')
+    button(page, "Send").click()
+    expect(page.locator(".record")).to_have_count(3)
+    page.get_by_label("Text contains").fill('"cents":3000')
+    button(page, "Search").click()
+    expect(page.locator(".record")).to_have_count(1)
+    page.locator(".record summary").click()
+    expect(page.locator(".record")).to_contain_text("Avro, id 2")
+    expect(page.locator(".record pre")).to_contain_text("\\u0085")
+
+    page.get_by_role("link", name="Schemas").click()
+    page.get_by_role("link", name="bills-value").click()
+    expect(page.get_by_text("A new version must read the data of the version before it.")).to_be_visible()
+    expect(page.locator(".added", has_text=MARKUP)).to_be_visible()
+    page.get_by_label("Version", exact=True).select_option("1")
+    expect(page.get_by_text("Avro, id 1")).to_be_visible()
+    button(page, "Check a change").click()
+    button(page, "Check").click()
+    expect(page.get_by_role("dialog")).to_contain_text("The schema is compatible")
+    page.locator("textarea").fill('"string"')
+    button(page, "Check").click()
+    expect(page.get_by_role("dialog")).to_contain_text("cannot read")
+
+
+def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, page):
+    cluster, console = lab
+    cluster.create_topic("single", partitions=3, replicas=1)
+    with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        for number in range(3):
+            producer.send("single", "x", partition=number)
+    leader = cluster.leader("single", 1)
+    cluster.kill(leader)
+    try:
+        wait_for(lambda: cluster.partitions("single")[1][0] == -1 or None, "single/1 to lose its leader")
+        page.goto(f"{console.url}#/topics/single")
+        expect(page.get_by_text("in partition 1 cannot be read, because there is no leader")).to_be_visible()
+        expect(page.locator(".record")).to_have_count(2)
+        assert "no leader" in console.post("records/search", 400, topic="single", partition=1)["error"]
+    finally:
+        cluster.start(leader)
 
 
 def test_a_thousand_partitions_fit_a_phone_in_the_dark(lab, page):

@@ -4,6 +4,7 @@ import { get, poll, setToken } from "./api.js";
 import { clusterPage } from "./cluster.js";
 import { h, update } from "./dom.js";
 import { groupPage, groupsPage, transactionsPage } from "./groups.js";
+import { subjectPage, subjectsPage } from "./schemas.js";
 import { topicPage, topicsPage } from "./topics.js";
 import { card, field, notice, outageNotice, pill, valuesOf, verdictOf } from "./widgets.js";
 
@@ -12,6 +13,7 @@ const THEME_KEY = "blumfeld.theme";
 const SECTIONS = {
   cluster: ["Cluster", clusterPage],
   topics: ["Topics", topicsPage, topicPage],
+  schemas: ["Schemas", subjectsPage, subjectPage],
   groups: ["Groups", groupsPage, groupPage],
   transactions: ["Transactions", transactionsPage],
 };

@@ -3,6 +3,7 @@
 import { poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
+import { typeName } from "./schemas.js";
 import { card, checkbox, dialog, empty, field, notice, pairs, toast, valuesOf } from "./widgets.js";
 
 /** The page keeps this many records, and drops the oldest. */
@@ -141,7 +142,9 @@ export function recordsTab({ show, signal }, topic) {
           "h3",
           label,
           payload && h("span.muted", ` ${format.bytes(payload.size)}${payload.truncated ? ", shortened" : ""}`),
+          payload?.schema && h("span.muted", `, ${typeName(payload.schema.type)}, id ${payload.schema.id}`),
         ),
+        payload?.problem && h("p.muted", `Not decoded: ${payload.problem}`),
         payloadView(payload),
       );
     const omittedHeaders = record.header_count - record.headers.length;
@@ -178,6 +181,17 @@ export function recordsTab({ show, signal }, topic) {
         "div.tools",
         checkbox("The value is hexadecimal", { name: "hex" }),
         checkbox("Null value (tombstone)", { name: "tombstone" }),
+      ),
+      h(
+        "div.tools",
+        checkbox(`Encode JSON with the schema of ${topic}-value`, {
+          name: "encode",
+          checked: Boolean(search.records.at(-1)?.value?.schema),
+        }),
+        checkbox(`Encode JSON with the schema of ${topic}-key`, {
+          name: "encode_key",
+          checked: Boolean(search.records.at(-1)?.key?.schema),
+        }),
       ),
       field("Headers, one name=value per line", h("textarea", { name: "headers", rows: 2 })),
     ];

@@ -1,0 +1,56 @@
+"""Decodes the records of searches with the schema registry, beside the event loop."""
+
+import asyncio
+import threading
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from client.consumer.record_reader import ConsumerRecord
+from client.registry_target import RegistryTarget
+from client.schemas.records.as_json import Decoded, JsonDecoder
+from cluster.records.record import Headers
+
+#: A decoded key or value, the reason why it cannot be decoded, or None if it has no schema id.
+Outcome = Decoded | str | None
+
+
+class DecodedRecord(NamedTuple):
+    key: Outcome = None
+    value: Outcome = None
+
+
+class RecordDecoding:
+    """Keeps the schemas between searches."""
+
+    def __init__(self, registry: RegistryTarget) -> None:
+        self._registry = registry
+        self._address: str | None = None
+        self._decoders: dict[str, JsonDecoder] = {}
+        self._lock = threading.Lock()
+
+    async def decode(self, records: Sequence[ConsumerRecord]) -> list[DecodedRecord]:
+        """Return one result for each record. Raises ConfigError."""
+        return await asyncio.to_thread(self._decode_all, records) if records else []
+
+    def _decode_all(self, records: Sequence[ConsumerRecord]) -> list[DecodedRecord]:
+        with self._lock:
+            # A local cluster's registry may get its address after the console has started.
+            address = self._registry.address()
+            if address is None:
+                return [DecodedRecord()] * len(records)
+            if address != self._address:
+                client = self._registry.open()
+                self._decoders = {field: JsonDecoder(client, field) for field in DecodedRecord._fields}
+                self._address = address
+            return [
+                DecodedRecord(
+                    self._decode("key", each.key, each.headers), self._decode("value", each.value, each.headers)
+                )
+                for each in records
+            ]
+
+    def _decode(self, field: str, data: bytes | None, headers: Headers) -> Outcome:
+        try:
+            return self._decoders[field].decode(data, headers)
+        except ValueError as error:
+            return str(error)
