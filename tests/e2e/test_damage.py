@@ -464,6 +464,9 @@ def test_disks_that_one_topic_has_filled_are_emptied_by_a_command(tmp_path: Path
             stack.enter_context(small_disk(data(cluster, node_id), 24 << 20))
         stack.callback(blumfeld, "down", "--dir", str(tmp_path / "lab"))
         cluster.start(*NODES)
+        # A replica that is far ahead of a new leader would truncate its log, and its disk would no longer be full.
+        cluster.wait_full_isr("big")
+        blumfeld("topic", "elect", "big", "-b", cluster.bootstrap)
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "message.timeout.ms": 3000, "log_level": 0})
         for _ in range(270):
             producer.produce("big", bytes(100_000))
