@@ -27,6 +27,7 @@ nav:
       - docs/monitoring.md
       - docs/operations.md
       - docs/backup.md
+      - docs/migrating.md
       - docs/upgrading.md
       - docs/performance.md
       - docs/limits.md

@@ -38,3 +38,8 @@ def test_each_order_is_billed_once(tmp_path):
         assert run(tmp_path, sys.executable, "-c", program, **servers) == "billed 1 orders\n"
         (read_bills,) = re.findall(r"`(blumfeld consume .*)`", program)
         assert run(tmp_path, "sh", "-ec", read_bills, **servers) == "a bill for tea\n"
+
+
+def test_a_record_of_the_old_schema_is_read_with_the_new_one():
+    output = run(EXAMPLES / "schemas", "blumfeld", "run", "--", sys.executable, "evolve.py")
+    assert "{'name': 'Ada', 'country': 'unknown'}\n{'name': 'Alan', 'country': 'UK'}\n" in output
