@@ -8,6 +8,7 @@ from typing import NamedTuple
 from client.admin.admin import Admin
 from client.mirror.checkpoints import Checkpoint, read_checkpoints
 from client.reports.topics import OPTIONAL_TIMEOUT_MS, TopicView
+from client.wording import count
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.mirroring import is_read_only, source_of
@@ -20,6 +21,13 @@ class MirrorView(NamedTuple):
     lag: int | None
     age_s: int | None
     problems: tuple[str, ...]
+
+    def describe(self) -> list[str]:
+        """Return a sentence about the source and the lag, and one for each problem."""
+        origin = f"a read-only copy from {self.servers} (cluster {self.cluster_id})"
+        if self.lag is None or self.age_s is None:
+            return [f"{origin}; the lag is unknown", *self.problems]
+        return [f"{origin}; lag {count(self.lag, 'offset')} as of {count(self.age_s, 'second')} ago", *self.problems]
 
 
 async def describe_mirrors(admin: Admin, topics: Sequence[TopicView]) -> dict[str, MirrorView]:

@@ -7,6 +7,7 @@ from typing import Any, Final
 from client.admin.admin import AlterOperation, ConfigChange, ConfigResource, ConfigSource, NewTopic, ResourceType
 from client.admin.health import PartitionState
 from client.admin.topic_defaults import with_safe_min_isr
+from client.mirror.status import describe_mirrors
 from client.reports.topics import describe_topic_view
 from cluster.errors import KafkaError
 from node.console.arguments import INT32_MAX, Arguments
@@ -48,10 +49,12 @@ async def partitions(session: Session, arguments: Arguments) -> dict[str, Any] |
 
 async def describe_topic(session: Session, arguments: Arguments) -> dict[str, Any]:
     view = await describe_topic_view(session.admin, arguments.text("name"))
+    mirror = (await describe_mirrors(session.admin, [view])).get(view.topic.name)
     return {
         "partitions": len(view.topic.partitions),
         "replicas": view.replication_factor,
         "guarantee": view.guarantee,
+        "mirror": [] if mirror is None else mirror.describe(),
         "configs": [
             {"name": entry.name, "value": entry.value, "overridden": entry.source is ConfigSource.TOPIC}
             for entry in view.configs

@@ -43,6 +43,13 @@ def test_a_topic_is_created_configured_and_listed_with_its_size(lab):
     wait_for(lambda: (size() or 0) > 5000 or None, "the topic's size")
 
 
+def test_a_mirrored_topic_is_shown_with_its_source(lab):
+    _, console = lab
+    console.post("topic/create", name="copy", partitions=1, replicas=3, configs={"blumfeld.mirror.source": "c/t@old:1"})
+    expected = "a read-only copy from old:1 (cluster c); the lag is unknown"
+    assert console.get("topic", name="copy")["mirror"] == [expected]
+
+
 def test_a_search_continues_from_its_cursor_without_skipping_or_repeating(lab):
     cluster, console = lab
     cluster.create_topic("paged", partitions=3)

@@ -10,7 +10,7 @@ from typing import Any, Final
 from client.admin.admin import ConfigSource
 from client.admin.cluster import DamagedOffsets
 from client.admin.health import effective_min_isr
-from client.cli.output import as_json, count, format_size, join_ids, table
+from client.cli.output import as_json, format_size, join_ids, table
 from client.mirror.status import MirrorView
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from client.reports.topics import TopicView as TopicView
@@ -46,7 +46,7 @@ def format_description(view: TopicView, *, wide: bool, mirror: MirrorView | None
         if name not in DURABILITY_KEYS and not name.startswith(MIRROR_KEY_PREFIX)
     }
     if mirror is not None:
-        lines += [f"mirror  {line}" for line in _mirror_lines(mirror)]
+        lines += [f"mirror  {line}" for line in mirror.describe()]
     if others:
         lines.append("config  " + " ".join(f"{name}={value}" for name, value in others.items()))
     if view.least_free is not None:
@@ -57,13 +57,6 @@ def format_description(view: TopicView, *, wide: bool, mirror: MirrorView | None
         )
     lines.append(_partitions(view, wide=wide))
     return "\n".join(lines)
-
-
-def _mirror_lines(mirror: MirrorView) -> list[str]:
-    origin = f"a read-only copy from {mirror.servers} (cluster {mirror.cluster_id})"
-    if mirror.lag is None or mirror.age_s is None:
-        return [f"{origin}; the lag is unknown", *mirror.problems]
-    return [f"{origin}; lag {count(mirror.lag, 'offset')} as of {count(mirror.age_s, 'second')} ago", *mirror.problems]
 
 
 def format_list(

@@ -140,6 +140,7 @@ function configurationTab({ show, guard, signal }, name) {
           "Guarantee",
           `${format.count(topic.partitions, "partition")}, ${format.count(topic.replicas, "replica")}`,
           h("p", topic.guarantee),
+          ...topic.mirror.map((line) => h("p", `Mirror: ${line}`)),
         ),
         card(
           "Configuration",
