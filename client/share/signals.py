@@ -3,9 +3,11 @@
 import os
 import signal
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from types import FrameType
 from typing import Any
+
+from client.arguments import wrong_type
 
 
 class StopSignals:
@@ -16,8 +18,10 @@ class StopSignals:
         self._former_handlers: dict[int, Any] = {}
         self._process_id = 0
 
-    def install(self, signals: Iterable[int]) -> None:
+    def install(self, signals: Sequence[int]) -> None:
         """Raises ValueError outside the main thread."""
+        for number in signals:
+            _check_signal(number)
         self._process_id = os.getpid()
         for number in signals:
             self._former_handlers.setdefault(number, signal.signal(number, self._on_signal))
@@ -36,3 +40,10 @@ class StopSignals:
         else:
             # A job has forked this process, which inherits the handler but is not the worker.
             signal.raise_signal(number)
+
+
+def _check_signal(number: object) -> None:
+    if not isinstance(number, int):
+        raise wrong_type("each of signals", "a signal such as signal.SIGTERM", number)
+    if number not in signal.valid_signals() - {getattr(signal, name, None) for name in ("SIGKILL", "SIGSTOP")}:
+        raise ValueError(f"each of signals must be a signal that a program can handle, not {number!r}")

@@ -200,3 +200,13 @@ async def test_leaving_the_block_waits_for_the_close_of_another_task():
             closing = asyncio.create_task(worker.close())
     assert closing.done()
     assert queue.brokers[0].window.start_offset == 1
+
+
+@pytest.mark.parametrize("wrong", ["TERM", [signal.SIGINT], 0, signal.SIGKILL])
+@in_virtual_time
+async def test_stop_on_names_a_wrong_signal_and_installs_no_handler(wrong):
+    former = signal.getsignal(signal.SIGTERM)
+    async with Queue([]).worker() as worker:
+        with pytest.raises((TypeError, ValueError), match="each of signals"):
+            worker.stop_on(signal.SIGTERM, wrong)
+        assert signal.getsignal(signal.SIGTERM) == former
