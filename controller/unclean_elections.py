@@ -34,6 +34,10 @@ PAUSE_MS: Final = 20
 PROPOSAL_TIMEOUT_MS: Final = 2000
 _UNCLEAN_ALLOWED: Final = f"no in-sync replica is alive, and {UNCLEAN_ELECTION} is true"
 _ALL_CRASHED: Final = "the last known leader is back after a crash of all eligible replicas"
+_WAITING: Final = (
+    "%s/%d stays without a leader, because no live replica has all committed records below offset %d: start or repair "
+    "the other replicas, or accept the loss with `blumfeld topic elect --unclean`"
+)
 
 
 class UncleanElections:
@@ -46,6 +50,8 @@ class UncleanElections:
         self._image: MetadataImage | None = None
         #: Partition -> (broker id, broker epoch) -> report.
         self._reports: dict[TopicIdPartition, dict[tuple[int, int], LogReport]] = {}
+        #: The partitions whose wait for a more complete log has been logged.
+        self._waiting: set[TopicIdPartition] = set()
         self._wakeup = Wakeup()
 
     def activate(self, image: MetadataImage) -> None:
@@ -54,6 +60,7 @@ class UncleanElections:
     def deactivate(self) -> None:
         self._image = None
         self._reports.clear()
+        self._waiting.clear()
 
     def on_image(self, image: MetadataImage) -> None:
         if self._image is not None:
@@ -110,6 +117,9 @@ class UncleanElections:
             return None
         ends = {sender[0]: self._reports[key][sender].end for sender in candidates}
         if choose_leader(partition, ends, last_leader, accepts_loss=accepts_loss) is None:
+            if key not in self._waiting:
+                self._waiting.add(key)
+                log.warning(_WAITING, topic.name, key.partition, max(end.high_watermark for end in ends.values()))
             return None
         return _UNCLEAN_ALLOWED if last_leader is None else _ALL_CRASHED
 
@@ -137,6 +147,7 @@ class UncleanElections:
                     del reports[sender]
             if not reports:
                 del self._reports[key]
+                self._waiting.discard(key)
 
     def _is_reported(self, image: MetadataImage, key: TopicIdPartition) -> bool:
         reports = self._reports.get(key, {})

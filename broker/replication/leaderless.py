@@ -70,5 +70,12 @@ def _log_end(partition: Partition | None, high_watermark: int) -> LogEnd:
     # Not the latest epoch: a leader that wrote nothing has an epoch of its own, but no more records.
     last_offset = max(log.log_end_offset - 1, log.log_start_offset)
     last_epoch = log.epochs.epoch_of(last_offset) if log.log_end_offset else -1
-    high_watermark = max(high_watermark, partition.high_watermark)
-    return LogEnd(last_epoch=last_epoch, end_offset=log.log_end_offset, high_watermark=high_watermark)
+    previous_end_offset = next((start for epoch, start in reversed(log.epochs.entries) if epoch == last_epoch), 0)
+    has_previous = previous_end_offset > log.log_start_offset
+    return LogEnd(
+        last_epoch=last_epoch,
+        end_offset=log.log_end_offset,
+        high_watermark=max(high_watermark, partition.high_watermark),
+        previous_epoch=log.epochs.epoch_of(previous_end_offset - 1) if has_previous else 0,
+        previous_end_offset=previous_end_offset if has_previous else 0,
+    )

@@ -20,6 +20,14 @@ class LogEnd:
     end_offset: int
     #: The replica knows that all offsets below were committed. After a crash this may exceed `end_offset`.
     high_watermark: int = 0
+    #: The leader epoch of the record before those of `last_epoch`, and the offset after it. Both are 0 if unknown.
+    previous_epoch: int = 0
+    previous_end_offset: int = 0
+
+    def extends(self, other: "LogEnd") -> bool:
+        """Return whether this log is known to have every record of `other`, which is not empty."""
+        ends = {self.previous_epoch: self.previous_end_offset, self.last_epoch: self.end_offset}
+        return ends.get(other.last_epoch, 0) >= other.end_offset
 
     @property
     def is_offline(self) -> bool:
@@ -77,7 +85,7 @@ def leader_after_crash(last_leader: int, ends: Mapping[int, LogEnd], *, has_all_
     candidates = {last_leader: own, **ends}
     committed = max(end.high_watermark for end in ends.values())
     if own.end_offset >= max(committed, 1):
-        return most_complete({each: end for each, end in candidates.items() if end.last_epoch == own.last_epoch}), False
+        return most_complete({each: end for each, end in candidates.items() if end.extends(own)}), False
     best = most_complete(candidates)
     best_end_offset = ends[best].end_offset
     is_under_repair = any(end.is_offline and end.high_watermark > best_end_offset for end in ends.values())

@@ -788,14 +788,18 @@ class ElectLeaders(_message.Message):
     def __init__(self, election: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[TopicPartition, _Mapping]]] = ..., all_partitions: bool = ..., reason: _Optional[str] = ..., logs: _Optional[_Iterable[_Union[BrokerLogs, _Mapping]]] = ..., only_where_allowed: bool = ...) -> None: ...
 
 class LogEnd(_message.Message):
-    __slots__ = ("last_epoch", "end_offset", "high_watermark")
+    __slots__ = ("last_epoch", "end_offset", "high_watermark", "previous_epoch", "previous_end_offset")
     LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
     END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     last_epoch: int
     end_offset: int
     high_watermark: int
-    def __init__(self, last_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ...) -> None: ...
+    previous_epoch: int
+    previous_end_offset: int
+    def __init__(self, last_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., previous_end_offset: _Optional[int] = ...) -> None: ...
 
 class LogReport(_message.Message):
     __slots__ = ("topic_id", "partition", "leader_epoch", "end")

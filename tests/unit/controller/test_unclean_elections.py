@@ -24,8 +24,9 @@ def leaderless_world(rules=RULES, **configs):
     return world
 
 
-def log_end(last_epoch, end_offset, high_watermark=0):
-    return LogEnd(last_epoch=last_epoch, end_offset=end_offset, high_watermark=high_watermark)
+def log_end(last_epoch, end_offset, high_watermark=0, previous=(0, 0)):
+    ends = {"end_offset": end_offset, "previous_end_offset": previous[1], "high_watermark": high_watermark}
+    return LogEnd(last_epoch=last_epoch, previous_epoch=previous[0], **ends)
 
 
 def election(world, ends):
@@ -139,7 +140,9 @@ def crashed_world(back, **configs):
     [
         ({1: (3, 60, 50), 2: (3, 60, 50), 3: (3, 55, 50)}, 1),
         ({1: (3, 55, 50), 2: (3, 58, 50), 3: (3, 60, 50)}, 3),
-        ({1: (3, 60, 60), 2: (4, 51, 50)}, 1),
+        ({1: (3, 60, 60), 2: (4, 51, 50, (3, 50))}, 1),
+        ({1: (3, 60, 60), 2: (5, 71, 50, (4, 70))}, 1),
+        ({1: (0, 60, 60), 2: (1, 65, 60, (0, 60))}, 2),
         ({1: (2, 15, 60), 2: (3, 60, 50)}, 2),
         ({1: (2, 15, 0), 2: (3, 60, 50)}, 2),
         ({1: (-1, 0, 0), 2: (3, 60, 0)}, 2),

@@ -454,6 +454,7 @@ def test_a_log_that_is_loaded_without_committed_records_is_named():
         broker.start()
         (end,) = broker.replicas.leaderless.ends().values()
         assert (end.end_offset, end.high_watermark) == (bases[-1], END)
+        assert (end.last_epoch, end.previous_epoch, end.previous_end_offset) == (3, 2, 42)
         assert broker.logs.with_unserved({NAME: bases[-1]}) == {NAME: END}, "the next start must notice it too"
 
     run(scene)

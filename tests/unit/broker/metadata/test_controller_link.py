@@ -38,7 +38,7 @@ class Broker:
         self.images: list[tuple[MetadataImage, MetadataImage]] = []
         self._hub = controllers.hub
         self.link = ControllerLink(
-            logs=LeaderlessLogs(lambda _: None),
+            logs=LeaderlessLogs(lambda _: None, lambda _: 0),
             is_short_of_space=lambda: False,
             net=self.net,
             clock=controllers.clock,
