@@ -16,6 +16,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import CLIENT_METRICS_KEYS, GROUP_KEYS
 from cluster.config.values import ConfigType, Key
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import ResourceType
 from cluster.value_class import value_class
 
@@ -82,16 +83,19 @@ class ConfigEntries:
     def of_topic(self, image: MetadataImage, topic: str, keys: Collection[str] = ()) -> Iterable[ConfigEntry]:
         """Return the entries of a topic, sorted by name: those of `keys`, or all if there are none.
 
-        Topics that do not set a key share one entry for it.
+        Topics that do not set a key share one entry for it. The keys of a mirror appear only where they are set, as
+        Kafka's internal keys do.
         """
         if image.configs is not self._default_source:
             self._default_source = image.configs
-            self._topic_defaults = {name: self._topic_entry(image, "", name) for name in sorted(TOPIC_KEYS)}
+            listed = (name for name in sorted(TOPIC_KEYS) if not name.startswith(MIRROR_KEY_PREFIX))
+            self._topic_defaults = {name: self._topic_entry(image, "", name) for name in listed}
         entries = self._topic_defaults
         if keys:
             entries = {name: entries[name] for name in sorted(entries.keys() & keys)}
-        own = {name: self._topic_entry(image, topic, name) for name in image.topic_config(topic) if name in entries}
-        return (entries | own).values()
+        names = [name for name in image.topic_config(topic) if name in TOPIC_KEYS and (not keys or name in keys)]
+        merged = entries | {name: self._topic_entry(image, topic, name) for name in names}
+        return merged.values() if len(merged) == len(entries) else [merged[name] for name in sorted(merged)]
 
     def _topic_entry(self, image: MetadataImage, topic: str, name: str) -> ConfigEntry:
         key, overrides = TOPIC_KEYS[name], image.topic_config(topic)
