@@ -99,7 +99,7 @@ def test_a_topic_is_created_and_written_by_keyboard_and_its_records_stay_text(la
 
     button(page, "Send record").press("Enter")
     value = f'{{"id":12345678901234567890,"note":"{MARKUP}"}}'
-    for text in (MARKUP, "", value, "", "", f"{MARKUP}={MARKUP}", ""):
+    for text in (MARKUP, "", value, "", "", "", "", f"{MARKUP}={MARKUP}", ""):
         page.keyboard.type(text)
         page.keyboard.press("Tab")
     page.keyboard.press("Enter")
@@ -195,13 +195,13 @@ def test_a_share_group_shows_its_waiting_held_and_given_up_records(lab, page):
 
 def test_records_with_a_schema_are_decoded_searched_and_sent_and_their_subject_is_shown(lab, page):
     cluster, console = lab
-    cluster.create_topic("bills")
+    cluster.create_topic("invoices")
     fields = [{"name": "cents", "type": "long"}, {"name": "note", "type": "string", "default": MARKUP}]
     for count in (1, 2):
-        bills = Avro(cluster.local.schema_registry_url, {"type": "record", "name": "Bill", "fields": fields[:count]})
-        with Producer(bootstrap_servers=cluster.bootstrap, value_serializer=bills) as producer:
-            producer.send("bills", {"cents": 1000 * count})
-    page.goto(f"{console.url}#/topics/bills")
+        invoices = Avro(cluster.local.schema_registry_url, {"type": "record", "name": "Bill", "fields": fields[:count]})
+        with Producer(bootstrap_servers=cluster.bootstrap, value_serializer=invoices) as producer:
+            producer.send("invoices", {"cents": 1000 * count})
+    page.goto(f"{console.url}#/topics/invoices")
     expect(page.locator(".record")).to_have_count(2)
     expect(page.locator(".record").first).to_contain_text(f'{{"cents":2000,"note":"{MARKUP}"}}')
 
@@ -220,7 +220,7 @@ def test_records_with_a_schema_are_decoded_searched_and_sent_and_their_subject_i
     expect(page.locator(".record pre")).to_contain_text("\\u0085")
 
     page.get_by_role("link", name="Schemas").click()
-    page.get_by_role("link", name="bills-value").click()
+    page.get_by_role("link", name="invoices-value").click()
     expect(page.get_by_text("A new version must read the data of the version before it.")).to_be_visible()
     expect(page.locator(".added", has_text=MARKUP)).to_be_visible()
     page.get_by_label("Version", exact=True).select_option("1")
