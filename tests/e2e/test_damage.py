@@ -473,7 +473,14 @@ def test_disks_that_one_topic_has_filled_are_emptied_by_a_command(tmp_path: Path
         producer.flush(30)
         assert blumfeld("cluster", "status", "-b", cluster.bootstrap, check=False).stdout.startswith("unhealthy")
         blumfeld("topic", *remedy.split(), "-b", cluster.bootstrap)
-        blumfeld("cluster", "status", "--wait", "--timeout", "30s", "-b", cluster.bootstrap)
+        wait = ("cluster", "status", "--wait", "-b", cluster.bootstrap, "--timeout")
+        # The end is the high watermark. Records that were not replicated yet stay, and a disk without room to copy them
+        # keeps their whole segment until they are deleted too.
+        for _ in range(3 if remedy.startswith("delete-records") else 0):
+            if blumfeld(*wait, "10s", check=False).returncode == 0:
+                break
+            blumfeld("topic", *remedy.split(), "-b", cluster.bootstrap)
+        blumfeld(*wait, "30s")
         fill(cluster, "orders")
         for node_id in NODES:
             wait_for(lambda n=node_id: shutil.disk_usage(data(cluster, n)).free > 12 << 20 or None, "free space")
