@@ -424,6 +424,7 @@ class BrokerServer:
             flusher=flusher,
             checkpointer=checkpointer,
             backpressure=self._backpressure,
+            reserve=self._reserve,
             clock=clock,
             properties=self._live,
         )

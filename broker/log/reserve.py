@@ -1,5 +1,7 @@
 """A file that holds disk space back, so that metadata can be written and records deleted when the disk is full."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from cluster.seams import Disk
@@ -15,11 +17,16 @@ class DiskReserve:
     def __init__(self, disk: Disk, size_bytes: int) -> None:
         self._disk = disk
         self._size_bytes = min(size_bytes, disk.size_bytes() // _DISK_FRACTION)
+        self._is_in_use = False
+
+    @property
+    def held_bytes(self) -> int:
+        return self._disk.file_size(RESERVE_FILE) if self._disk.exists(RESERVE_FILE) else 0
 
     def hold(self) -> bool:
         """Allocate the reserve unless that has been done. Return False if the disk is too full for it."""
         disk, size = self._disk, self._size_bytes
-        if disk.exists(RESERVE_FILE) and disk.file_size(RESERVE_FILE) == size:
+        if self._is_in_use or self.held_bytes == size:
             return True
         self.release()
         return not size or (disk.free_bytes() >= size + FREE_BYTES_MIN and disk.allocate(RESERVE_FILE, size))
@@ -31,6 +38,16 @@ class DiskReserve:
         except FileNotFoundError:
             return False
         return True
+
+    @contextmanager
+    def used(self) -> Iterator[None]:
+        """Free the reserved space for work that ends by freeing more. The next `hold` after it allocates it again."""
+        self.release()
+        self._is_in_use = True
+        try:
+            yield
+        finally:
+            self._is_in_use = False
 
     def has_space_to_resume(self) -> bool:
         """Return whether a full disk has regained enough space for the reserve, and as much again for records."""

@@ -12,6 +12,7 @@ from typing import Any
 from broker.log import names
 from broker.log.log_dir import VANISHED, LogDir
 from broker.log.partition_log import PartitionLog
+from broker.log.reserve import DiskReserve
 from broker.maintenance.checkpointer import Checkpointer
 from broker.maintenance.compactor import Compactor
 from broker.maintenance.file_remover import FileRemover
@@ -52,11 +53,13 @@ class LogMaintenance:
         flusher: Flusher,
         checkpointer: Checkpointer,
         backpressure: Backpressure,
+        reserve: DiskReserve,
         clock: Clock,
         properties: BrokerProperties,
     ) -> None:
         self._logs = logs
         self._replicas = replicas
+        self._reserve = reserve
         #: Whether the disk was full or nearly full at the last tick.
         self.is_short_of_space = False
         self._flusher = flusher
@@ -189,7 +192,8 @@ class LogMaintenance:
             pacer = Pacer(self._clock)
             for partition in self._replicas.partitions() if self.is_short_of_space else ():
                 if not partition.log.closed:
-                    await self._reporting_errors(reclaim_space(self._logs, partition, self._flusher, self._clock))
+                    reclaim = reclaim_space(self._logs, partition, self._reserve, self._flusher, self._clock)
+                    await self._reporting_errors(reclaim)
                 await pacer.step()
 
     async def apply_deferred(self) -> None:

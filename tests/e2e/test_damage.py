@@ -467,23 +467,29 @@ def test_disks_that_one_topic_has_filled_are_emptied_by_a_command(tmp_path: Path
         # A replica that is far ahead of a new leader would truncate its log, and its disk would no longer be full.
         cluster.wait_full_isr("big")
         blumfeld("topic", "elect", "big", "-b", cluster.bootstrap)
-        producer = Producer({"bootstrap.servers": cluster.bootstrap, "message.timeout.ms": 3000, "log_level": 0})
-        for _ in range(270):
-            producer.produce("big", bytes(100_000))
-        producer.flush(30)
-        assert blumfeld("cluster", "status", "-b", cluster.bootstrap, check=False).stdout.startswith("unhealthy")
+        _write_until_unhealthy(cluster, "big")
         blumfeld("topic", *remedy.split(), "-b", cluster.bootstrap)
-        wait = ("cluster", "status", "--wait", "-b", cluster.bootstrap, "--timeout")
-        # The end is the high watermark. Records that were not replicated yet stay, and a disk without room to copy them
-        # keeps their whole segment until they are deleted too.
-        for _ in range(3 if remedy.startswith("delete-records") else 0):
-            if blumfeld(*wait, "10s", check=False).returncode == 0:
-                break
-            blumfeld("topic", *remedy.split(), "-b", cluster.bootstrap)
-        blumfeld(*wait, "30s")
+        blumfeld("cluster", "status", "--wait", "--timeout", "30s", "-b", cluster.bootstrap)
         fill(cluster, "orders")
         for node_id in NODES:
             wait_for(lambda n=node_id: shutil.disk_usage(data(cluster, n)).free > 12 << 20 or None, "free space")
+
+
+def _write_until_unhealthy(cluster: Cluster, topic: str) -> None:
+    """Write one record at a time, so that little is left above the high watermark when the disks are full."""
+    settings = {"enable.idempotence": True, "linger.ms": 0, "message.timeout.ms": 3000, "log_level": 0}
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, **settings})
+
+    def has_stopped() -> bool | None:
+        errors = []
+        while not any(errors):
+            assert len(errors) < 1000, "the disks took more than they can hold"
+            producer.produce(topic, bytes(100_000), on_delivery=lambda error, _: errors.append(error))
+            producer.flush()
+        status = blumfeld("cluster", "status", "-b", cluster.bootstrap, check=False)
+        return status.stdout.startswith("unhealthy") or None
+
+    wait_for(has_stopped, "full disks")
 
 
 def _fill_up(path: Path) -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
+from broker.log.reserve import DiskReserve
 from broker.maintenance import log_maintenance
 from broker.maintenance.checkpointer import Checkpointer
 from broker.maintenance.log_maintenance import LogMaintenance
@@ -118,6 +119,7 @@ class House:
             flusher=flusher,
             checkpointer=Checkpointer(self.logs, flusher),
             backpressure=Backpressure(),
+            reserve=DiskReserve(self.disk, 0),
             clock=clock,
             properties=properties,
         )

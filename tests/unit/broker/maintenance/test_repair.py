@@ -7,6 +7,7 @@ from contextlib import suppress
 import pytest
 
 from broker.log.config import LogConfig
+from broker.log.reserve import DiskReserve
 from broker.log.scan import LogCorrupt
 from broker.maintenance.lost_ranges import DamagedRange
 from broker.maintenance.segment_access import SegmentAccess
@@ -324,6 +325,36 @@ def test_a_truncation_that_meets_damage_changes_nothing_until_that_is_repaired()
     run(scene)
 
 
+async def reclaim(broker, reserve):
+    await reclaim_space(broker.logs, broker.replicas.partition(*NAME), reserve, broker.flusher, LoopClock())
+
+
+@pytest.mark.parametrize(("reserve_bytes", "is_freed"), [(200_000, True), (50_000, False)])
+def test_the_records_that_remain_on_a_nearly_full_disk_are_copied_in_the_space_of_the_reserve(reserve_bytes, is_freed):
+    async def scene():
+        (broker, *_), _ = three_replicas()
+        end = 2 * BATCHES
+        broker.log.update_config(LogConfig(retention_ms=-1))
+        broker.append(stamped(plain(bytes(2_000_000)), end, 5))
+        broker.log.append_as_follower(stamped(plain(bytes(60_000)), end + 1, 5))
+        broker.log.increment_log_start_offset(end + 1)
+        reserve = DiskReserve(broker.logs.disk, reserve_bytes)
+        assert reserve.hold()
+        broker.medium.health.capacity = broker.medium.used_bytes() + 10_000
+        reclaiming = asyncio.ensure_future(reclaim(broker, reserve))
+        while not reclaiming.done():
+            assert reserve.hold(), "a reserve that is in use does not make the disk count as full"
+            await asyncio.sleep(0.0001)
+        await reclaiming
+        assert (broker.log.size_bytes < 61_000) == is_freed
+        await settle([broker])
+        assert reserve.hold()
+        assert reserve.held_bytes == reserve_bytes
+        assert broker.offsets() == [end + 1]
+
+    run(scene)
+
+
 def test_deleted_records_free_their_space_although_their_segment_ends_in_unreplicated_ones():
     async def scene():
         (broker, *_), _ = three_replicas()
@@ -332,7 +363,7 @@ def test_deleted_records_free_their_space_although_their_segment_ends_in_unrepli
         broker.append(stamped(plain(bytes(200_000)), end, 5))
         broker.log.append_as_follower(stamped(plain(b"unreplicated"), end + 1, 6))
         broker.log.increment_log_start_offset(end + 1)
-        await reclaim_space(broker.logs, broker.replicas.partition(*NAME), broker.flusher, LoopClock())
+        await reclaim(broker, DiskReserve(broker.logs.disk, 0))
         assert broker.log.size_bytes < 200
         await settle([broker])
         assert broker.repair.damaged_ranges() == []
@@ -353,7 +384,7 @@ def test_a_log_that_starts_in_a_gap_is_not_taken_for_damaged_after_its_space_was
         broker.append(stamped(plain(b"deleted"), end + 1, 6))
         broker.append(stamped(plain(b"kept"), end + 10, 6))
         broker.log.increment_log_start_offset(end + 5)
-        await reclaim_space(broker.logs, broker.replicas.partition(*NAME), broker.flusher, LoopClock())
+        await reclaim(broker, DiskReserve(broker.logs.disk, 0))
         assert broker.log.size_bytes < 200
         await settle([broker])
         assert broker.repair.damaged_ranges() == []
