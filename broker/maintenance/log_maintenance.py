@@ -133,7 +133,8 @@ class LogMaintenance:
         """Write the checkpoints.
 
         High watermarks are written more often, so that they are recent after a restart. So is the recovery point of a
-        log that has rolled: damage below it is repaired, and damage above it cuts off the rest of the log.
+        log that has rolled: damage below it is repaired, and damage above it cuts off the rest of the log. Only the
+        sealed segments are synced for that, because a sync of the active one delays appends.
         """
         interval_ms = self._properties.integer("replica.high.watermark.checkpoint.interval.ms")
         full_interval_ms = self._properties.integer("log.flush.offset.checkpoint.interval.ms")
@@ -146,7 +147,7 @@ class LogMaintenance:
                 last_full_ms = self._clock.now_ms()
             due = [each for each in logs.logs.values() if is_full or logs.has_segments_above_recovery_point(each)]
             if due:
-                await self._flush([each for each in due if each.unflushed_records])
+                await self._flush([each for each in due if each.unflushed_records], sealed_only=not is_full)
                 await self._reporting_errors(self._checkpointer.write(logs.recovery_points))
 
     async def write_manifest(self) -> None:
@@ -237,10 +238,11 @@ class LogMaintenance:
             for each in written:
                 each.close_idle_file()
 
-    async def _flush(self, logs: list[PartitionLog]) -> None:
+    async def _flush(self, logs: list[PartitionLog], *, sealed_only: bool = False) -> None:
         for each in logs:
-            self._unflushed_since.pop(each, None)
-            await self._reporting_errors(self._flusher.flush_log(each))
+            if not sealed_only:
+                self._unflushed_since.pop(each, None)
+            await self._reporting_errors(self._flusher.flush_log(each, sealed_only=sealed_only))
 
     async def _reporting_errors(self, work: Awaitable[None]) -> None:
         try:

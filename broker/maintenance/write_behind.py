@@ -2,6 +2,9 @@
 
 Left alone, the kernel collects gigabytes, writes them in bursts that delay every sync on the disk, and finally stops
 the writing thread. Here one small piece is on its way at a time.
+
+On ext4 an append waits while blocks are allocated for its file, or while its page is being written. So sealed segments
+come first, and the end of a busy active segment is left alone.
 """
 
 from collections.abc import Callable
@@ -68,15 +71,22 @@ class WriteBehind:
 
     async def _write_round(self) -> bool:
         """Write what the logs have now, for as long as that is due. Return whether anything was written."""
-        written_before = None
-        for log in self._unwritten():
-            written_before = self._written_bytes if written_before is None else written_before
-            remaining = log.unwritten_bytes
-            while remaining > 0 and self._is_due:
-                started_ms = self._clock.now_ms()
-                size = await self._flusher.write_back(log)
-                if size == WRITE_BACK_BYTES:
-                    self._backpressure.on_written(size, self._clock.now_ms() - started_ms)
-                self._written_bytes += size
-                remaining = remaining - size if size else 0
-        return written_before not in (None, self._written_bytes)
+        logs = self._unwritten()
+        written_before = self._written_bytes
+        for log in logs:
+            await self._write(log, log.unwritten_sealed_bytes)
+        if self._written_bytes == written_before:
+            for log in logs:
+                size = log.unwritten_bytes
+                await self._write(log, size - size % WRITE_BACK_BYTES or size)
+        return self._written_bytes != written_before
+
+    async def _write(self, log: PartitionLog, remaining: int) -> None:
+        """Write the oldest `remaining` bytes of a log's backlog, for as long as that is due."""
+        while remaining > 0 and self._is_due:
+            started_ms = self._clock.now_ms()
+            size = await self._flusher.write_back(log)
+            if size == WRITE_BACK_BYTES:
+                self._backpressure.on_written(size, self._clock.now_ms() - started_ms)
+            self._written_bytes += size
+            remaining = remaining - size if size else 0

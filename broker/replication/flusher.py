@@ -42,9 +42,9 @@ class Flusher:
         """Make everything appended so far durable. Raises SyncFailed, or OSError for a failure before the sync."""
         await asyncio.gather(*(self.flush_log(partition.log) for partition in partitions))
 
-    async def flush_log(self, log: PartitionLog) -> None:
+    async def flush_log(self, log: PartitionLog, *, sealed_only: bool = False) -> None:
         """Like `flush`. If the log is closed meanwhile, its partition was deleted and it is skipped."""
-        target_offset = log.log_end_offset
+        target_offset = log.flush_end_offset(sealed_only)
         sync_lock = self._locks.setdefault(log, _SyncLock())
         sync_lock.count += 1
         try:
@@ -52,10 +52,11 @@ class Flusher:
                 # Another task's sync may have covered these records while this one waited.
                 if log.recovery_point < target_offset:
                     async with self._slots:
-                        for _ in range(log.unwritten_bytes // WRITE_BACK_BYTES):
+                        backlog = log.unwritten_sealed_bytes if sealed_only else log.unwritten_bytes
+                        for _ in range(backlog // WRITE_BACK_BYTES):
                             await self.write_back(log)
                         if not log.closed:
-                            await self._execute(log, log.flush_plan())
+                            await self._execute(log, log.flush_plan(sealed_only=sealed_only))
         finally:
             sync_lock.count -= 1
             if not sync_lock.count:

@@ -587,6 +587,20 @@ def test_a_flush_plan_lists_sealed_segments_their_indexes_and_the_directory_once
     assert (len(plan.files), plan.paths, plan.directories) == (1, (), ())
 
 
+def test_a_flush_of_the_sealed_segments_leaves_the_active_one_and_its_truncation_unsynced(broker: Broker) -> None:
+    log = broker.log
+    fill(broker, 20)
+    log.roll()
+    fill(broker, 1)
+    plan = log.flush_plan(sealed_only=True)
+    assert [file.path for file in plan.files] == [segment.file.path for segment in log.segments][:-1]
+    assert broker.directory.flush(log, plan)
+    assert (log.durable_end_offset, log.unflushed_records) == (20, 1)
+    log.truncate_to(20)
+    assert broker.directory.flush(log, log.flush_plan(sealed_only=True))
+    assert log.finish(), "a stop still has to sync the truncation"
+
+
 def test_a_segment_that_grew_and_was_sealed_during_a_sync_is_synced_again(broker: Broker) -> None:
     """Records appended after the plan was made are in a file that the plan syncs, but may have missed that sync."""
     fill(broker, 1)

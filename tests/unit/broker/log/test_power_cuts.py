@@ -99,6 +99,9 @@ def test_truncated_records_never_reappear_among_later_writes(first_seed: int) ->
                     end_offset = log.truncate_to(rng.randint(max(0, len(held) - 6), len(held)))
                     moments.append(held[:end_offset])
                     epoch += 1
+                case "flush" if len(held) % 3 == 0:
+                    assert directory.flush(log, log.flush_plan(sealed_only=True))
+                    directory.write(directory.recovery_points)
                 case "flush":
                     assert directory.flush(log, log.flush_plan())
                     directory.write(directory.recovery_points)
@@ -116,12 +119,14 @@ def test_truncated_records_never_reappear_among_later_writes(first_seed: int) ->
                     epoch += 1
                     assert read_values(directory.logs[PARTITION]) == held
                 case "power cut":
+                    durable = held[: log.recovery_point]
                     directory.abandon()
                     medium.lose_power()
                     directory = start(medium)
                     epoch += 1
                     left = read_values(directory.logs[PARTITION])
                     assert any(left == moment[: len(left)] for moment in moments), f"seed {seed}: {left}"
+                    assert left[: len(durable)] == durable, f"seed {seed}"
                     moments.append(left)
             log = directory.logs[PARTITION]
             aborted = [writer.aborted[value] for value in moments[-1] if value in writer.aborted]

@@ -1,0 +1,81 @@
+"""The order in which a backlog is written to the device."""
+
+import asyncio
+
+import pytest
+
+from broker.log.config import LogConfig
+from broker.log.log_dir import open_log_dir
+from broker.maintenance.write_behind import WriteBehind
+from broker.quotas.backpressure import Backpressure
+from broker.replication.flusher import WRITE_BACK_BYTES, Flusher
+from cluster.ids import TopicPartition
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
+from tests.sim.disk import Medium, SimDisk
+from tests.sim.loop import Process
+from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, TOPIC_ID, plain
+from tests.unit.broker.maintenance.rig import stamped
+
+MIB = 2**20
+
+
+def new_logs(count):
+    logs = open_log_dir(
+        SimDisk(Medium(1), Process("broker", "machine")), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID
+    )
+    return logs, [logs.create_partition(TopicPartition("t", index), TOPIC_ID, LogConfig()) for index in range(count)]
+
+
+def append(log, mib):
+    for _ in range(mib):
+        log.append_as_follower(stamped(plain(bytes(MIB)), log.log_end_offset, 0))
+
+
+async def write_behind(logs, due_above_bytes):
+    backpressure = Backpressure(memory_bytes=24 * 4 * due_above_bytes)
+    task = asyncio.ensure_future(
+        WriteBehind(
+            logs=logs,
+            flusher=Flusher(logs.disk),
+            backpressure=backpressure,
+            clock=LoopClock(),
+            on_storage_error=pytest.fail,
+        ).run()
+    )
+    await asyncio.sleep(30)
+    task.cancel()
+
+
+def test_sealed_segments_are_written_before_a_larger_active_one():
+    async def scene():
+        logs, (rolled, busy) = new_logs(2)
+        append(rolled, 3)
+        rolled.roll()
+        append(busy, 5)
+        await write_behind(logs, 6 * MIB)
+        assert (rolled.unwritten_bytes, busy.unwritten_bytes) == (0, busy.size_bytes)
+
+    run(scene)
+
+
+def test_the_end_of_a_busy_segment_is_written_after_the_backlog_of_other_logs():
+    async def scene():
+        logs, (busy, quiet) = new_logs(2)
+        append(busy, 10)
+        append(quiet, 2)
+        await write_behind(logs, 3 * MIB)
+        assert (busy.unwritten_bytes, quiet.unwritten_bytes) == (busy.size_bytes - WRITE_BACK_BYTES, 0)
+
+    run(scene)
+
+
+def test_a_backlog_of_small_logs_is_written():
+    async def scene():
+        logs, small = new_logs(5)
+        for log in small:
+            append(log, 1)
+        await write_behind(logs, 2 * MIB)
+        assert sum(log.unwritten_bytes > 0 for log in small) == 1
+
+    run(scene)
