@@ -13,7 +13,7 @@ Source: KIP-4, KIP-107, KIP-195, KIP-339 (incremental configuration), KIP-525, K
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
-from functools import partial
+from functools import lru_cache, partial
 from typing import Final, TypeVar
 
 from client.admin.acls import AclAdmin
@@ -458,17 +458,14 @@ def _single_result(results: Mapping[str, ResultT | KafkaError], name: str) -> Re
 
 def _entries(items: Iterable[CreatableTopicConfigs | DescribeConfigsResourceResult]) -> tuple[ConfigEntry, ...]:
     """Convert the config entries of a response, sorted by key."""
-    entries = (
-        ConfigEntry(
-            item.name,
-            item.value,
-            _config_source(item.config_source),
-            item.read_only,
-            item.is_sensitive,
-        )
-        for item in items
-    )
+    entries = (_entry(item.name, item.value, item.config_source, item.read_only, item.is_sensitive) for item in items)
     return tuple(sorted(entries, key=lambda entry: entry.name))
+
+
+@lru_cache(maxsize=256)
+def _entry(name: str, value: str | None, source: int, is_read_only: bool, is_sensitive: bool) -> ConfigEntry:
+    """Most entries are defaults, which thousands of topics share."""
+    return ConfigEntry(name, value, _config_source(source), is_read_only, is_sensitive)
 
 
 def _config_source(number: int) -> ConfigSource:
