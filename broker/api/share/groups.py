@@ -15,7 +15,7 @@ from broker.api.pending_response import caller_of
 from broker.api.share.feature import check_enabled
 from broker.api.share.state_sync import ShareStateSync
 from broker.coordinator.effects import Waiter
-from broker.coordinator.groups.share.group import JOIN_EPOCH, LEAVE_EPOCH
+from broker.coordinator.groups.member_epochs import JOIN_EPOCH, LEAVE_EPOCH
 from broker.coordinator.groups.share.requests import HeartbeatResult
 from broker.metadata.cluster_view import Images
 from broker.requests.registry import serves

@@ -11,7 +11,6 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from broker.coordinator.deadlines import Deadlines
 from broker.coordinator.effects import Caller, Effects, Now
 from broker.coordinator.groups.consumer.assignments import NO_PARTITIONS, Assignment, size
 from broker.coordinator.groups.consumer.assignors import ASSIGNORS, MemberSpec
@@ -32,6 +31,7 @@ from broker.coordinator.groups.consumer.subscriptions import (
     topics_of,
 )
 from broker.coordinator.groups.group import GroupContext
+from broker.coordinator.groups.member_epochs import MemberTimeouts, must_delay_assignment
 from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory, format_log_line
 from cluster.errors import KafkaError
 from cluster.ids import Uuid
@@ -52,8 +52,6 @@ from cluster.wire.messages.internal_records import (
     ConsumerGroupTargetAssignmentMetadataValue,
 )
 
-#: A group with fewer members and partitions than this gets a new target at once, ignoring the assignment interval.
-_SMALL_GROUP: Final = 1000
 #: The record bytes of a target assignment: per member (without its ids), per topic of a member, and per partition.
 _MEMBER_BYTES: Final = 64
 _TOPIC_BYTES: Final = 24
@@ -72,13 +70,11 @@ class Rebalance:
         self.group_id: Final = group_id
         self.context: Final = context
         self.state: Final = ConsumerGroupState(group_id)
-        #: The session deadline of each member.
-        self.sessions: Final = Deadlines()
-        #: The deadline by which a member must revoke its partitions.
-        self.revocations: Final = Deadlines()
-        #: The deadlines by which a classic member must rejoin, and must sync after joining.
-        self.joins: Final = Deadlines()
-        self.syncs: Final = Deadlines()
+        self.timeouts: Final = MemberTimeouts()
+        self.revocations: Final = self.timeouts.add("did not revoke partitions within its rebalance timeout")
+        #: Only members of the classic protocol rejoin and sync.
+        self.joins: Final = self.timeouts.add("did not rejoin within its rebalance timeout")
+        self.syncs: Final = self.timeouts.add("joined, and did not sync within its rebalance timeout")
         #: The reasons for recent rebalances.
         self.history: Final = RebalanceHistory()
         #: The compiled patterns that are in use.
@@ -96,11 +92,6 @@ class Rebalance:
 
     # Time.
 
-    @property
-    def next_deadline_ms(self) -> int | None:
-        due = [timers.next_ms for timers in (self.sessions, self.revocations, self.joins, self.syncs)]
-        return min((at_ms for at_ms in due if at_ms is not None), default=None)
-
     def session_timeout_ms(self, member: ConsumerGroupMemberMetadataValue) -> int:
         if member.classic_member_metadata is not None:
             return member.classic_member_metadata.session_timeout_ms
@@ -109,7 +100,7 @@ class Rebalance:
     def restart_session(self, now: Now, member_id: str) -> None:
         """Restart the member's session."""
         member = self.state.members[member_id]
-        self.sessions.set(member_id, now.monotonic_ms + self.session_timeout_ms(member))
+        self.timeouts.sessions.set(member_id, now.monotonic_ms + self.session_timeout_ms(member))
 
     def start_timers(self, now: Now) -> None:
         """Start full session and revocation timeouts for all members, after loading."""
@@ -120,14 +111,8 @@ class Rebalance:
     def due_members(self, now: Now) -> dict[str, str]:
         """Return timed-out members with the reason, at most as many as fit in one step, and clear their deadlines."""
         due: dict[str, str] = {}
-        for timers, reason in (
-            (self.sessions, "did not heartbeat within its session timeout"),
-            (self.revocations, "did not revoke partitions within its rebalance timeout"),
-            (self.joins, "did not rejoin within its rebalance timeout"),
-            (self.syncs, "joined, and did not sync within its rebalance timeout"),
-        ):
-            while len(due) < _FENCED_MAX and (member_id := timers.pop_due(now.monotonic_ms)) is not None:
-                due.setdefault(member_id, reason)
+        while len(due) < _FENCED_MAX and (expiry := self.timeouts.pop_due(now.monotonic_ms)) is not None:
+            due.setdefault(expiry.member_id, expiry.reason)
         return {member_id: reason for member_id, reason in due.items() if member_id in self.state.members}
 
     # Changes.
@@ -210,8 +195,7 @@ class Rebalance:
         self._update_group_epoch(now, effects, causes, subscription_changed=True)
 
     def _remove(self, effects: Effects, member_id: str) -> None:
-        for timers in (self.sessions, self.revocations, self.joins, self.syncs):
-            timers.cancel(member_id)
+        self.timeouts.cancel(member_id)
         for key in member_keys(self.group_id, member_id):
             self.write(effects, key, None)
 
@@ -338,11 +322,11 @@ class Rebalance:
         return specs
 
     def _may_assign(self, now: Now) -> bool:
-        """Return whether to assign now. A large group is not reassigned for each member that joins."""
-        if self._assigned_ms is None or len(self.state.members) + self._partition_count < _SMALL_GROUP:
-            return True
-        interval_ms = self.context.consumer.assignment_interval_ms.of(self.context.image, self.group_id)
-        return now.monotonic_ms - self._assigned_ms >= interval_ms
+        return self._assigned_ms is None or not must_delay_assignment(
+            len(self.state.members) + self._partition_count,
+            now.monotonic_ms - self._assigned_ms,
+            self.context.consumer.assignment_interval_ms.of(self.context.image, self.group_id),
+        )
 
     def _bytes_of(self, targets: Mapping[str, Assignment]) -> int:
         """Estimate the size of the records for `targets`."""

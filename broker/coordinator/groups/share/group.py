@@ -9,10 +9,11 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Final
 
-from broker.coordinator.deadlines import Deadlines
 from broker.coordinator.effects import Caller, Effects, Now, Record, size_bytes
+from broker.coordinator.groups import member_epochs
 from broker.coordinator.groups.consumer.subscriptions import metadata_hash, topics_of
 from broker.coordinator.groups.group import EMPTY, SHARE, GroupContext
+from broker.coordinator.groups.member_epochs import JOIN_EPOCH, LEAVE_EPOCH, MemberTimeouts
 from broker.coordinator.groups.offsets import OffsetRef
 from broker.coordinator.groups.share.assignor import ASSIGNOR_NAME, ShareAssignment, assign
 from broker.coordinator.groups.share.topics import GroupTopics, by_topic, partitions_of, topics_from_record
@@ -45,10 +46,6 @@ from cluster.wire.messages.share_records import (
 )
 from cluster.wire.schema import Data
 
-JOIN_EPOCH: Final = 0
-LEAVE_EPOCH: Final = -1
-#: A group whose members and partitions total more than this is assigned at most once per assignment interval.
-_SMALL_GROUP_MAX: Final = 1000
 #: A subscription, and the list of a group's partitions, may each take the batch size limit divided by this number.
 _RECORD_SIZE_DIVISOR: Final = 4
 
@@ -83,7 +80,7 @@ class ShareGroup:
         self.epoch = 1
         self.topics = GroupTopics()
         self._members: dict[str, _Member] = {}
-        self._sessions = Deadlines()
+        self._timeouts = MemberTimeouts()
         #: The hash of the subscribed topics in this epoch, and whether they may have changed since.
         self._metadata_hash = 0
         self._topics_may_differ = True
@@ -100,7 +97,7 @@ class ShareGroup:
         """Join, continue or leave, depending on the member epoch. Raises KafkaError before changing anything."""
         member_id = request.member_id
         if request.member_epoch == LEAVE_EPOCH:
-            self._get_member(member_id)
+            member_epochs.get_member(self.group_id, self._members, member_id)
             self._remove_member(effects, member_id, "left")
             return ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=LEAVE_EPOCH)
         member = self._member_for(request)
@@ -120,29 +117,15 @@ class ShareGroup:
 
     def _member_for(self, request: ShareGroupHeartbeatRequest) -> _Member:
         """Return the member that sent the request, or a new member that is not in the group yet."""
-        size_max = self._context.share.size_max
-        if len(self._members) >= size_max and request.member_id not in self._members:
-            raise KafkaError(
-                ErrorCode.GROUP_MAX_SIZE_REACHED,
-                f"The share group has reached its maximum capacity of {size_max} members.",
-            )
-        epoch = request.member_epoch
+        member_id, epoch = request.member_id, request.member_epoch
+        member_epochs.check_capacity(SHARE, self._members, member_id, self._context.share.size_max)
         if epoch == JOIN_EPOCH:
-            return self._members.get(request.member_id) or _Member()
-        member = self._get_member(request.member_id)
-        if epoch not in (member.epoch, member.previous_epoch):
-            raise KafkaError(
-                ErrorCode.FENCED_MEMBER_EPOCH,
-                f"The member has epoch {epoch}, but the group coordinator knows epoch {member.epoch}. It must rejoin.",
-            )
-        return member
-
-    def _get_member(self, member_id: str) -> _Member:
-        member = self._members.get(member_id)
-        if member is None:
-            raise KafkaError(
-                ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {self.group_id}."
-            )
+            return self._members.get(member_id) or _Member()
+        member = member_epochs.get_member(self.group_id, self._members, member_id)
+        # No member of a share group has a partition to itself.
+        member_epochs.check_heartbeat_epoch(
+            SHARE, epoch, current=member.epoch, previous=member.previous_epoch, owns_only_its_own=lambda: True
+        )
         return member
 
     def _update_subscription(
@@ -182,10 +165,12 @@ class ShareGroup:
         if self._target_epoch == self.epoch:
             return
         image = self._context.image
-        if self._assigned_ms is not None and len(self._members) + len(self.topics.initialized) > _SMALL_GROUP_MAX:
-            interval_ms = self._context.share.assignment_interval_ms.of(image, self.group_id)
-            if now.monotonic_ms - self._assigned_ms < interval_ms:
-                return
+        if self._assigned_ms is not None and member_epochs.must_delay_assignment(
+            len(self._members) + len(self.topics.initialized),
+            now.monotonic_ms - self._assigned_ms,
+            self._context.share.assignment_interval_ms.of(image, self.group_id),
+        ):
+            return
         subscribers: dict[Uuid, list[str]] = {}
         for member_id in sorted(self._members):
             for topic_id in topics_of(self._members[member_id].metadata.subscribed_topic_names, image):
@@ -213,12 +198,12 @@ class ShareGroup:
 
     def _restart_session(self, now: Now, member_id: str) -> None:
         timeout_ms = self._context.share.session_timeout_ms.of(self._context.image, self.group_id)
-        self._sessions.set(member_id, now.monotonic_ms + timeout_ms)
+        self._timeouts.sessions.set(member_id, now.monotonic_ms + timeout_ms)
 
     def _remove_member(self, effects: Effects, member_id: str, reason: str) -> None:
         del self._members[member_id]
         self._targets.pop(member_id, None)
-        self._sessions.cancel(member_id)
+        self._timeouts.cancel(member_id)
         self._topics_may_differ = True
         for key in (ShareGroupCurrentMemberAssignmentKey, ShareGroupMemberMetadataKey):
             effects.records.append(_record(key(group_id=self.group_id, member_id=member_id), None))
@@ -299,14 +284,13 @@ class ShareGroup:
 
     @property
     def next_deadline_ms(self) -> int | None:
-        return self._sessions.next_ms
+        return self._timeouts.next_ms
 
     def on_time(self, now: Now) -> Effects:
         """Remove one expired member, so that the records fit in a batch. The timer fires again for the next."""
         effects = Effects()
-        member_id = self._sessions.pop_due(now.monotonic_ms)
-        if member_id is not None:
-            self._remove_member(effects, member_id, "was removed, because its session expired")
+        if (expiry := self._timeouts.pop_due(now.monotonic_ms)) is not None:
+            self._remove_member(effects, expiry.member_id, expiry.reason)
         return effects
 
     def unload(self, code: ErrorCode) -> None:
@@ -353,8 +337,7 @@ class ShareGroup:
         )
 
     def check_empty(self) -> None:
-        if self._members:
-            raise KafkaError(ErrorCode.NON_EMPTY_GROUP, f"group {self.group_id} has {len(self._members)} members")
+        member_epochs.check_empty(self.group_id, self._members)
 
     def check_delete(self) -> None:
         self.check_empty()

@@ -5,7 +5,8 @@ from typing import Final, NamedTuple, get_args
 
 from broker.coordinator.effects import Caller, Effects, Now, Reply, Waiter
 from broker.coordinator.groups.directory import GroupDirectory
-from broker.coordinator.groups.share.group import JOIN_EPOCH, ShareGroup, ShareGroupKey
+from broker.coordinator.groups.member_epochs import JOIN_EPOCH
+from broker.coordinator.groups.share.group import ShareGroup, ShareGroupKey
 from broker.coordinator.groups.share.topics import GroupTopics
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.codec import decode_versioned, peek_version

@@ -9,9 +9,10 @@ import zlib
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
-from broker.coordinator.deadlines import Deadlines
 from broker.coordinator.effects import Caller, Effects, Now, Record, size_bytes
+from broker.coordinator.groups import member_epochs
 from broker.coordinator.groups.group import EMPTY, STREAMS, GroupContext
+from broker.coordinator.groups.member_epochs import JOIN_EPOCH, MemberTimeouts
 from broker.coordinator.groups.offsets import OffsetRef
 from broker.coordinator.groups.rebalance_history import LOADED, Cause, RebalanceHistory, format_log_line
 from broker.coordinator.groups.settings import GroupSetting
@@ -43,9 +44,6 @@ from cluster.wire.messages.streams_groups import (
 
 #: Differs from Kafka: a member that waits for the coordinator or for another member sends heartbeats at this interval.
 WAITING_INTERVAL_MS: Final = 500
-#: Differs from Kafka: a group with fewer members and tasks than this is assigned without the assignment interval.
-_LARGE_GROUP_SIZE: Final = 1000
-_FIRST_COMMIT_VERSION_WITH_EPOCH: Final = 9
 #: A topology, and a member's metadata, may take at most the batch size limit divided by this number.
 _RECORD_SIZE_DIVISOR: Final = 2
 #: The record of a member's assignment has up to four rows for a subtopology: active and standby, kept and revoked.
@@ -80,8 +78,8 @@ class StreamsGroup:
         self._context = context
         self._config = context.streams
         self._history = RebalanceHistory()
-        self._sessions = Deadlines()
-        self._revocations = Deadlines()
+        self._timeouts = MemberTimeouts()
+        self._revocations = self._timeouts.add("did not revoke tasks within its rebalance timeout")
         #: The first assignment waits until this monotonic time.
         self._initial_delay_end_ms = 0
         #: The member that asked all members to shut down. It is forgotten when the group is empty.
@@ -112,9 +110,7 @@ class StreamsGroup:
 
     @property
     def next_deadline_ms(self) -> int | None:
-        return min(
-            (each for each in (self._sessions.next_ms, self._revocations.next_ms) if each is not None), default=None
-        )
+        return self._timeouts.next_ms
 
     def describe(self) -> DescribedGroup:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {self.group_id} is not a classic group.")
@@ -145,10 +141,7 @@ class StreamsGroup:
 
     def _assignment_of_member(self, member_id: str) -> CurrentAssignment:
         """Raises UNKNOWN_MEMBER_ID."""
-        if member_id not in self.stored.members:
-            raise KafkaError(
-                ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {self.group_id}."
-            )
+        member_epochs.get_member(self.group_id, self.stored.members, member_id)
         return self.stored.assignment_of(member_id)
 
     # Offsets and deletion.
@@ -166,8 +159,8 @@ class StreamsGroup:
         if generation < 0 and self.is_empty:
             return
         current = self._assignment_of_member(member_id)
-        if not transactional and caller.api_version < _FIRST_COMMIT_VERSION_WITH_EPOCH:
-            raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, f"members of {self.group_id} need OffsetCommit v9 or later")
+        if not transactional:
+            member_epochs.check_commit_version(self.group_id, caller)
         if generation == current.epoch:
             return
         # A member that has not received its new epoch yet may commit for tasks that it has had since its old epoch.
@@ -175,25 +168,20 @@ class StreamsGroup:
         if generation > current.epoch or any(
             current.assigned_epochs.get(t, generation + 1) > generation for t in tasks
         ):
-            raise self._stale_epoch(member_id, generation)
+            raise member_epochs.stale_epoch_error(self.group_id, member_id, generation, current=current.epoch)
 
     def check_fetch(self, member_id: str | None, member_epoch: int) -> None:
         if member_id is None and member_epoch < 0:
             return
-        if self._assignment_of_member(member_id or "").epoch != member_epoch:
-            raise self._stale_epoch(member_id or "", member_epoch)
-
-    def _stale_epoch(self, member_id: str, epoch: int) -> KafkaError:
-        current = self.stored.assignment_of(member_id).epoch
-        message = f"member {member_id} of {self.group_id} is at epoch {current}, not at {epoch}"
-        return KafkaError(ErrorCode.STALE_MEMBER_EPOCH, message)
+        current = self._assignment_of_member(member_id or "")
+        if member_epoch != current.epoch:
+            raise member_epochs.stale_epoch_error(self.group_id, member_id or "", member_epoch, current=current.epoch)
 
     def on_commit(self, now: Now, member_id: str) -> None:
         """Do nothing: only heartbeats extend a session."""
 
     def check_delete(self) -> None:
-        if not self.is_empty:
-            raise KafkaError(ErrorCode.NON_EMPTY_GROUP, f"group {self.group_id} has {len(self.stored.members)} members")
+        member_epochs.check_empty(self.group_id, self.stored.members)
 
     def check_offset_delete(self) -> None:
         """Always allowed, because the topology names the subscribed topics."""
@@ -226,15 +214,12 @@ class StreamsGroup:
     def on_time(self, now: Now) -> Effects:
         """Remove one member that has timed out. If there are more, the next deadline is already due."""
         effects = Effects()
-        if (member_id := self._sessions.pop_due(now.monotonic_ms)) is not None:
-            timeout_ms = self._setting(self._config.session_timeout_ms)
-            self._remove_member(now, effects, Cause(f"sent no heartbeat for {timeout_ms} ms", member_id))
-        elif (member_id := self._revocations.pop_due(now.monotonic_ms)) is not None:
-            self._remove_member(now, effects, Cause("did not revoke its tasks in time", member_id))
+        if (expiry := self._timeouts.pop_due(now.monotonic_ms)) is not None:
+            self._remove_member(now, effects, Cause(expiry.reason, expiry.member_id))
         return effects
 
     def _restart_timers(self, now: Now, member_id: str) -> None:
-        self._sessions.set(member_id, now.monotonic_ms + self._setting(self._config.session_timeout_ms))
+        self._timeouts.sessions.set(member_id, now.monotonic_ms + self._setting(self._config.session_timeout_ms))
         if self.stored.assignment_of(member_id).state is not MemberState.UNREVOKED_TASKS:
             self._revocations.cancel(member_id)
         elif member_id not in self._revocations:
@@ -243,8 +228,7 @@ class StreamsGroup:
     def _remove_member(self, now: Now, effects: Effects, cause: Cause) -> None:
         self._raise_epoch(now, effects, cause)
         effects.records += self.stored.remove_member(cause.member_id)
-        self._sessions.cancel(cause.member_id)
-        self._revocations.cancel(cause.member_id)
+        self._timeouts.cancel(cause.member_id)
         if self.is_empty:
             self._shutdown_requester = None
 
@@ -302,21 +286,17 @@ class StreamsGroup:
     ) -> None:
         member_id, epoch = request.member_id, request.member_epoch
         self._check_size(StreamsGroupMemberMetadataKey(group_id=self.group_id, member_id=member_id), member)
-        if epoch == 0:
-            if member_id not in self.stored.members and len(self.stored.members) >= self._config.size_max:
-                message = f"The streams group has reached its maximum capacity of {self._config.size_max} members."
-                raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, message)
+        if epoch == JOIN_EPOCH:
+            member_epochs.check_capacity(STREAMS, self.stored.members, member_id, self._config.size_max)
             return
         current = self._assignment_of_member(member_id)
-        # The previous epoch is accepted if the response with the current one was lost.
-        missed_response = epoch == current.previous_epoch and owned is not None and owned.is_within(current.assigned)
-        if epoch != current.epoch and not missed_response:
-            raise KafkaError(
-                ErrorCode.FENCED_MEMBER_EPOCH,
-                f"The streams group member has a {'greater' if epoch > current.epoch else 'smaller'} member epoch "
-                f"({epoch}) than the one known by the group coordinator ({current.epoch}). "
-                "The member must abandon all its partitions and rejoin.",
-            )
+        member_epochs.check_heartbeat_epoch(
+            STREAMS,
+            epoch,
+            current=current.epoch,
+            previous=current.previous_epoch,
+            owns_only_its_own=lambda: owned is not None and owned.is_within(current.assigned),
+        )
         layout = self._layout().layout
         if owned is not None and layout.problem is None:
             # A member may still hold tasks that vanished when a topic was recreated with fewer partitions.
@@ -392,8 +372,12 @@ class StreamsGroup:
             return None
         if now.monotonic_ms < self._initial_delay_end_ms:
             return "initial rebalance delay"
-        is_large = len(stored.members) + sum(layout.task_counts.values()) >= _LARGE_GROUP_SIZE
-        if is_large and 0 <= now.wall_ms - stored.assigned_ms < self._setting(self._config.assignment_interval_ms):
+        # The time of the last assignment is stored with it, so it is a wall time.
+        if member_epochs.must_delay_assignment(
+            len(stored.members) + sum(layout.task_counts.values()),
+            now.wall_ms - stored.assigned_ms,
+            self._setting(self._config.assignment_interval_ms),
+        ):
             return "assignment interval"
         subtopologies = stored.topology.subtopologies if stored.topology else ()
         targets = assign(

@@ -6,6 +6,7 @@ from typing import Final
 from broker.coordinator.effects import Caller, Effects, Now, Record, Reply, Waiter, size_bytes
 from broker.coordinator.groups.directory import GroupDirectory
 from broker.coordinator.groups.group import CLASSIC
+from broker.coordinator.groups.member_epochs import JOIN_EPOCH
 from broker.coordinator.groups.streams.group import HeartbeatResult, StreamsGroup
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.codec import decode_versioned, peek_version
@@ -70,7 +71,7 @@ class StreamsRequests:
 
     def _new_group(self, request: StreamsGroupHeartbeatRequest) -> StreamsGroup:
         """Return a group for a request whose id belongs to no Streams group. Raises KafkaError."""
-        group_id, joins = request.group_id, request.member_epoch == 0
+        group_id, joins = request.group_id, request.member_epoch == JOIN_EPOCH
         old = self._groups.get(group_id)
         if old is None and not joins:
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"Streams group {group_id} not found.")
