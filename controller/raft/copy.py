@@ -12,7 +12,7 @@ from controller.raft.barrier import StorageCorrupt
 from controller.raft.journal import FILE_BYTES_MAX, Identity, Journal, parse_identity
 from controller.raft.settings import RaftSettings
 from controller.raft.snapshot import SnapshotStore
-from controller.raft.voter import FOUNDING_ID_BYTES_MAX, voter_history
+from controller.raft.storage import FOUNDING_ID_BYTES_MAX, voter_history
 
 _DIRECTORY: Final = RaftSettings().directory
 JOURNAL: Final = f"{_DIRECTORY}/journal"

@@ -155,16 +155,16 @@ class PySyncObjQuorum:
     async def start(self) -> None:
         """Recover from the disk and join the quorum. Raises StorageCorrupt or StorageFailed."""
         self._voter.start()
-        if self._voter.damage_at_start:
-            log.error("%s. This controller copies the metadata from the others", self._voter.damage_at_start)
+        if self._voter.storage.damage_at_start:
+            log.error("%s. This controller copies the metadata from the others", self._voter.storage.damage_at_start)
         self._role = self._voter.role
-        stored = self._voter.founding_id
+        stored = self._voter.storage.founding_id
         # The first round replays the journal, which repairs a corrupt founding id (the random id chosen when the
         # cluster was bootstrapped) before it is sent to peers.
         sync_each(self._voter.round())
-        if stored and stored != self._voter.founding_id:
-            log.warning("raft: %s was damaged and is restored from the journal", self._voter.founding_id_file)
-        self._transport.set_quorum(self._voter.founding_id, self._voter.voters)
+        if stored and stored != self._voter.storage.founding_id:
+            log.warning("raft: %s was damaged and is restored from the journal", self._voter.storage.founding_id_file)
+        self._transport.set_quorum(self._voter.storage.founding_id, self._voter.voters)
         self._transport.start()
         self._spawner.spawn(self._run(), "raft")
 
@@ -227,7 +227,7 @@ class PySyncObjQuorum:
                     voter.on_event(event)
                 voter.set_congested(transport.congested())
                 await self._sync(voter.round())
-                transport.set_quorum(voter.founding_id, voter.voters)
+                transport.set_quorum(voter.storage.founding_id, voter.voters)
                 self._check_foreign_peers()
                 transport.send(voter.take_outbox())
                 self._publish_role(voter.role)
@@ -295,9 +295,8 @@ class PySyncObjQuorum:
         if not foreign:
             return
         others = " and ".join(map(str, foreign))
-        alternative = (
-            "" if self._voter.is_founding_id_confirmed else f"either {self._voter.founding_id_file} is damaged, or "
-        )
+        storage = self._voter.storage
+        alternative = "" if storage.is_founding_id_confirmed else f"either {storage.founding_id_file} is damaged, or "
         if set(foreign) <= set(self.voter_ids):
             raise StorageCorrupt(
                 f"{alternative}controllers {others} bootstrapped a new cluster on empty disks, but controller "
