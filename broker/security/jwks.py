@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
 from broker.security.tokens import VerificationKey, read_key_set
+from cluster.backoff import RetryDelays
 from cluster.config.sasl import JwksSettings
 from cluster.seams import Clock
 
@@ -53,14 +54,13 @@ class KeySet:
     async def run(self) -> None:
         """Fetch and refresh the keys for as long as the broker runs."""
         settings = self._settings
-        backoff_ms = settings.retry_ms
+        delays = RetryDelays(settings.retry_ms, max(settings.retry_ms, settings.retry_ms_max))
         while True:
             if await self._refresh():
-                backoff_ms = settings.retry_ms
+                delays.reset()
                 await self._wait_until_refresh_due()
             else:
-                await self._clock.sleep_ms(backoff_ms)
-                backoff_ms = min(2 * backoff_ms, max(settings.retry_ms, settings.retry_ms_max))
+                await self._clock.sleep_ms(delays.next_ms())
 
     async def _refresh(self) -> bool:
         """Fetch the keys once, and return whether that succeeded."""

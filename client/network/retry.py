@@ -5,13 +5,12 @@ Source: KIP-580 (exponential backoff with jitter).
 
 from typing import Final
 
+from cluster.backoff import exponential_ms
 from cluster.errors import ErrorCode
 from cluster.renamed import add_former_names
 from cluster.seams import Clock, Rng
 
-_MULTIPLIER: Final = 2.0
 _JITTER: Final = 0.2
-_DOUBLINGS_MAX: Final = 30
 #: A longer timeout, such as infinity, is treated as this one: about 35 years.
 _TIMEOUT_MS_MAX: Final = 2**40
 
@@ -85,8 +84,7 @@ def backoff_ms(attempts: int, initial_ms: int, max_ms: int, chance: float) -> fl
 
     `chance` is a random number in [0, 1). It keeps clients from retrying in lockstep.
     """
-    delay_ms = min(initial_ms * _MULTIPLIER ** min(attempts - 1, _DOUBLINGS_MAX), max_ms)
-    return delay_ms * (1 - _JITTER + 2 * _JITTER * chance)
+    return exponential_ms(attempts - 1, initial_ms, max_ms) * (1 - _JITTER + 2 * _JITTER * chance)
 
 
 class Backoff:

@@ -18,6 +18,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from google.protobuf.message import DecodeError
 
+from cluster.backoff import RetryDelays, with_jitter
 from cluster.ids import Endpoint
 from cluster.outage import WarningSchedule, majority
 from cluster.rpc.raft_pb2 import Frame, Greeting, Message
@@ -352,7 +353,7 @@ class StreamTransport:
     async def _dial(self, peer: int, link: _Link) -> None:
         """Keep a stream to `peer` open for as long as it is wanted. Each attempt tries the next of its addresses."""
         settings = self._settings
-        backoff_ms, attempts = settings.redial_min_ms, 0
+        delays, attempts = RetryDelays(settings.redial_min_ms, settings.redial_max_ms), 0
         while self._is_wanted(peer):
             link.dial_now.clear()
             candidates = self._candidates(peer)
@@ -368,12 +369,12 @@ class StreamTransport:
                 await self._use(peer, link, stream)
                 if self._clock.now_ms() - opened_ms >= settings.redial_max_ms:
                     # The peer did not reject the stream, so start with the same address.
-                    backoff_ms, attempts = settings.redial_min_ms, attempts - 1
+                    delays.reset()
+                    attempts -= 1
             if peer in self._inboxes and self._inboxes[peer].stream is not None:
                 # The peer is up, so retry soon. gRPC may keep reporting an old connection error for a while.
-                backoff_ms = min(backoff_ms, settings.redial_live_peer_max_ms)
-            await self._back_off(link, self._rng.randint(backoff_ms // 2, backoff_ms))
-            backoff_ms = min(2 * backoff_ms, settings.redial_max_ms)
+                delays.shorten_to(settings.redial_live_peer_max_ms)
+            await self._back_off(link, with_jitter(delays.next_ms(), self._rng))
         del self._links[peer]
 
     async def _use(self, peer: int, link: _Link, stream: Stream) -> None:

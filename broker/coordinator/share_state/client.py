@@ -7,6 +7,7 @@ from broker.coordinator.routing import leader_of_key
 from broker.coordinator.share_state.shard import SharePartitionKey
 from broker.metadata.cluster_view import Images
 from broker.requests.peers import Peers
+from cluster.backoff import RetryDelays
 from cluster.errors import ErrorCode
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.seams import Clock, Unavailable
@@ -108,7 +109,7 @@ class ShareStateClient:
     async def _call(
         self, operation: _Operation, group_id: str, items: Mapping[TopicIdPartition, Struct]
     ) -> dict[TopicIdPartition, Any]:
-        deadline_ms, backoff_ms = self._clock.now_ms() + _RETRY_MS, _BACKOFF_MS_MIN
+        deadline_ms, delays = self._clock.now_ms() + _RETRY_MS, RetryDelays(_BACKOFF_MS_MIN, _BACKOFF_MS_MAX)
         results: dict[TopicIdPartition, Any] = {}
         while len(results) < len(items) and self._clock.now_ms() < deadline_ms:
             await self._create_topic()
@@ -120,8 +121,7 @@ class ShareStateClient:
             }
             results |= await self._attempt(operation, group_id, items, coordinators)
             if len(results) < len(items):
-                await self._clock.sleep_ms(backoff_ms)
-                backoff_ms = min(2 * backoff_ms, _BACKOFF_MS_MAX)
+                await self._clock.sleep_ms(delays.next_ms())
         return _with_failures(operation, items, results)
 
     async def _attempt(

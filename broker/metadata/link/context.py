@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable
 
 from broker.metadata.link.addresses import ControllerAddresses
+from cluster.backoff import exponential_ms, with_jitter
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.features import BROKER_LEVEL
 from cluster.metadata.records import Listener
@@ -112,5 +113,4 @@ class LinkContext:
     def backoff_ms(self, attempts: int) -> int:
         """Return an exponential backoff with jitter."""
         settings = self.settings
-        limit_ms = min(settings.retry_max_ms, settings.retry_min_ms * 2 ** min(attempts, 10))
-        return self._rng.randint(limit_ms // 2, limit_ms)
+        return with_jitter(exponential_ms(attempts, settings.retry_min_ms, settings.retry_max_ms), self._rng)
