@@ -32,8 +32,6 @@ class Channels:
         self._created_s: dict[Endpoint, float] = {}
         #: The number of active calls and streams per endpoint. Idle endpoints are omitted.
         self._uses: dict[Endpoint, int] = {}
-        #: Channels that were replaced while in use, with their number of active calls and streams.
-        self._replaced: dict[grpc.aio.Channel, int] = {}
         self._closing: set[asyncio.Task[None]] = set()
 
     def __len__(self) -> int:
@@ -42,7 +40,7 @@ class Channels:
     def acquire(self, peer: Endpoint) -> grpc.aio.Channel:
         """Acquire the channel to `peer` for one call or stream. The caller must call `release` afterwards."""
         if self._has_failed(peer):
-            self._replace(peer)
+            self._discard(peer)
         channel = self._channels.get(peer)
         if channel is None:
             self._evict_idle()
@@ -52,28 +50,16 @@ class Channels:
         self._uses[peer] = self._uses.get(peer, 0) + 1
         return channel
 
-    def release(self, peer: Endpoint, channel: grpc.aio.Channel | None = None) -> None:
-        """Release `channel`, as returned by `acquire`. It defaults to the current channel to `peer`."""
-        if channel is not None and channel in self._replaced:
-            self._replaced[channel] -= 1
-            if not self._replaced[channel]:
-                del self._replaced[channel]
-                self._close(channel)
-            return
+    def release(self, peer: Endpoint) -> None:
         remaining = self._uses[peer] - 1
         if remaining:
             self._uses[peer] = remaining
         else:
             del self._uses[peer]
 
-    def renew(self) -> None:
-        """Use new channels for future calls. Active calls and streams keep their channels."""
-        for peer in tuple(self._channels):
-            self._replace(peer)
-
     async def close(self) -> None:
         """Close all channels, which cancels their calls and streams."""
-        channels = [*self._channels.values(), *self._replaced]
+        channels = list(self._channels.values())
         self._channels.clear()
         for channel in channels:
             await channel.close()
@@ -92,19 +78,12 @@ class Channels:
         for peer in [peer for peer in self._channels if peer not in self._uses]:
             if len(self._channels) < self._capacity:
                 return
-            self._replace(peer)
+            self._discard(peer)
 
-    def _replace(self, peer: Endpoint) -> None:
-        """Remove the channel to `peer` from the pool, and close it once it is idle."""
+    def _discard(self, peer: Endpoint) -> None:
+        """Remove the idle channel to `peer` from the pool, and close it."""
         channel = self._channels.pop(peer)
         del self._created_s[peer]
-        uses = self._uses.pop(peer, 0)
-        if uses:
-            self._replaced[channel] = uses
-        else:
-            self._close(channel)
-
-    def _close(self, channel: grpc.aio.Channel) -> None:
         task = asyncio.ensure_future(channel.close())
         self._closing.add(task)
         task.add_done_callback(self._closing.discard)

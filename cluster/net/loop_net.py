@@ -79,7 +79,7 @@ class _CloseWithWarning(asyncio.Protocol):
 
 
 class LoopNet:
-    """The `Net` of one process. `name` identifies it to its peers. `calls` is the `Net` used for grpcio traffic."""
+    """The `Net` of one process. `name` identifies it to its peers. `calls` sends the traffic of grpcio."""
 
     max_message_bytes = MAX_MESSAGE_BYTES
 
@@ -87,13 +87,13 @@ class LoopNet:
         self,
         name: str,
         methods: Collection[str],
-        calls: GrpcNet,
+        calls: GrpcNet | None = None,
         security: NodeSecurity | None = None,
         kafka_clients: KafkaClientProtocol = _CloseWithWarning,
     ) -> None:
         self._name = name
         self._methods = frozenset(methods)
-        self._net = calls
+        self._grpc = calls or GrpcNet(name)
         self._security = security or NoSecurity()
         self._kafka_clients = kafka_clients
         self._calls: dict[str, CallHandler] = {}
@@ -114,13 +114,13 @@ class LoopNet:
     async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
         credentials = self._security.credentials(peer)
         if credentials is None:
-            return await self._net.call(peer, method, request, timeout_ms)
+            return await self._grpc.call(peer, method, request, timeout_ms)
         return await _with_timeout(timeout_ms, f"{method} at {peer}", self._call(peer, method, request, credentials))
 
     async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> Stream:
         credentials = self._security.credentials(peer)
         if credentials is None and method not in self._methods:
-            return await self._net.open(peer, method, timeout_ms)
+            return await self._grpc.open(peer, method, timeout_ms)
         return await _with_timeout(
             timeout_ms, f"{method} at {peer}", self._open(peer, method, credentials or Credentials())
         )
@@ -194,7 +194,7 @@ class LoopNet:
             connection.abort("this node is stopping")
         for task in tuple(self._tasks):
             task.cancel()
-        await self._net.stop()
+        await self._grpc.stop()
 
     def _connection(self, streams: "_Incoming | None" = None) -> Http2Connection:
         connection = Http2Connection(streams)

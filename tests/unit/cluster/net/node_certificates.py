@@ -1,18 +1,18 @@
 """Node certificates issued by a temporary CA, for tests."""
 
-import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
+from cluster.config.node import node_config
+from cluster.config.properties import BrokerProperties
 from cluster.config.tls import CertificateStores, Store
-from cluster.net.certificates import load_certificates
-from cluster.net.identity import NodeCertificates
+from cluster.net.loop_net import LoopNet
 from node.local.certificate_authority import make_certificates
+from node.runtime.node_auth import NodeAuth
 
 
 def files_of(directory: Path, *node_ids: int) -> dict[int, CertificateStores]:
     """Create certificate files for nodes at 127.0.0.1 that trust each other, and return the stores by node id."""
+    directory.mkdir(exist_ok=True)
     key_stores = {node_id: directory / f"{node_id}.pem" for node_id in node_ids}
     make_certificates(directory / "ca.pem", key_stores, "127.0.0.1")
     return {
@@ -32,8 +32,13 @@ def trust_file(stores: CertificateStores) -> Path:
     return Path(str(stores.trust_store))
 
 
-@contextmanager
-def certificates(*node_ids: int) -> Iterator[dict[int, NodeCertificates]]:
-    with tempfile.TemporaryDirectory() as directory:
-        files = files_of(Path(directory), *node_ids)
-        yield {node_id: load_certificates(files[node_id], node_id) for node_id in node_ids}
+def tls_node(name: str, stores: CertificateStores, node_id: int | None = None) -> LoopNet:
+    """Return the `Net` of the role `name`, secured as in a node. With `node_id`, that node only claims the name."""
+    role, _, own_id = name.partition("-")
+    values = {
+        "node.id": str(node_id or own_id),
+        "security.inter.broker.protocol": "SSL",
+        "ssl.keystore.location": str(key_file(stores)),
+        "ssl.truststore.location": str(trust_file(stores)),
+    }
+    return LoopNet(name, (), security=NodeAuth(node_config(BrokerProperties.of(values)), role))

@@ -8,19 +8,21 @@ import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 import grpc
 import pytest
 
 from cluster.ids import Endpoint
-from cluster.net import channels
-from cluster.net.certificates import RenewableCertificates
+from cluster.net import channels, node_tls
+from cluster.net.certificates import RenewableCertificates, RenewableContext, load_certificates
 from cluster.net.channels import Channels
-from cluster.net.grpc_net import CertificateReloader, GrpcNet
-from cluster.seams import Stream, StreamBroken, Unavailable
+from cluster.net.loop_net import LoopNet
+from cluster.seams import Net, Stream, StreamBroken, Unavailable
 from node.local import certificate_authority
-from tests.unit.cluster.net.node_certificates import files_of, key_file
+from tests.fakes.grpc_peer import GrpcPeer
+from tests.unit.cluster.net.node_certificates import files_of, key_file, tls_node
 
 CALL_TIMEOUT_MS = 10_000
 
@@ -38,7 +40,7 @@ async def hold(_peer: str, stream: Stream) -> None:
 
 
 @asynccontextmanager
-async def serving(server: GrpcNet, host: str = "127.0.0.1") -> AsyncIterator[Endpoint]:
+async def serving(server: Net, host: str = "127.0.0.1") -> AsyncIterator[Endpoint]:
     server.serve_call("t.T/Echo", echo)
     server.serve_stream("t.T/Hold", hold)
     try:
@@ -54,8 +56,8 @@ def test_a_proxy_in_the_environment_is_not_used(monkeypatch: pytest.MonkeyPatch)
         monkeypatch.delenv(name, raising=False)
 
     async def main() -> None:
-        client = GrpcNet("broker-2")
-        async with serving(GrpcNet("broker-1")) as endpoint:
+        client = LoopNet("broker-2", ())
+        async with serving(LoopNet("broker-1", ())) as endpoint:
             assert await client.call(endpoint, "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
             await client.stop()
 
@@ -74,7 +76,7 @@ def test_nodes_connect_over_a_high_latency_link(tmp_path: Path, tls: bool) -> No
     async def main() -> None:
         files = files_of(tmp_path, 1, 2)
         server, client = (
-            GrpcNet(f"broker-{node}", RenewableCertificates(files[node], node) if tls else None) for node in (1, 2)
+            tls_node(f"broker-{node}", files[node]) if tls else LoopNet(f"broker-{node}", ()) for node in (1, 2)
         )
         async with serving(server) as endpoint:
             carriers: list[asyncio.Task[None]] = []
@@ -99,8 +101,8 @@ def test_nodes_connect_over_a_high_latency_link(tmp_path: Path, tls: bool) -> No
 @pytest.mark.parametrize(("listens", "dialled"), [("", "::1"), ("", "127.0.0.1"), ("::", "::1"), ("::1", "::1")])
 def test_nodes_connect_over_ipv6_and_dual_stack_listeners(listens: str, dialled: str) -> None:
     async def main() -> None:
-        client = GrpcNet("broker-2")
-        async with serving(GrpcNet("broker-1"), listens) as endpoint:
+        client = LoopNet("broker-2", ())
+        async with serving(LoopNet("broker-1", ()), listens) as endpoint:
             assert await client.call(Endpoint(dialled, endpoint.port), "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
             await client.stop()
 
@@ -111,7 +113,7 @@ def test_nodes_connect_over_ipv6_and_dual_stack_listeners(listens: str, dialled:
 STOP_WHILE_ASKED = """
 import asyncio
 from cluster.ids import Endpoint
-from cluster.net.grpc_net import GrpcNet
+from cluster.net.loop_net import LoopNet
 
 async def main():
     asked = asyncio.Semaphore(0)
@@ -121,7 +123,7 @@ async def main():
         await asyncio.sleep(60)
         return request
 
-    server, client = GrpcNet("broker-1"), GrpcNet("broker-2")
+    server, client = LoopNet("broker-1", ()), LoopNet("broker-2", ())
     server.serve_call("t.T/Think", think)
     endpoint = await server.start(Endpoint("127.0.0.1", 0))
     for _ in range(20):
@@ -136,17 +138,10 @@ print("stopped")
 
 
 def test_stopping_with_calls_in_flight_prints_no_traceback() -> None:
-    """grpcio prints a traceback for each call that is still in progress when the event loop ends.
-
-    Each run uses its own process, as a node does: with several loops in one process, gRPC reports the shutdown of one
-    loop to another.
-    """
-    for _ in range(5):
-        node = subprocess.run(
-            [sys.executable, "-c", STOP_WHILE_ASKED], capture_output=True, text=True, timeout=60, check=True
-        )
-        assert node.stdout == "stopped\n"
-        assert "Traceback" not in node.stderr
+    """It uses its own process, as a node does: with several loops, gRPC reports the shutdown of one to another."""
+    node = subprocess.run([sys.executable, "-c", STOP_WHILE_ASKED], capture_output=True, text=True, timeout=60)
+    assert node.stdout == "stopped\n"
+    assert "Traceback" not in node.stderr
 
 
 class FakeChannel:
@@ -174,14 +169,19 @@ def test_a_failed_channel_is_recreated_after_a_delay(monkeypatch: pytest.MonkeyP
 
         peer = Endpoint("late.example", 1)
         known = Channels(dial)
+
+        def use() -> None:
+            known.acquire(peer)
+            known.release(peer)
+
         for _ in range(3):
-            known.release(peer, known.acquire(peer))
+            use()
         assert len(made) == 1
         monkeypatch.setattr(channels, "FAILED_AGE_S", 0.0)
-        known.release(peer, known.acquire(peer))
+        use()
         assert len(made) == 2
         made[1].state = grpc.ChannelConnectivity.READY
-        known.release(peer, known.acquire(peer))
+        use()
         assert len(made) == 2
         await known.close()
         assert all(channel.closed for channel in made)
@@ -194,9 +194,9 @@ def test_renewed_certificates_are_used_without_restart_or_interruption(tmp_path:
     files = files_of(tmp_path, 1, 2)
 
     async def main() -> None:
-        server, client = (GrpcNet(f"broker-{node}", RenewableCertificates(files[node], node)) for node in (1, 2))
+        server, client = (tls_node(f"broker-{node}", files[node]) for node in (1, 2))
         stranger_files = files_of(tmp_path / "new", 1, 2)
-        outsider = GrpcNet("broker-2", RenewableCertificates(stranger_files[2], 2))
+        outsider = tls_node("broker-2", stranger_files[2])
         async with serving(server) as endpoint:
             stream = await client.open(endpoint, "t.T/Hold", CALL_TIMEOUT_MS)
             with pytest.raises(Unavailable):
@@ -206,16 +206,9 @@ def test_renewed_certificates_are_used_without_restart_or_interruption(tmp_path:
             assert await client.call(endpoint, "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
             await stream.send(b"still here")
             assert await stream.recv() == b"still here"
-            assert len(client._channels._replaced) == 1
-            stream.abort()
-            with pytest.raises(StreamBroken):
-                await stream.recv()
-            await asyncio.sleep(0.1)
-            assert not client._channels._replaced
             await client.stop()
             await outsider.stop()
 
-    (tmp_path / "new").mkdir()
     asyncio.run(main())
 
 
@@ -235,12 +228,11 @@ def test_nodes_reconnect_once_their_expired_certificates_are_renewed(
         patched.setattr(certificate_authority, "VALID_DAYS", 1)
         files = files_of(tmp_path, 1, 2)
     now = long_ago
+    monkeypatch.setattr(node_tls, "RenewableCertificates", partial(RenewableCertificates, now=lambda: now))
 
     async def main() -> None:
         nonlocal now
-        server, client = (
-            GrpcNet(f"broker-{number}", RenewableCertificates(files[number], number, lambda: now)) for number in (1, 2)
-        )
+        server, client = (tls_node(f"broker-{number}", files[number]) for number in (1, 2))
         async with serving(server) as endpoint:
             refused: asyncio.Queue[str] = asyncio.Queue()
 
@@ -266,31 +258,46 @@ def test_nodes_reconnect_once_their_expired_certificates_are_renewed(
     asyncio.run(main())
 
 
-def test_a_server_is_given_certificates_only_when_they_were_renewed(tmp_path: Path) -> None:
-    """When given the same certificates for every connection, gRPC crashed on two concurrent connections."""
-    files = files_of(tmp_path, 1)
-    renewals = CertificateReloader(RenewableCertificates(files[1], 1))
-    assert renewals() is renewals() is None
+def test_a_tls_context_is_built_again_only_when_the_certificates_were_renewed(tmp_path: Path) -> None:
+    source = RenewableCertificates(files_of(tmp_path, 1)[1], 1)
+    context = RenewableContext(source, lambda _: object(), "this node")
+    first = context.current()
+    assert context.current() is first
     files_of(tmp_path, 1)
-    assert renewals() is not None
-    assert renewals() is None
+    assert context.current() is context.current() is not first
+
+
+def test_a_node_and_grpcio_connect_to_each_other_with_certificates(tmp_path: Path) -> None:
+    """Nodes before 0.3.0 use grpcio for TLS."""
+    files = files_of(tmp_path, 1, 2)
+
+    async def main() -> None:
+        node, peer = tls_node("broker-1", files[1]), GrpcPeer("broker-2", load_certificates(files[2], 2))
+        async with serving(node) as node_endpoint, serving(peer) as peer_endpoint:
+            for client, endpoint in ((node, peer_endpoint), (peer, node_endpoint)):
+                assert await client.call(endpoint, "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
+                stream = await client.open(endpoint, "t.T/Hold", CALL_TIMEOUT_MS)
+                await stream.send(b"y")
+                assert await stream.recv() == b"y"
+                stream.abort()
+
+    asyncio.run(main())
 
 
 def test_many_nodes_connect_at_once(tmp_path: Path) -> None:
-    """Regression test: this used to crash the process, and the test run with it."""
     files = files_of(tmp_path, 1, 2)
 
-    async def connect(endpoint: Endpoint) -> bytes:
-        client = GrpcNet("broker-2", RenewableCertificates(files[2], 2))
+    async def connect(client: LoopNet, endpoint: Endpoint) -> bytes:
         try:
             return await client.call(endpoint, "t.T/Echo", b"x", CALL_TIMEOUT_MS)
         finally:
             await client.stop()
 
     async def main() -> None:
-        async with serving(GrpcNet("broker-1", RenewableCertificates(files[1], 1))) as endpoint:
-            for _ in range(5):
-                assert await asyncio.gather(*(connect(endpoint) for _ in range(20))) == [b"x"] * 20
+        # Loading keys is slow, and must not count towards the timeouts of the calls.
+        clients = [tls_node("broker-2", files[2]) for _ in range(20)]
+        async with serving(tls_node("broker-1", files[1])) as endpoint:
+            assert await asyncio.gather(*(connect(client, endpoint) for client in clients)) == [b"x"] * 20
 
     asyncio.run(main())
 

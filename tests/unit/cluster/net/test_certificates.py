@@ -14,16 +14,16 @@ from cluster.config.tls import CertificateStores
 from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
 from cluster.net.certificates import CertificateRefused, load_certificates
-from cluster.net.grpc_net import GrpcNet
-from cluster.net.identity import NodeCertificates, authenticates
+from cluster.net.identity import authenticates
+from cluster.net.loop_net import LoopNet
 from cluster.seams import Stream, Unavailable
 from node.local import certificate_authority
-from tests.unit.cluster.net.node_certificates import certificates, files_of, key_file, trust_file
+from tests.unit.cluster.net.node_certificates import files_of, key_file, tls_node, trust_file
 
 ANY_PORT = Endpoint("127.0.0.1", 0)
 
 
-def _refusal(server: GrpcNet, client: GrpcNet) -> str:
+def _refusal(server: LoopNet, client: LoopNet) -> str:
     """Assert that the client's call and stream do not reach the server's handlers, and return the client's error."""
     reached: list[str] = []
 
@@ -54,36 +54,37 @@ def _refusal(server: GrpcNet, client: GrpcNet) -> str:
     return refusal
 
 
-def test_a_node_cannot_impersonate_another() -> None:
-    with certificates(1, 2) as proofs:
-        refusal = _refusal(GrpcNet("broker-1", proofs[1]), GrpcNet("controller-3", proofs[2]))
-    assert "the certificate for node-2, localhost, 127.0.0.1 is not valid for controller-3" in refusal
+def test_a_node_cannot_impersonate_another(tmp_path: Path) -> None:
+    files = files_of(tmp_path, 1, 2)
+    refusal = _refusal(tls_node("broker-1", files[1]), tls_node("controller-3", files[2], node_id=2))
+    assert "the certificate of node-2, localhost does not belong to controller-3" in refusal
 
 
-def test_a_client_certificate_from_another_ca_is_rejected() -> None:
-    with certificates(1) as ours, certificates(1, 2) as theirs:
-        mixed = NodeCertificates(theirs[2].private_key, theirs[2].chain, ours[1].ca_certificates)
-        _refusal(GrpcNet("broker-1", ours[1]), GrpcNet("broker-2", mixed))
+def test_a_client_certificate_from_another_ca_is_rejected(tmp_path: Path) -> None:
+    ours, theirs = files_of(tmp_path, 1), files_of(tmp_path / "theirs", 2)
+    mixed = replace(theirs[2], trust_store=ours[1].trust_store)
+    _refusal(tls_node("broker-1", ours[1]), tls_node("broker-2", mixed))
 
 
-def test_a_server_certificate_from_another_ca_is_rejected() -> None:
-    with certificates(1, 2) as ours, certificates(1) as theirs:
-        mixed = NodeCertificates(theirs[1].private_key, theirs[1].chain, ours[1].ca_certificates)
-        _refusal(GrpcNet("broker-1", mixed), GrpcNet("broker-2", ours[2]))
+def test_a_server_certificate_from_another_ca_is_rejected(tmp_path: Path) -> None:
+    ours, theirs = files_of(tmp_path, 2), files_of(tmp_path / "theirs", 1)
+    mixed = replace(theirs[1], trust_store=ours[2].trust_store)
+    assert "its certificate is not trusted" in _refusal(tls_node("broker-1", mixed), tls_node("broker-2", ours[2]))
 
 
-def test_a_plaintext_client_is_rejected() -> None:
-    with certificates(1) as proofs:
-        _refusal(GrpcNet("broker-1", proofs[1]), GrpcNet("broker-2"))
+def test_a_plaintext_client_is_rejected(tmp_path: Path) -> None:
+    refusal = _refusal(tls_node("broker-1", files_of(tmp_path, 1)[1]), LoopNet("broker-2", ()))
+    assert "this node expects SSL from other nodes" in refusal
 
 
-def test_a_tls_client_without_a_certificate_is_rejected() -> None:
+def test_a_tls_client_without_a_certificate_is_rejected(tmp_path: Path) -> None:
     """With TLS 1.3 the handshake appears to succeed on the client, and the server then closes the connection."""
+    files = files_of(tmp_path, 1)[1]
 
-    async def main(ca_certificates: bytes) -> None:
-        server = GrpcNet("broker-1", proofs[1])
+    async def main() -> None:
+        server = tls_node("broker-1", files)
         endpoint = await server.start(ANY_PORT)
-        context = ssl.create_default_context(cadata=ca_certificates.decode())
+        context = ssl.create_default_context(cafile=trust_file(files))
         context.set_alpn_protocols(["h2"])
         try:
             with pytest.raises((ssl.SSLError, ConnectionError, asyncio.IncompleteReadError)):
@@ -91,8 +92,7 @@ def test_a_tls_client_without_a_certificate_is_rejected() -> None:
         finally:
             await server.stop()
 
-    with certificates(1) as proofs:
-        asyncio.run(main(proofs[1].ca_certificates))
+    asyncio.run(main())
 
 
 async def _greeting(endpoint: Endpoint, context: ssl.SSLContext) -> bytes:

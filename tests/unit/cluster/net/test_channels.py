@@ -7,6 +7,7 @@ import grpc.aio
 from cluster.ids import Endpoint
 from cluster.net.channels import Channels
 from cluster.net.grpc_net import GrpcNet
+from cluster.net.loop_net import LoopNet
 from cluster.seams import Stream, StreamBroken
 
 
@@ -41,7 +42,7 @@ def test_only_idle_connections_over_the_limit_are_closed_oldest_first() -> None:
 
 def test_a_connection_is_in_use_while_it_has_streams_or_calls() -> None:
     async def scenario() -> None:
-        server, client = GrpcNet("broker-1"), GrpcNet("broker-2")
+        server, client = LoopNet("broker-1", ()), GrpcNet("broker-2")
 
         async def hold(peer: str, stream: Stream) -> None:
             try:

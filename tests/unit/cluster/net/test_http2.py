@@ -6,13 +6,13 @@ from random import Random
 
 import pytest
 import uvloop
+from hpack import Encoder
 from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint
 from cluster.net import http2
-from cluster.net.grpc_net import GrpcNet
 from cluster.net.http2 import Headers, Http2Connection, Http2Stream
 from cluster.net.loop_net import LoopNet
 from cluster.seams import StreamBroken, Unavailable
@@ -266,7 +266,7 @@ def test_cancelling_just_as_the_connection_is_made_leaks_nothing(monkeypatch) ->
 
     async def scenario() -> None:
         asyncio.get_running_loop().set_exception_handler(lambda _, context: complaints.append(context))
-        server, client = (LoopNet(name, ("t.T/Talk",), GrpcNet(name)) for name in ("broker-1", "broker-2"))
+        server, client = (LoopNet(name, ("t.T/Talk",)) for name in ("broker-1", "broker-2"))
         peer = await server.start(Endpoint("127.0.0.1", 0))
         opening = asyncio.ensure_future(client.open(peer, "t.T/Talk", 10_000))
 
@@ -286,6 +286,33 @@ def test_cancelling_just_as_the_connection_is_made_leaks_nothing(monkeypatch) ->
     assert not complaints
 
 
+def test_a_disconnect_before_the_greeting_runs_no_handler_and_logs_no_error(caplog) -> None:
+    """The caller advertises a zero flow-control window, so the greeting is still pending when it disconnects."""
+    headers, settings, end_headers, no_window = 1, 4, 4, bytes.fromhex("0004 00000000")
+    handled = []
+
+    async def handler(peer: str, _stream) -> None:
+        handled.append(peer)
+
+    async def scenario() -> None:
+        server = LoopNet("broker-1", ())
+        server.serve_stream("t.T/Talk", handler)
+        endpoint = await server.start(Endpoint("127.0.0.1", 0))
+        reader, writer = await asyncio.open_connection(endpoint.host, endpoint.port)
+        call = {":method": "POST", ":scheme": "http", ":path": "/t.T/Talk", ":authority": "a", "te": "trailers"}
+        writer.write(http2.PREFACE + frame(settings, 0, 0, no_window))
+        writer.write(frame(headers, end_headers, 1, Encoder().encode({**call, "content-type": "application/grpc"})))
+        while (head := await reader.readexactly(9))[3] != headers:
+            await reader.readexactly(int.from_bytes(head[:3]))
+        writer.close()
+        await asyncio.gather(*server._tasks)
+        await server.stop()
+
+    asyncio.run(asyncio.wait_for(scenario(), 60))
+    assert not handled
+    assert not [record for record in caplog.records if record.levelname == "ERROR"]
+
+
 def test_a_stream_closed_before_its_handler_starts_is_not_an_error() -> None:
     """A follower closes the stream, possibly right after opening it, when it stops following that leader's last
     partition.
@@ -296,7 +323,7 @@ def test_a_stream_closed_before_its_handler_starts_is_not_an_error() -> None:
         handled.append(peer)
 
     async def scenario() -> None:
-        server, client = (LoopNet(name, ("t.T/Talk",), GrpcNet(name)) for name in ("broker-1", "broker-2"))
+        server, client = (LoopNet(name, ("t.T/Talk",)) for name in ("broker-1", "broker-2"))
         server.serve_stream("t.T/Talk", handler)
         on_open = server.on_open
         begun: asyncio.Future[asyncio.Task[None]] = asyncio.get_running_loop().create_future()
@@ -328,7 +355,7 @@ def test_an_oversized_response_is_rejected_with_a_clear_error(monkeypatch) -> No
         return request * 2
 
     async def scenario() -> None:
-        server, client = (LoopNet(name, (), GrpcNet(name)) for name in ("broker-1", "broker-2"))
+        server, client = (LoopNet(name, ()) for name in ("broker-1", "broker-2"))
         server.serve_call("t.T/Double", double)
         peer = await server.start(Endpoint("127.0.0.1", 0))
         assert await client.call(peer, "t.T/Double", bytes(500), 10_000) == bytes(1000)

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import tempfile
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
@@ -9,13 +10,13 @@ import pytest
 
 from cluster.host.disk import HostDisk
 from cluster.ids import Endpoint
-from cluster.net.grpc_net import GrpcNet
 from cluster.net.loop_net import LoopNet
 from cluster.seams import Net, Stream, StreamBroken, Unavailable
+from tests.fakes.grpc_peer import GrpcPeer
 from tests.sim.loop import SimLoop
 from tests.sim.net import SimNet
 from tests.sim.wire import Network
-from tests.unit.cluster.net.node_certificates import certificates
+from tests.unit.cluster.net.node_certificates import files_of, tls_node
 
 ANY_PORT = Endpoint("127.0.0.1", 0)
 #: Timeout for events that must happen. It is generous because the machine may be busy.
@@ -35,13 +36,13 @@ async def _converse(scenario: Scenario, server: Net, client: Net) -> None:
 
 def _run_over_grpc(scenario: Scenario) -> None:
     async def main() -> None:
-        await _converse(scenario, GrpcNet("broker-1"), GrpcNet("broker-2"))
+        await _converse(scenario, GrpcPeer("broker-1"), GrpcPeer("broker-2"))
 
     asyncio.run(main())
 
 
 def _on_loop(name: str) -> LoopNet:
-    return LoopNet(name, ("t.T/Double", "t.T/Listen", "t.T/Short", "t.T/Long", "t.T/Talk"), GrpcNet(name))
+    return LoopNet(name, ("t.T/Double", "t.T/Listen", "t.T/Short", "t.T/Long", "t.T/Talk"))
 
 
 def _run_on_loop(scenario: Scenario) -> None:
@@ -53,22 +54,23 @@ def _run_on_loop(scenario: Scenario) -> None:
 
 def _run_from_loop(scenario: Scenario) -> None:
     async def main() -> None:
-        await _converse(scenario, GrpcNet("broker-1"), _on_loop("broker-2"))
+        await _converse(scenario, GrpcPeer("broker-1"), _on_loop("broker-2"))
 
     asyncio.run(main())
 
 
 def _run_to_loop(scenario: Scenario) -> None:
     async def main() -> None:
-        await _converse(scenario, _on_loop("broker-1"), GrpcNet("broker-2"))
+        await _converse(scenario, _on_loop("broker-1"), GrpcPeer("broker-2"))
 
     asyncio.run(main())
 
 
 def _run_over_tls(scenario: Scenario) -> None:
     async def main() -> None:
-        with certificates(1, 2) as proofs:
-            await _converse(scenario, GrpcNet("broker-1", proofs[1]), GrpcNet("broker-2", proofs[2]))
+        with tempfile.TemporaryDirectory() as directory:
+            files = files_of(Path(directory), 1, 2)
+            await _converse(scenario, tls_node("broker-1", files[1]), tls_node("broker-2", files[2]))
 
     asyncio.run(main())
 

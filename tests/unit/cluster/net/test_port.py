@@ -25,7 +25,7 @@ async def shared_port(host="127.0.0.1"):
     async def echo(_, request):
         return request
 
-    server, caller, clients = LoopNet("broker-1", (), GrpcNet("broker-1")), GrpcNet("broker-2"), FakeHandshakeObserver()
+    server, caller, clients = LoopNet("broker-1", ()), GrpcNet("broker-2"), FakeHandshakeObserver()
     server.serve_call("t.T/Echo", echo)
     port = Port("PLAINTEXT", server)
     number = await port.bind(Endpoint(host, 0), 10)

@@ -18,7 +18,7 @@ FROZEN_S = 30
 
 
 def on_loop(name):
-    return LoopNet(name, (METHOD,), GrpcNet(name))
+    return LoopNet(name, (METHOD,))
 
 
 @asynccontextmanager

@@ -80,7 +80,7 @@ class Cluster:
         auth = NodeAuth(node_config(BrokerProperties.of(base | values)), role)
         if knows_metadata:
             auth.image = lambda: self.image
-        self.nets.append(LoopNet(name, (), GrpcNet(name), auth))
+        self.nets.append(LoopNet(name, (), security=auth))
         return self.nets[-1]
 
     def stranger(self, name="broker-2"):
