@@ -7,7 +7,7 @@ imported on first use, so a command that only lists topics does not load the pro
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from cluster import moved_modules
+from client import former_names
 
 if TYPE_CHECKING:
     from client.admin.admin import Admin as Admin
@@ -164,11 +164,11 @@ _MODULES = {
 _EXPORTS = {name: module for module, names in _MODULES.items() for name in names}
 __all__ = sorted(_EXPORTS)
 
-moved_modules.install()
+former_names.install()
 
 if not TYPE_CHECKING:  # otherwise a type checker would accept any attribute name
 
     def __getattr__(name):
         if name not in _EXPORTS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(import_module(moved_modules.PACKAGE_PREFIX + _EXPORTS[name]), name)
+        return getattr(import_module(__name__.removesuffix("client") + _EXPORTS[name]), name)

@@ -3,6 +3,6 @@
 This is the composition root, the only package that combines `controller`, `broker` and `client`.
 """
 
-from cluster import moved_modules
+from client import former_names
 
-moved_modules.install()
+former_names.install()

@@ -1,5 +1,5 @@
 """The admin client."""
 
-from cluster.moved_modules import former_attributes
+from client.former_names import add_former_names
 
-__getattr__ = former_attributes(__name__)
+add_former_names(__name__)

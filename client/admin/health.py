@@ -12,12 +12,12 @@ from client.admin.cluster import DamagedOffsets, LogDir
 from client.admin.quorum import QUORUM_SUBJECT, QuorumDescription, Voter
 from client.admin.quorum import is_outage as is_outage
 from client.errors import ClientError
+from client.former_names import add_former_names
 from client.network.metadata import ClusterDescription, PartitionMetadata, TopicMetadata
 from client.wording import count, join_ids
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.outage import majority
-from cluster.renamed import add_former_names
 from cluster.storage import FREE_BYTES_MIN, is_nearly_full
 
 #: A controller that is unresponsive or behind for longer is unhealthy. Kafka's controller.quorum.fetch.timeout.ms.

@@ -14,12 +14,12 @@ from typing import Any, Final
 from client.config import ConsumerConfig
 from client.consumer.fetcher import Fetch, Fetcher, StaleLeader
 from client.errors import as_network_error, failure
+from client.former_names import add_former_names
 from client.network.client import Channel, Cluster
 from client.network.metadata import Leader
 from client.offsets import BY_DURATION, OffsetAndMetadata, list_offsets
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
-from cluster.renamed import add_former_names
 from cluster.wire.messages.fetch import FetchResponse
 
 #: After a broker has sent no records for this long, the consumer checks with another broker that it still leads. A

@@ -13,6 +13,7 @@ from enum import Enum, auto
 from typing import Final
 
 from client.errors import ClientError, failure
+from client.former_names import add_former_names
 from client.group.assignors import ASSIGNORS
 from client.group.membership import (
     COORDINATOR_LOST,
@@ -36,7 +37,6 @@ from client.group.protocol import (
 )
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
-from cluster.renamed import add_former_names
 from cluster.wire.messages.groups import (
     HeartbeatRequest,
     HeartbeatResponse,

@@ -10,10 +10,10 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol, assert_never
 
+from client.former_names import add_former_names
 from client.group.protocol import MemberSubscription
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
-from cluster.renamed import add_former_names
 from cluster.wire.messages.consumer_groups import ConsumerGroupHeartbeatRequest
 from cluster.wire.messages.groups import HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest
 from cluster.wire.schema import Response

@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from client.errors import error_code, failure
+from client.former_names import add_former_names
 from client.group.membership import (
     COORDINATOR_LOST,
     Assigned,
@@ -26,7 +27,6 @@ from client.group.poll_timer import PollTimer
 from client.group.protocol import by_topic
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
-from cluster.renamed import add_former_names
 from cluster.wire.messages.consumer_groups import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,

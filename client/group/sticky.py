@@ -9,9 +9,9 @@ Source: KIP-54 (sticky), KIP-341 (generations), KIP-429 (cooperative).
 import heapq
 from collections.abc import Mapping, Sequence
 
+from client.former_names import add_former_names
 from client.group.protocol import MemberSubscription, partitions_of
 from cluster.ids import TopicPartition
-from cluster.renamed import add_former_names
 
 
 def assign_sticky(members: Sequence[MemberSubscription], counts: Mapping[str, int]) -> dict[str, list[TopicPartition]]:

@@ -22,6 +22,7 @@ from client.errors import (
     failure,
     timed_out,
 )
+from client.former_names import add_former_names
 from client.network.connection import Connection, ConnectionSettings
 from client.network.metadata import Broker, ClusterDescription, MetadataCache, TopicMetadata
 from client.network.problem_log import ProblemLog
@@ -31,7 +32,6 @@ from cluster.await_shared import await_shared
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint, TopicPartition, Uuid
-from cluster.renamed import add_former_names
 from cluster.seams import Clock, Rng
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse

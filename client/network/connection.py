@@ -20,9 +20,9 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, cast
 
 from client import VERSION
 from client.errors import BROKER_UNREACHABLE_ADVICE, AuthenticationError, ClientError, disconnected, timed_out
+from client.former_names import add_former_names
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
-from cluster.renamed import add_former_names
 from cluster.seams import Buffer, Clock, Timer
 from cluster.wire.frames import FrameError, NeedMore, find_frame
 from cluster.wire.headers import decode_correlation_id, decode_response, encode_request

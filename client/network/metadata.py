@@ -10,9 +10,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Protocol
 
+from client.former_names import add_former_names
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Endpoint, TopicPartition, Uuid
-from cluster.renamed import add_former_names
 from cluster.wire.messages.metadata import MetadataResponse, MetadataResponsePartition, MetadataResponseTopic
 
 NO_LEADER = -1

@@ -5,9 +5,9 @@ Source: KIP-580 (exponential backoff with jitter).
 
 from typing import Final
 
+from client.former_names import add_former_names
 from cluster.backoff import exponential_ms
 from cluster.errors import ErrorCode
-from cluster.renamed import add_former_names
 from cluster.seams import Clock, Rng
 
 _JITTER: Final = 0.2

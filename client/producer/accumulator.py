@@ -16,13 +16,13 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from client.former_names import add_former_names
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.records import batch as record_batch
 from cluster.records.batch import BatchHeader
 from cluster.records.compression import CompressionType
 from cluster.records.record import BatchBuilder, NewRecord
-from cluster.renamed import add_former_names
 
 #: Maximum size in bytes of a record, excluding its key, value and headers.
 _RECORD_OVERHEAD_MAX: Final = 32

@@ -10,12 +10,12 @@ import ssl
 from typing import Final
 
 from client.errors import AuthenticationError
+from client.former_names import add_former_names
 from client.security.settings import SecurityConfig
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
 from cluster.net.key_stores import KeyPair, file_states, is_pem, read_file, read_key_pair, trust
-from cluster.renamed import add_former_names
 
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
 

@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from client.admin.groups import GroupDescription, GroupListing, PartitionLag
 from client.cli.output import as_json, table
+from client.former_names import add_former_names
 from client.offsets import OffsetAndMetadata
 from client.reports.groups import RECONCILED_TYPES, format_partitions, is_partial, summary_sentences, total_lag
 from client.reports.groups import LagView as LagView
@@ -11,7 +12,6 @@ from client.reports.groups import group_json as group_json
 from client.reports.groups import lag_json as lag_json
 from cluster.ids import TopicPartition
 from cluster.printable import one_line
-from cluster.renamed import add_former_names
 
 
 def format_list(groups: Sequence[GroupListing]) -> str:

@@ -15,13 +15,13 @@ from client.cli.terminal import echo
 from client.config import CONSUMER_KEYS, consumer_config
 from client.consumer.consumer import Consumer
 from client.errors import failure
+from client.former_names import add_former_names
 from client.network.client import Cluster
 from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.offset_search import offsets_at
 from client.positions import Beginning, Position
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
-from cluster.renamed import add_former_names
 
 _POLL_MS: Final = 500
 _RECORDS_MAX: Final = 5000

@@ -16,11 +16,11 @@ from client.cli.records.standard_input import read_lines
 from client.cli.terminal import echo
 from client.config import PRODUCER_KEYS, producer_config
 from client.errors import AbortableError, failure
+from client.former_names import add_former_names
 from client.network.client import Cluster
 from client.producer.producer import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
-from cluster.renamed import add_former_names
 
 _PROGRESS_INTERVAL_MS: Final = 500
 _CHECK_INTERVAL_S: Final = 0.5

@@ -1,14 +1,77 @@
-"""Keeps the former names of the client's renamed functions, classes, constants and attributes working.
+"""The names that a release had, and what they are called now. Only public names get new rows."""
 
-A module listed here calls `add_former_names` as its last statement. The aliases are ordinary attributes, so they cost
-nothing when the current names are used. For modules that moved, see `moved_modules`.
-"""
+from typing import Final
 
-import sys
-from operator import attrgetter
-from typing import Any, Final
+#: Former name of a module -> its current name.
+MOVED: Final = {
+    "client.accumulator": "client.producer.accumulator",
+    "client.admin.balance": "cluster.replica_plans",
+    "client.admin_acls": "client.admin.acls",
+    "client.admin_calls": "client.admin.calls",
+    "client.admin_cluster": "client.admin.cluster",
+    "client.admin_features": "client.admin.features",
+    "client.admin_groups": "client.admin.groups",
+    "client.admin_quotas": "client.admin.quotas",
+    "client.admin_transactions": "client.admin.transactions",
+    "client.admin_users": "client.admin.users",
+    "client.cli.absence": "client.cli.records.deleted_topics",
+    "client.cli.acl_commands": "client.cli.acl.run",
+    "client.cli.acl_rules": "client.cli.acl.rules",
+    "client.cli.cat": "client.cli.records.cat",
+    "client.cli.cat_commands": "client.cli.records.run_cat",
+    "client.cli.cluster.health": "client.admin.health",
+    "client.cli.cluster_commands": "client.cli.cluster.run",
+    "client.cli.consume": "client.cli.records.consume",
+    "client.cli.consume_command": "client.cli.records.run_consume",
+    "client.cli.feature_commands": "client.cli.feature.run",
+    "client.cli.group_commands": "client.cli.group.run",
+    "client.cli.group_view": "client.cli.group.view",
+    "client.cli.guarantee": "client.reports.guarantee",
+    "client.cli.local": "client.local_cluster",
+    "client.cli.offset_search": "client.offset_search",
+    "client.cli.position": "client.positions",
+    "client.cli.produce": "client.cli.records.produce",
+    "client.cli.produce_command": "client.cli.records.run_produce",
+    "client.cli.quota_commands": "client.cli.quota.run",
+    "client.cli.record_format": "client.cli.records.record_format",
+    "client.cli.standard_input": "client.cli.records.standard_input",
+    "client.cli.topic.guarantee": "client.reports.guarantee",
+    "client.cli.topic_commands": "client.cli.topic.run",
+    "client.cli.topic_view": "client.cli.topic.view",
+    "client.cli.transaction_commands": "client.cli.transaction.run",
+    "client.cli.transaction_view": "client.cli.transaction.view",
+    "client.cli.user_commands": "client.cli.user.run",
+    "client.cluster": "client.network.client",
+    "client.connection": "client.network.connection",
+    "client.fetch_loop": "client.consumer.fetch_loop",
+    "client.fetched": "client.consumer.fetched",
+    "client.fetcher": "client.consumer.fetcher",
+    "client.group.attendance": "client.group.poll_timer",
+    "client.metadata": "client.network.metadata",
+    "client.partitioner": "client.producer.partitioner",
+    "client.record_reader": "client.consumer.record_reader",
+    "client.retry": "client.network.retry",
+    "client.subscription": "client.consumer.subscription",
+    "client.transaction_session": "client.producer.transaction_session",
+    "client.transactions": "client.producer.transactions",
+    "node.container_topics": "node.container.topics",
+    "node.keeper": "node.testing.cluster_process",
+}
 
-from cluster.moved_modules import PACKAGE_PREFIX
+#: A package that has taken the name of a module -> the current name of that module.
+REPLACED_BY_PACKAGE: Final = {
+    "client.admin": "client.admin.admin",
+    "client.cli.acl": "client.cli.acl.command",
+    "client.cli.cluster": "client.cli.cluster.command",
+    "client.cli.feature": "client.cli.feature.command",
+    "client.cli.group": "client.cli.group.command",
+    "client.cli.quota": "client.cli.quota.command",
+    "client.cli.topic": "client.cli.topic.command",
+    "client.cli.transaction": "client.cli.transaction.command",
+    "client.cli.user": "client.cli.user.command",
+    "client.consumer": "client.consumer.consumer",
+    "client.producer": "client.producer.producer",
+}
 
 #: Module -> former name -> current name. A class attribute is written `Class.attribute`, with the class's current name.
 RENAMED: Final = {
@@ -206,39 +269,3 @@ RENAMED: Final = {
         "token_in": "parse_token_response",
     },
 }
-
-
-def add_former_names(module_name: str) -> None:
-    """Define a module's former names, and those of its classes' attributes, as aliases of the current names."""
-    module = sys.modules[module_name]
-    by_class: dict[type, dict[str, str]] = {}
-    for former, current in RENAMED[module_name.removeprefix(PACKAGE_PREFIX)].items():
-        class_name, _, alias = former.rpartition(".")
-        current_class_name, _, name = current.rpartition(".")
-        owner: Any = getattr(module, class_name) if class_name else module
-        if not current_class_name:
-            setattr(owner, alias, getattr(module, name))
-        elif hasattr(owner, name):
-            setattr(owner, alias, getattr(owner, name))
-            by_class.setdefault(owner, {})[alias] = name
-        else:
-            setattr(owner, alias, _instance_attribute(name))
-    for owner, names in by_class.items():
-        _honor_overrides(owner, names)
-
-
-def _instance_attribute(name: str) -> property:
-    """Return a property that forwards to the attribute `name`, which exists only on instances."""
-    return property(attrgetter(name), lambda instance, value: setattr(instance, name, value))
-
-
-def _honor_overrides(base: Any, names: dict[str, str]) -> None:
-    """Make a subclass that overrides a method under its former name override the current name too."""
-
-    def init_subclass(subclass: Any, /, **kwargs: Any) -> None:
-        super(base, subclass).__init_subclass__(**kwargs)
-        for former, current in names.items():
-            if former in vars(subclass) and current not in vars(subclass):
-                setattr(subclass, current, vars(subclass)[former])
-
-    base.__init_subclass__ = classmethod(init_subclass)
