@@ -1,4 +1,4 @@
-"""One client connection: reads requests, dispatches them to handlers, and sends the responses in request order.
+"""One client connection: reads requests, dispatches them to handlers, and hands the responses to `response_queue`.
 
 Requests are dispatched while their bytes are still in the receive buffer, so a handler must copy any records that it
 keeps beyond its call. The connection stops reading while too much is in flight or the client is not reading its
@@ -12,13 +12,13 @@ none. Source: the protocol guide; KIP-511 (unsupported versions).
 """
 
 import asyncio
-from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, Protocol, cast
 
 from broker.network.merger import RequestMerger
+from broker.network.response_queue import ResponseQueue, Slot
 from broker.quotas.client_quotas import ClientBuckets
 from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.latencies import RequestLatencies
@@ -36,9 +36,8 @@ from broker.requests.responses import (
 from broker.requests.turns import Timed
 from cluster import steps
 from cluster.net.failures import report_failure
-from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import RECEIVE_SIZE, ReceiveBuffer
-from cluster.seams import Buffer, Clock, Payload, Spawner, Task
+from cluster.seams import Clock, Spawner
 from cluster.security.hosts import client_host
 from cluster.security.principals import ANONYMOUS
 from cluster.wire.codec import read_message, read_message_in_steps
@@ -59,10 +58,6 @@ REQUESTS_IN_FLIGHT_MAX: Final = 4096
 #: The transport pauses writing above the high mark and resumes it below the low mark.
 WRITE_BUFFER_HIGH: Final = 1024 * 1024
 WRITE_BUFFER_LOW: Final = 256 * 1024
-#: How many bytes are written to the transport before checking whether it has paused.
-_WRITE_STEP: Final = 1024 * 1024
-#: Responses up to this total size are joined into one buffer, because the copy is cheaper than a vectored write.
-_JOINED_SIZE_MAX: Final = 16 * 1024
 #: The APIs that a client may use before it has authenticated.
 LOGIN_APIS: Final = (SASL_HANDSHAKE.key, API_VERSIONS.key, SASL_AUTHENTICATE.key)
 
@@ -113,58 +108,6 @@ class ConnectionLogin(SaslHandler, Protocol):
         ...
 
 
-class _Slot:
-    """The place in the response queue for one request, or for several that were merged."""
-
-    __slots__ = (
-        "_connection",
-        "api_key",
-        "buckets",
-        "buffers",
-        "correlation_id",
-        "deferred",
-        "is_sliced",
-        "merged",
-        "requests",
-        "size",
-        "started_s",
-        "version",
-    )
-
-    def __init__(
-        self,
-        connection: "ClientConnection",
-        correlation_id: int,
-        version: int,
-        size: int,
-        buckets: ClientBuckets | None,
-        merged: MergedRequest | None,
-    ) -> None:
-        self._connection = connection
-        self.correlation_id = correlation_id
-        self.version = version
-        #: The size of the request, plus that of the response once it is encoded.
-        self.size = size
-        #: The client's quotas; None if the cluster has none.
-        self.buckets = buckets
-        self.merged = merged
-        self.requests = 1 if merged is None else merged.count
-        #: Whether the request is served in slices, so that later requests wait for it.
-        self.is_sliced = False
-        #: The encoded response; None until it is ready. A deque if part of it is still in a file.
-        self.buffers: list[Buffer] | deque[Payload] | None = None
-        #: The pending response, which is cancelled if the connection closes first.
-        self.deferred: DeferredResponse[Any] | Task | None = None
-        #: The API and the time of dispatch, if the latency is measured; otherwise `api_key` is -1.
-        self.api_key = -1
-        self.started_s = 0.0
-
-    def deliver(self, response: Response | Encoded) -> None:
-        """Take the handler's response."""
-        self.deferred = None
-        self._connection.on_response(self, response)
-
-
 class ClientConnection(asyncio.BufferedProtocol):
     """One client connection. All methods are called on the broker's event loop."""
 
@@ -204,8 +147,6 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._clock = clock
         self._spawner = spawner
         self._transport: asyncio.Transport | None = None
-        #: Created with the first response that sends records from a file.
-        self._files: PayloadWriter | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
         self._client_address = ""
         self._host = ""
@@ -215,19 +156,15 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._received = ReceiveBuffer(IDLE_SIZE)
         #: Whether a frame larger than RECEIVE_SIZE has arrived since the last `shrink`.
         self._saw_large_frame = False
-        self._slots: deque[_Slot] = deque()
-        #: Totals over `_slots`.
-        self._queued_bytes = 0
-        self._queued_requests = 0
+        self._responses = ResponseQueue(latencies)
         self._merger = RequestMerger()
         #: Whether a large request is being decoded or served in steps.
         self._is_stepping = False
         self._reading_paused = False
-        self._writing_paused = False
         #: The bytes in the transport's buffer when it paused writing; 0 while it is not paused.
         self._unsent_bytes = 0
         #: Responses that are ready to be encoded. While there are any, `_send_delivered` is scheduled.
-        self._delivered: list[tuple[_Slot, Response | Encoded]] = []
+        self._delivered: list[tuple[Slot, Response | Encoded]] = []
         #: Whether the connection is closed, or will close once the queued responses are sent.
         self._closing = False
         #: The monotonic time at which bytes were last received, or writing last resumed.
@@ -261,12 +198,12 @@ class ClientConnection(asyncio.BufferedProtocol):
         return False
 
     def pause_writing(self) -> None:
-        self._writing_paused = True
+        self._responses.is_paused = True
         if self._transport is not None:
             self._set_unsent(self._transport.get_write_buffer_size())
 
     def resume_writing(self) -> None:
-        self._writing_paused = False
+        self._responses.is_paused = False
         self._set_unsent(0)
         self.last_active_ms = self._clock.now_ms()
         self._send_ready()
@@ -274,27 +211,15 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._closing = True
-        slots, self._slots = self._slots, deque()
         self._delivered.clear()
-        self._queued_bytes = self._queued_requests = 0
         self._set_unsent(0)
         if self._login is not None:
             self._login.on_close()
             # Break the reference cycle between the connection and its SASL session.
             self._login = self._context = None
-        for slot in slots:
-            match slot.deferred:
-                case None:
-                    pass
-                case DeferredResponse() as deferred:
-                    deferred.abandon()
-                case task:
-                    task.cancel()
+        self._responses.close()
         while self._close_callbacks:
             self._close_callbacks.popitem()[1]()
-        if self._files is not None:
-            self._files.close()
-            self._files = None
         self._transport = None
         self._received = ReceiveBuffer(0)
         self._owner.on_close(self)
@@ -321,7 +246,7 @@ class ClientConnection(asyncio.BufferedProtocol):
     @property
     def idle(self) -> bool:
         """Whether the connection is only waiting for the client to send a request or to read its responses."""
-        return self._writing_paused or not (self._slots or self._is_stepping)
+        return self._responses.is_paused or (self._responses.is_empty and not self._is_stepping)
 
     def shrink(self) -> None:
         """Shrink the receive buffer if no large frame has arrived since the last call. An idle one shrinks further."""
@@ -367,11 +292,11 @@ class ClientConnection(asyncio.BufferedProtocol):
         """Whether the connection must not dispatch another request now."""
         return (
             self._closing
-            or self._writing_paused
+            or self._responses.is_paused
             or self._is_throttled
             or self._is_stepping
-            or self._queued_bytes > self._limits.queued_bytes
-            or self._queued_requests >= self._limits.requests
+            or self._responses.size_bytes > self._limits.queued_bytes
+            or self._responses.requests >= self._limits.requests
         )
 
     def _serve(self) -> None:
@@ -511,12 +436,12 @@ class ClientConnection(asyncio.BufferedProtocol):
     ) -> int:
         """Serve the burst that starts with `first`. Returns its size, or 0 if `first` must be served alone."""
         limits, buckets, started_ms = self._limits, self._buckets_of(context), self._clock.now_ms()
-        size_max = limits.queued_bytes - self._queued_bytes
+        size_max = limits.queued_bytes - self._responses.size_bytes
         if buckets is not None and buckets.produce is not None:
             # End the burst at the quota. The request that exceeds it is served alone, and throttles later requests.
             size_max = int(min(size_max, buckets.produce.left(started_ms)))
         received = self._received.view[position : min(self._received.end, position + size_max)]
-        requests_max = limits.requests - self._queued_requests
+        requests_max = limits.requests - self._responses.requests
         served = self._merger.serve(route, first, context, received, body_offset, limits.request_bytes, requests_max)
         if buckets is not None:
             self._charge_request_time(buckets, started_ms)
@@ -530,7 +455,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._fill_when_ready(slot, route, result)
         return merged.size
 
-    def _fill_when_ready(self, slot: _Slot, route: Route, result: HandlerResult[Any]) -> None:
+    def _fill_when_ready(self, slot: Slot, route: Route, result: HandlerResult[Any]) -> None:
         """Fill `slot` with the handler's response, now or when it is ready."""
         assert result is not None, "a request without a response has no slot"
         if self._latencies is not None:
@@ -608,7 +533,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         else:
             self._fill(slot, result)
 
-    async def _await_response(self, slot: _Slot, result: Coroutine[Any, Any, Response | Encoded | None]) -> None:
+    async def _await_response(self, slot: Slot, result: Coroutine[Any, Any, Response | Encoded | None]) -> None:
         work: Awaitable[Response | Encoded | None] = result
         if slot.buckets is not None and slot.buckets.request_time is not None:
             work = Timed(result, self._clock.now_ms, partial(self._charge_request_time, slot.buckets))
@@ -632,43 +557,26 @@ class ClientConnection(asyncio.BufferedProtocol):
         size: int,
         buckets: ClientBuckets | None = None,
         merged: MergedRequest | None = None,
-    ) -> _Slot:
-        slot = _Slot(self, correlation_id, version, size, buckets, merged)
-        self._slots.append(slot)
-        self._queued_bytes += size
-        self._queued_requests += slot.requests
+    ) -> Slot:
+        slot = Slot(self._on_response, correlation_id, version, size, buckets, merged)
+        self._responses.append(slot)
         return slot
 
-    def _pop_slot(self) -> None:
-        slot = self._slots.popleft()
-        self._queued_bytes -= slot.size
-        self._queued_requests -= slot.requests
-
-    def _fill(self, slot: _Slot, response: Response | Encoded) -> None:
+    def _fill(self, slot: Slot, response: Response | Encoded) -> None:
         assert slot.buffers is None, "a request gets only one response"
         if slot.buckets is not None and not isinstance(response, Encoded):
             self._request_throttle.on_response(response, slot.buckets, self._clock.now_ms())
             self._throttle()
         if isinstance(response, Encoded):
-            self._on_encoded(slot, [response.frame(slot.correlation_id)])
+            self._responses.fill(slot, [response.frame(slot.correlation_id)])
         elif slot.merged is not None:
-            self._on_encoded(slot, [slot.merged.responses(response, slot.version)])
+            self._responses.fill(slot, [slot.merged.responses(response, slot.version)])
         else:
             encoding = begin_response(response, slot.version, slot.correlation_id, steps.WORK_PER_STEP)
             if isinstance(encoding, list):
-                self._on_encoded(slot, encoding)
+                self._responses.fill(slot, encoding)
             else:
-                self._step_soon(encoding, partial(self._on_encoded, slot), slot.buckets)
-
-    def _on_encoded(self, slot: _Slot, buffers: list[Buffer]) -> None:
-        is_in_memory = len(buffers) == 1 or all(isinstance(buffer, Buffer) for buffer in buffers)
-        slot.buffers = buffers if is_in_memory else deque(buffers)
-        size = len(buffers[0]) if len(buffers) == 1 else sum(map(len, buffers))
-        slot.size += size
-        self._queued_bytes += size
-        latencies = self._latencies
-        if latencies is not None and slot.api_key >= 0:
-            latencies.by_api_key[slot.api_key].observe(latencies.now_s() - slot.started_s, slot.requests)
+                self._step_soon(encoding, partial(self._responses.fill, slot), slot.buckets)
 
     def _on_failure(self, error: Exception) -> None:
         """Close the connection because a request has raised `error`."""
@@ -689,7 +597,7 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     # Responding.
 
-    def on_response(self, slot: _Slot, response: Response | Encoded) -> None:
+    def _on_response(self, slot: Slot, response: Response | Encoded) -> None:
         """Queue a response. All that arrive in one iteration of the event loop are sent together.
 
         Encoding is deferred as well, because the caller is in the middle of other work.
@@ -718,51 +626,24 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._serve()
 
     def _send_ready(self) -> None:
-        """Write the ready responses at the head of the queue, until the transport pauses."""
-        slots, transport = self._slots, self._transport
-        while slots and slots[0].buffers is not None and not self._writing_paused and transport is not None:
-            if isinstance(slots[0].buffers, deque):
-                self._send_with_files(slots[0].buffers, transport)
-                if slots[0].buffers or transport.is_closing():
-                    return
-                self._pop_slot()
-                continue
-            batch: list[Buffer] = []
-            size = 0
-            while slots and size < _WRITE_STEP:
-                slot = slots[0]
-                buffers = slot.buffers
-                if not isinstance(buffers, list):
-                    break
-                self._pop_slot()
-                size += sum(map(len, buffers))
-                batch += buffers
-            if len(batch) == 1:
-                transport.write(batch[0])
-            elif size <= _JOINED_SIZE_MAX:
-                transport.write(b"".join(batch))
-            else:
-                transport.writelines(batch)
-        if self._closing:
-            self._close_when_empty()
-
-    def _send_with_files(self, payloads: deque[Payload], transport: asyncio.Transport) -> None:
-        """Send as much of a response with file data as the socket accepts now."""
-        if self._files is None:
-            self._files = PayloadWriter(transport)
+        if self._transport is None:
+            return
         try:
-            self._files.write(payloads)
+            self._responses.write_ready(self._transport)
         except OSError as error:
             self._owner.warn(f"{self!r}: connection closed in the middle of a response: {error}")
             self.abort()
+        if self._closing:
+            self._close_when_empty()
 
     def _set_unsent(self, size: int) -> None:
         self._owner.add_unsent_bytes(size - self._unsent_bytes)
         self._unsent_bytes = size
 
     def _close_when_empty(self) -> None:
-        if self._closing and not self._slots and self._transport is not None and not self._transport.is_closing():
-            self._transport.close()
+        transport = self._transport
+        if self._closing and self._responses.is_empty and transport is not None and not transport.is_closing():
+            transport.close()
 
 
 def _checked(route: Route, decoded: tuple[Request[Any], int], size: int) -> Request[Any]:

@@ -15,9 +15,9 @@ from controller.history import store
 #: Class -> counter name -> a function that returns the counter's error.
 LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     "ConnectionQuotas": {"_total": lambda it: it._total - sum(it._by_host.values())},
-    "ClientConnection": {
-        "_queued_bytes": lambda it: it._queued_bytes - sum(slot.size for slot in it._slots),
-        "_queued_requests": lambda it: it._queued_requests - sum(slot.requests for slot in it._slots),
+    "ResponseQueue": {
+        "size_bytes": lambda it: it.size_bytes - sum(slot.size for slot in it._slots),
+        "requests": lambda it: it.requests - sum(slot.requests for slot in it._slots),
     },
     "Connections": {
         "unsent_bytes": lambda it: it.unsent_bytes - sum(each._unsent_bytes for each in it._open),

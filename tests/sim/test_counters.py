@@ -50,4 +50,4 @@ def test_the_rules_find_their_objects(monkeypatch):
     for scenario in (draw_with_groups(1, 6), draw_with_copiers(1, 6), draw_with_share_group(3, 3)):
         assert run(scenario).violation is None
     # Most client connections are closed by then.
-    assert counters.LEAKS.keys() - found <= {"ClientConnection"}
+    assert counters.LEAKS.keys() - found <= {"ResponseQueue"}

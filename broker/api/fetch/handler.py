@@ -422,7 +422,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
                 traffic.failed_fetch_requests += 1
         if part.buffers:
             # The list may hold file ranges as well as buffers. The encoder passes both through unchanged, and
-            # `ClientConnection` can send both.
+            # `ResponseQueue` can send both.
             part.data.records = cast(list[Buffer], part.buffers)
         return part.data
 
