@@ -12,7 +12,7 @@ from typing import Final, Self
 from tests.sim.run import Result
 
 PATH: Final = Path(__file__).resolve().with_name("ledger.tsv")
-_HEADER: Final = "date\tcommit\tseeds\tsimulated hours\tfaults\tacknowledged writes\tviolations"
+_HEADER: Final = "date\tcommit\tseeds\tsimulated hours\tfaults\tacknowledged writes\tviolations\tfixed in"
 _ROOT: Final = PATH.parents[2]
 #: The directories with the simulated code and the simulator.
 _CODE: Final = ("broker", "client", "cluster", "controller", "tests/sim", f":!{PATH.relative_to(_ROOT)}")
@@ -32,17 +32,20 @@ class Line:
     faults: int = 0
     acknowledged: int = 0
     violations: int = 0
+    #: The commit that fixed the violation, entered by hand; "-" if there is none.
+    fix: str = "-"
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        date, commit, seeds, simulated_h, *counts = text.split("\t")
+        date, commit, seeds, simulated_h, faults, acknowledged, violations, fix = text.split("\t")
         first, last = map(int, seeds.split("-"))
-        return cls(date, commit, first, last + 1, float(simulated_h), *map(int, counts))
+        counts = int(faults), int(acknowledged), int(violations)
+        return cls(date, commit, first, last + 1, float(simulated_h), *counts, fix)
 
     def __str__(self) -> str:
         seeds = f"{self.first_seed}-{self.next_seed - 1}"
         counts = (self.faults, self.acknowledged, self.violations)
-        return "\t".join((self.date, self.commit, seeds, f"{self.simulated_h:.2f}", *map(str, counts)))
+        return "\t".join((self.date, self.commit, seeds, f"{self.simulated_h:.2f}", *map(str, counts), self.fix))
 
     def add(self, result: Result) -> None:
         """Add the result of `next_seed`."""
