@@ -11,7 +11,8 @@ from blumfeld.sync import Consumer, Producer
 #: The program ends when no order has arrived for this long.
 IDLE_MS = 10_000
 
-settings = {"bootstrap.servers": os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092")}
+servers = os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094")
+settings = {"bootstrap.servers": servers}
 reading = {
     "group.id": "billing",
     "auto.offset.reset": "earliest",

@@ -15,7 +15,7 @@ import (
 const order = "tea from Go"
 
 func main() {
-	servers := cmp.Or(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), "127.0.0.1:19092")
+	servers := cmp.Or(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094")
 	client, err := kgo.NewClient(
 		kgo.SeedBrokers(strings.Split(servers, ",")...),
 		kgo.ConsumerGroup("go"),

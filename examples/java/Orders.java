@@ -10,7 +10,8 @@ import org.apache.kafka.common.serialization.StringSerializer;
 /** Writes an order, and reads the topic as a member of a group until that order arrives. */
 public class Orders {
     public static void main(String[] arguments) throws Exception {
-        String servers = System.getenv().getOrDefault("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092");
+        String servers = System.getenv()
+            .getOrDefault("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094");
         String order = "tea from Java";
 
         Map<String, Object> writing = Map.of("bootstrap.servers", servers);

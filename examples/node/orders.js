@@ -4,7 +4,7 @@ const { Kafka, Partitioners, logLevel } = require("kafkajs");
 const ORDER = "tea from Node.js";
 
 async function main() {
-  const servers = process.env.KAFKA_BOOTSTRAP_SERVERS ?? "127.0.0.1:19092";
+  const servers = process.env.KAFKA_BOOTSTRAP_SERVERS ?? "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094";
   const kafka = new Kafka({ brokers: servers.split(","), logLevel: logLevel.ERROR });
 
   const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });

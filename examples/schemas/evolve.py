@@ -5,7 +5,8 @@ import os
 from blumfeld import Avro
 from blumfeld.sync import Consumer, Producer
 
-settings = {"bootstrap.servers": os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092")}
+servers = os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094")
+settings = {"bootstrap.servers": servers}
 registry = os.environ.get("SCHEMA_REGISTRY_URL", "http://127.0.0.1:18081")
 
 name = {"name": "name", "type": "string"}

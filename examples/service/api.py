@@ -16,7 +16,7 @@ class Job(BaseModel):
 
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    servers = os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092")
+    servers = os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094")
     # One producer serves all requests. Leaving the block flushes it.
     async with Producer[str, Job](bootstrap_servers=servers, value_serializer=Json(Job)) as producer:
         app.state.producer = producer

@@ -10,7 +10,7 @@ from blumfeld.sync import ShareConsumer
 
 
 def main() -> None:
-    servers = os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092")
+    servers = os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094")
     queue = os.environ.get("QUEUE", "jobs")
     with ShareConsumer(bootstrap_servers=servers, group_id=queue, value_deserializer=Json(Job)) as consumer:
         consumer.subscribe(queue)
