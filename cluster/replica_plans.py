@@ -192,8 +192,9 @@ class _Layout:
         candidates = [broker for broker in self._receivers if broker not in replicas]
         if not candidates:
             raise PlanError(
-                f"no running broker is free for copy {len(others) + 1} of {partition.topic}/{partition.partition} -> "
-                f"add a broker, or use fewer replicas: blumfeld topic alter {partition.topic} --replicas {len(others)}"
+                f"no running broker is free for replica {len(others) + 1} of {partition.topic}/{partition.partition} "
+                "-> add a broker, or use fewer replicas: "
+                f"blumfeld topic alter {partition.topic} --replicas {len(others)}"
             )
         candidates = [broker for broker in candidates if broker not in self._drained] or candidates
         return min(candidates, key=lambda each: (-self._rack_count([*others, each]), self._load(partition.topic, each)))

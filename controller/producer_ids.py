@@ -34,7 +34,9 @@ def decide_reserve_producer_ids(context: Context, command: ReserveProducerIds) -
     mirrored topics, whose leaders keep the producers of the two clusters apart.
     """
     if context.stamp.rules < RESTORE_RULES:
-        return reject(ErrorCode.UNSUPPORTED_VERSION, "a node runs an earlier release, which cannot restore a backup")
+        return reject(
+            ErrorCode.UNSUPPORTED_VERSION, "a node runs a release before 0.3.0, which cannot restore a backup"
+        )
     if not 0 < command.next_producer_id <= PRODUCER_ID_MAX - BLOCK_SIZE:
         return reject(ErrorCode.INVALID_REQUEST, f"{command.next_producer_id} cannot be the next producer id")
     if context.image.next_producer_id == command.next_producer_id:

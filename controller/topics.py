@@ -347,7 +347,7 @@ def _metric_name(name: str) -> str:
 def _colliding_topic(image: MetadataImage, name: str) -> str | None:
     """Return an existing topic whose name collides with `name` in metrics, usually without scanning all topics.
 
-    If there are several, return the last, because earlier releases do and all controllers must agree.
+    If there are several, return the last, because the first 0.1.0 (66422b8) does and all controllers must agree.
     """
     metric_name = _metric_name(name)
     pieces = metric_name.split("_")

@@ -101,8 +101,8 @@ class VoterChanges:
         if unknown and level >= 1 and not self._is_enabled():
             raise KafkaError(
                 ErrorCode.INVALID_UPDATE_VERSION,
-                f"{KRAFT_VERSION} needs every controller to run this release, but controller "
-                f"{', '.join(map(str, unknown))} is down or runs an earlier one",
+                f"{KRAFT_VERSION} needs every controller to run 0.3.0 or later, but controller "
+                f"{', '.join(map(str, unknown))} is down or runs an earlier release",
             )
 
     async def change(self, request: ChangeVotersRequest) -> SubmitResponse:

@@ -53,7 +53,7 @@ async def submit_and_wait(
     """
     brokers = controller.image.brokers.values()
     if isinstance(command, SECURITY_COMMANDS) and any(b.feature_level_max < SECURITY_MIN_LEVEL for b in brokers):
-        # The controller may run the same old release as that broker, which cannot decode the command.
+        # The controller may run 66422b8, the first 0.1.0, like that broker, and could not decode the command.
         return CommandFailed(error_code=ErrorCode.UNSUPPORTED_VERSION, message=SECURITY_UNSUPPORTED)
     try:
         return await controller.submit(command, min(max(timeout_ms, TIMEOUT_MS_MIN), TIMEOUT_MS_MAX), wait_applied=True)

@@ -65,7 +65,7 @@ class DamagedOffsets:
     partition: TopicPartition
     first_offset: int
     last_offset: int
-    #: Whether all other replicas have responded that they have no sound copy either.
+    #: Whether all other replicas have responded that these records are not intact there either.
     is_lost: bool
 
     def __str__(self) -> str:

@@ -285,7 +285,7 @@ class Health:
 
     def _node_problems(self) -> Iterator[str]:
         for node_id in self.missing_brokers:
-            advice = f" and holds no replica; if it is gone for good: blumfeld cluster unregister {node_id}"
+            advice = f" and holds no replica; if it will not return: blumfeld cluster unregister {node_id}"
             yield f"broker {node_id} is down{'' if self.replica_count(node_id) else advice}"
         yield from (f"broker {node_id} does not respond" for node_id in sorted(self.unresponsive))
         for voter, state in self.controllers():
@@ -300,13 +300,15 @@ class Health:
                 continue
             strays = sum(len(each.strays) for each in dirs)
             if strays:
-                message = f"broker {node_id} keeps {count(strays, 'log')} that the metadata does not know"
+                message = f"broker {node_id} has {count(strays, 'stray log')}, unknown to the metadata"
                 yield f"{message}: see blumfeld salvage --help"
             for damage in (damage for each in dirs for damage in each.damage):
                 outlook = _NO_COPY if damage.is_lost else _COPYING
                 yield f"{damage} are corrupt or missing on broker {node_id}: {outlook}"
             yield from (f"the disk of broker {node_id} is full" for each in dirs if is_full(each))
-            yield from (f"the disk of broker {node_id} fails: {each.error}" for each in dirs if each.error is not None)
+            yield from (
+                f"the disk of broker {node_id} has failed: {each.error}" for each in dirs if each.error is not None
+            )
 
 
 async def check_health(admin: Admin, timeout_ms: int) -> Health:

@@ -1,4 +1,4 @@
-"""Keeps the names of earlier releases working. Each use gives the current object, and a DeprecationWarning.
+"""Keeps the names of releases up to 0.4.0 working. Each use gives the current object and a DeprecationWarning.
 
 `tables` lists the names. A module that no longer exists is found by a finder at the end of `sys.meta_path`, so a real
 module of that name takes precedence. A module that still exists calls `add_former_names` as its last statement.
@@ -35,7 +35,7 @@ def install() -> None:
 
 
 def find_short_name(hook: Any, name: str) -> ModuleSpec | None:
-    """Find a name without the prefix `blumfeld.`, such as `client.errors`, as the first release installed it.
+    """Find a name without the prefix `blumfeld.`, such as `client.errors`, as the first 0.1.0 installed it.
 
     The caller is the startup hook that setup.py writes, and `hook` is its entry in `sys.meta_path`.
     """

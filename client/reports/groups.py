@@ -16,11 +16,11 @@ SHARE_COUNTS: Final = ("lag", "waiting", "held", "given_up", "delayed")
 #: An explanation of each group state.
 _STATES: Final = {
     "Stable": "every member has its partitions",
-    "Empty": "it has no members; what it committed stays until it expires",
+    "Empty": "the group has no members; its committed offsets are kept until they expire",
     "PreparingRebalance": "members are joining: the group waits until all have revoked their partitions",
-    "CompletingRebalance": "all members have joined; one of them divides the partitions",
-    "Assigning": "the coordinator divides the partitions",
-    "Reconciling": "partitions are on their way from one member to another",
+    "CompletingRebalance": "all members have joined; the group leader is assigning the partitions",
+    "Assigning": "the coordinator is assigning the partitions",
+    "Reconciling": "partitions are being revoked from some members and assigned to others",
     "NotReady": "topics of its topology are missing or wrongly partitioned; the application's log names them",
     "Dead": "the group is being removed",
 }
@@ -39,21 +39,21 @@ class LagView:
 
 def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]:
     """Describe the group's condition in short sentences."""
-    sentences = [_STATES.get(group.state, "this state is not known here")]
+    sentences = [_STATES.get(group.state, "this client does not know the state")]
     for member in group.members:
         revoking = member.assignment - member.target
         if group.type in RECONCILED_TYPES and revoking:
             sentences.append(f"{_name(member)} has not yet revoked {format_partitions(revoking)}")
         incoming = member.target - member.assignment
         if group.type in RECONCILED_TYPES and incoming:
-            sentences.append(f"{_name(member)} is about to get {format_partitions(incoming)}")
+            sentences.append(f"{_name(member)} is about to be assigned {format_partitions(incoming)}")
     idle = [member for member in group.members if not member.assignment and not member.target]
     if idle and group.state == "Stable":
         have = "has" if len(idle) == 1 else "have"
         sentences.append(f"{count(len(idle), 'member')} {have} nothing to read: there are more members than partitions")
     unread = [each.partition for each in lags if each.member is None and each.lag]
     if unread and group.members and group.state == "Stable":
-        sentences.append(f"nobody reads {format_partitions(unread)}, where records are waiting")
+        sentences.append(f"no member is assigned {format_partitions(unread)}, where records are waiting")
     uncommitted = [each.partition for each in lags if each.committed is None]
     if uncommitted and group.members:
         sentences.append(f"no committed offset for {format_partitions(uncommitted)}")

@@ -67,24 +67,24 @@ class Durability:
         # Brokers cap min.insync.replicas at the partition's replica count.
         min_isr = min(self.min_insync_replicas, replicas)
         if replicas == 1:
-            return "one copy: records are unavailable while its broker is down, and lost with its disk."
+            return "one replica: records are unavailable while its broker is down, and lost with its disk."
         if min_isr == 1:
             return (
-                "acks=all counts a record as soon as the in-sync replicas have it, and that may be the leader alone: "
-                "its disk may then take acknowledged records with it (min.insync.replicas=2 prevents)."
+                "acks=all waits only for the in-sync replicas, and that may be the leader alone: the loss of its disk "
+                "then loses acknowledged records (min.insync.replicas=2 prevents this)."
             )
         survives = f"acks=all survives the loss of {count(min_isr - 1, 'disk')}"
         no_loss = "" if self.unclean_elections else " and nothing acknowledged is lost"
         spare, controllers = replicas - min_isr, self.controllers
         if controllers is not None and controllers.tolerated_failures < min(spare, controllers.combined):
             available = (
-                f"writes go on with {count(controllers.tolerated_failures, 'broker')} down; "
+                f"writes continue with {count(controllers.tolerated_failures, 'broker')} down; "
                 if controllers.tolerated_failures
                 else ""
             )
             down = count(controllers.tolerated_failures + 1, "broker")
             return f"{survives}; {available}with {down} down writes may stop for lack of controllers{no_loss}."
-        available = f"writes go on with {count(spare, 'broker')} down" if spare else "writes need every replica"
+        available = f"writes continue with {count(spare, 'broker')} down" if spare else "writes need every replica"
         return f"{survives}; {available}; with {spare + 1} down they stop{no_loss}."
 
     def _controller_loss_text(self) -> str:
@@ -101,17 +101,18 @@ class Durability:
     def _unclean_election_text(self) -> str:
         if not self.unclean_elections or self.replication_factor == 1:
             return ""
-        return "An unclean election may lose acknowledged records (unclean.leader.election.enable=false prevents)."
+        return "An unclean election may lose acknowledged records (unclean.leader.election.enable=false prevents this)."
 
     def _power_loss_text(self) -> str:
         affected = "its broker" if self.replication_factor == 1 else "every in-sync broker at once"
+        advice = "(flush.messages=1 prevents this)"
         match self.flush:
             case "ack":
-                return "Records are on disk before they count: power loss loses none."
+                return "Records are flushed before they are acknowledged, and survive power loss."
             case "interval":
-                return f"Power loss of {affected} may lose what came after the last flush (flush.messages=1 prevents)."
+                return f"Power loss of {affected} may lose records since the last flush {advice}."
             case _:
-                return f"Power loss of {affected} may lose the last moments (flush.messages=1 prevents)."
+                return f"Power loss of {affected} may lose unflushed records {advice}."
 
 
 add_former_names(__name__)

@@ -8,16 +8,16 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 _CONTINUATION: Final = re.compile(r"\\(?:\r\n|\r|\n)")
-#: Matches quoted values and salt fields, which earlier releases treated as part of the name or password.
+#: Matches quoted values and salt fields, which releases before 0.3.0 treated as part of the name or password.
 _FIRST_USERS: Final = re.compile(r'(?:name|password)="|,(?:salt|saltedpassword)=')
-#: Matches regex constructs that also matched non-ASCII letters in earlier releases.
+#: Matches regex constructs that also matched non-ASCII letters in releases before 0.3.0.
 _ANY_LETTER: Final = re.compile(r"\\[wWbB]|\(\?[a-z]*i")
 
 
 def escape_warnings(variable: str, text: str) -> Iterator[str]:
     """Yield a warning if `text`, the raw value of an environment variable, contains backslash escapes."""
     if "-----BEGIN " in text:
-        # No warning is needed: earlier releases rejected PEM with backslashes, and JAAS text with continued lines.
+        # No warning is needed: releases before 0.3.0 rejected PEM with backslashes, and JAAS text with continued lines.
         return
     if "\\" in (_CONTINUATION.sub("", text) if variable.endswith("JAAS_CONFIG") else text):
         yield (

@@ -115,7 +115,7 @@ class UnfenceBroker(CommandOf[Done]):
 class AnnounceController(CommandOf[Done]):
     """Record in the history of decisions that a controller has become active.
 
-    It changes no metadata, so it is safe that controllers of earlier releases reject it.
+    It changes no metadata, so it is safe that controllers before 0.3.0 reject it.
     """
 
     controller_id: int
@@ -409,10 +409,10 @@ class AlterClientQuotas(CommandOf[Outcomes]):
     validate_only: bool = False
 
 
-#: Commands that earlier releases do not support, and the error message returned while such a node is in the cluster.
+#: Commands that the first 0.1.0 (66422b8) does not support, and the error message while such a node is in the cluster.
 SECURITY_COMMANDS: Final = (CreateAcls, DeleteAcls, AlterScramCredentials, AlterClientQuotas)
 SECURITY_UNSUPPORTED: Final = (
-    "a node still runs an earlier release, which does not support users, ACLs or quotas: upgrade it first"
+    "a node still runs the first release 0.1.0, which does not support users, ACLs or quotas: upgrade it first"
 )
 
 Command = (

@@ -1,9 +1,13 @@
-"""Cluster-wide feature levels (KIP-584) that both controllers and brokers use."""
+"""Cluster-wide feature levels (KIP-584) that both controllers and brokers use.
+
+A broker registers with the level of its release, `feature_level_max`: 1 for the first 0.1.0 (66422b8), 4 for the second
+(a4c0d31), 7 for 0.3.0, 8 for 0.4.0 and 9 for 0.5.0. No release has one of the levels between.
+"""
 
 from typing import Final, NamedTuple
 
-#: The version of the transaction protocol (KIP-890). Level 1: coordinator records may have fields that older releases
-#: skip. Level 2: each transaction has its own producer epoch, and partitions are added to it on their first write.
+#: The version of the transaction protocol (KIP-890). Level 1: coordinator records may have fields that the first 0.1.0
+#: skips. Level 2: each transaction has its own producer epoch, and partitions are added to it on their first write.
 TRANSACTION_VERSION: Final = "transaction.version"
 #: The lowest `feature_level_max` of a broker that supports records for users, ACLs and quotas.
 SECURITY_MIN_LEVEL: Final = 4

@@ -58,7 +58,7 @@ class BrokerImage:
     #: A fenced broker is neither a leader nor an ISR member.
     fenced: bool
     in_controlled_shutdown: bool
-    #: None if the broker runs an earlier release that does not report the id.
+    #: None if the broker runs the first 0.1.0 (66422b8), which does not report the id.
     directory_id: Uuid | None = None
     #: The broker epoch at which this log directory replaced a previous one, or 0 if it was never replaced.
     directory_epoch: int = 0
@@ -159,12 +159,12 @@ class MetadataImage:
 
     @property
     def transaction_version(self) -> int:
-        """The level of `transaction.version`. Clusters created by an earlier release have 0 until it is raised."""
+        """The level of `transaction.version`. Clusters created by the first 0.1.0 have 0 until it is raised."""
         return self.features.get(TRANSACTION_VERSION, 0)
 
     @property
     def has_security(self) -> bool:
-        """Whether the image has ACLs, SCRAM credentials or quotas, which earlier releases cannot read."""
+        """Whether the image has ACLs, SCRAM credentials or quotas, which the first 0.1.0 cannot read."""
         return bool(self.acls or self.scram_credentials or self.client_quotas)
 
     def supports(self, level: int) -> bool:

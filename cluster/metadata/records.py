@@ -67,7 +67,7 @@ class ClusterRecord:
     """The first record of a cluster. `cluster_id` is 22 characters of base64.
 
     `founding_id` is generated at every bootstrap, so it distinguishes clusters that were created with the same cluster
-    id. It is None if an earlier release created the cluster.
+    id. It is None if the first 0.1.0 (66422b8) created the cluster.
     """
 
     cluster_id: str

@@ -1,7 +1,7 @@
 """Apply a WatchUpdate from the controller to a broker's metadata image. No I/O.
 
 Brokers need only the records, not their causes. Controllers send empty causes, and the causes that controllers of
-earlier releases send are not decoded.
+releases before 0.3.0 send are not decoded.
 """
 
 from cluster.metadata.image import MetadataImage

@@ -29,7 +29,7 @@ _CAUSE = "automatic balancing"
 def decide_balance_replicas(context: Context, command: BalanceReplicas) -> Decision:
     image = context.image
     if not image.supports(BALANCING_MIN_LEVEL):
-        return reject(ErrorCode.UNSUPPORTED_VERSION, "a broker still runs an earlier release: upgrade it first")
+        return reject(ErrorCode.UNSUPPORTED_VERSION, "a broker still runs a release before 0.3.0: upgrade it first")
     changes = PartitionChanges(context, eligibility_of(image))
     drained = listed_brokers(image, DRAINED_BROKERS)
     running = sum(is_copying(partition) for _, _, partition in image.partitions())

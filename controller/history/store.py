@@ -74,7 +74,7 @@ class History:
         return tuple(self._blocks)
 
     def restore(self, blocks: Iterable[HistoryBlock]) -> None:
-        """Replace the history. The snapshots of earlier releases have no blocks."""
+        """Replace the history. The snapshots of releases before 0.3.0 have no blocks."""
         self._blocks.clear()
         self._queue.clear()
         self._event_count = self._size_bytes = self.queued_records = 0

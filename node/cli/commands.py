@@ -314,7 +314,10 @@ def add(node_id: int | None, directory: Path) -> None:
 @throttle_option
 @reduce_replicas_option
 def remove(node_id: int, directory: Path, throttle: int, reduce_replicas: bool) -> None:
-    """Remove node N, which may be down: move its replicas to the others, take its vote, and stop it."""
+    """Remove node N, which may be down.
+
+    Moves its replicas to the other brokers, removes it from the voters of the quorum, and stops it.
+    """
     from node.local.cluster import load
     from node.local.resize import remove_node
 

@@ -136,7 +136,7 @@ class NodeAuth:
     def needs_no_key(self, name: str, method: str) -> bool:
         """Return whether a plaintext caller is accepted without a key.
 
-        Brokers of earlier releases send no key. Such a broker is accepted while it is in service, and keyless probes
+        Brokers before 0.3.0 send no key. Such a broker is accepted while it is in service, and keyless probes
         are accepted while any such broker is. That opens the inter-broker listener to anyone meanwhile.
         """
         if not self._is_broker or not self._config.requires_node_key:

@@ -79,7 +79,7 @@ def test_brokers_are_replaced_and_filled_and_an_unclean_election_takes_the_longe
 
         def outlook():
             shown = blumfeld("topic", "elect", "u", "--unclean", "--dry-run", *target).stdout
-            return shown if "did not say" not in shown and "billing" in shown and shown.count("  up  ") == 2 else None
+            return shown if "no response" not in shown and "billing" in shown and shown.count("  up  ") == 2 else None
 
         shown = wait_for(outlook, "both candidates")
         assert "elects: broker 5" in shown

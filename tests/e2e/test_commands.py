@@ -24,7 +24,7 @@ def test_topic_commands_reassign_delete_records_and_describe(cluster: Cluster) -
         [sys.executable, "-P", "-m", "node.main", "produce", "moving", "-q", *where], input=b"a\nb\nc\n", check=True
     )
     output = blumfeld("topic", "delete-records", "moving", "--before", "-1", *where).stdout
-    assert output == "moving/0 begins at offset 2 now\n"
+    assert output == "moving/0 now has the log start offset 2\n"
     blumfeld("topic", "reassign", "moving", "--to", "1,2,3", *where)
     cluster.wait_full_isr("moving")
     assert blumfeld("cluster", "status", "--wait", *where).stdout.startswith("healthy")

@@ -59,7 +59,7 @@ def test_a_node_joins_the_new_cluster_with_its_logs_set_aside_and_their_records_
     directory = str(survivor.local.directory)
     health = blumfeld("cluster", "status", "--dir", directory, check=False)
     assert health.returncode == 10
-    assert "broker 3 keeps 2 logs that the metadata does not know" in health.stdout
+    assert "broker 3 has 2 stray logs, unknown to the metadata" in health.stdout
     missing = blumfeld("salvage", "records", data(survivor, 3), "--dir", directory, check=False)
     assert "blumfeld topic create orders -p 2" in missing.stderr
     survivor.create_topic("orders", partitions=2)

@@ -42,7 +42,7 @@ class PlanOutdated(CommandFailed):
 
 
 async def read_drained(admin: Admin, asked_broker: int) -> frozenset[int] | None:
-    """Return the drained brokers, or None for Apache Kafka and earlier releases. Raises KafkaError."""
+    """Return the drained brokers, or None for Apache Kafka and releases before 0.3.0. Raises KafkaError."""
     resource = ConfigResource(ResourceType.BROKER, str(asked_broker))
     entries = (await admin.describe_configs([resource], names=[DRAINED_BROKERS]))[resource]
     if isinstance(entries, KafkaError):

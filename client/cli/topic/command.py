@@ -231,11 +231,11 @@ def delete_records(name: str, partitions: tuple[int, ...], before: str, target: 
 @topic.command("give-up")
 @click.argument("name")
 @_PARTITIONS
-@click.option("--force", is_flag=True, help="Even if a replica that may have a sound copy does not respond.")
+@click.option("--force", is_flag=True, help="Even if a replica that may be intact does not respond.")
 @click.option("--dry-run", is_flag=True, help="Only list the offsets.")
 @target_options
 def give_up(name: str, partitions: tuple[int, ...], force: bool, dry_run: bool, target: Target) -> None:
-    """Give up damaged records of which no replica has a sound copy.
+    """Give up corrupt or missing records that have no intact replica.
 
     `cluster status` names their offsets. Consumers wait at these offsets until they are given up, and then skip them.
     All other records keep their offsets. This cannot be undone.

@@ -26,14 +26,14 @@ async def give_up(target: Target, name: str, partitions: Sequence[int], *, force
             echo(f"no damage is known in {name}")
         if dry_run:
             for node_id, damage in found:
-                echo(
-                    f"{damage} on broker {node_id}: {'no sound copy is left' if damage.is_lost else 'a copy may exist'}"
-                )
+                outlook = "no intact replica is left" if damage.is_lost else "an intact replica may exist"
+                echo(f"{damage} on broker {node_id}: {outlook}")
             return
         for node_id, damage in found:
             if not (damage.is_lost or force):
                 raise CommandFailed(
-                    f"broker {node_id} is still looking for a copy of {damage}: start all replicas, or use --force"
+                    f"broker {node_id} is still looking for an intact replica of {damage}: start all replicas, or "
+                    "use --force"
                 )
         for node_id, damage in found:
             try:

@@ -125,7 +125,7 @@ def _broker_problems(log_dirs: Mapping[int, list[LogDir] | KafkaError]) -> tuple
 
 
 async def full_disks(admin: Admin) -> list[int]:
-    """Return the ids of the brokers that report a full disk. Kept for programs written against earlier releases."""
+    """Return the ids of the brokers that report a full disk. Kept for programs written against 0.1.0."""
     return _broker_problems(await _log_dirs(admin))[0]
 
 
@@ -217,7 +217,7 @@ async def delete_records(target: Target, name: str, partitions: Sequence[int], p
         if isinstance(result, KafkaError):
             errors.append(result)
         else:
-            echo(f"{partition.topic}/{partition.partition} begins at offset {result} now")
+            echo(f"{partition.topic}/{partition.partition} now has the log start offset {result}")
     fail_on_errors(errors)
 
 

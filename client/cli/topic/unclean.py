@@ -30,7 +30,7 @@ class Outlook:
     replicas: tuple[int, ...]
     #: The replicas whose brokers are in service.
     up: tuple[int, ...]
-    #: The logs as the controllers compare them. Empty for Apache Kafka and earlier releases, which do not.
+    #: The logs as the controllers compare them. Empty for Apache Kafka and releases before 0.3.0, which do not.
     logs: Mapping[int, LogEnd] = field(default_factory=dict)
     #: The log end offsets of all replicas that responded.
     end_offsets: Mapping[int, int] = field(default_factory=dict)
@@ -123,14 +123,14 @@ def _row(outlook: Outlook, broker: int) -> tuple[str, ...]:
     if broker not in outlook.up:
         return str(broker), "down", "?", "?"
     if end_offset is None or end_offset < 0:
-        return str(broker), "up, did not say" if end_offset is None else "up, log offline", "?", "?"
+        return str(broker), "up, no response" if end_offset is None else "up, log offline", "?", "?"
     last_epoch = "?" if log is None else "-" if log.last_epoch < 0 else str(log.last_epoch)
     return str(broker), "up", last_epoch, str(end_offset)
 
 
 def _choice(outlook: Outlook) -> str:
     if not outlook.up:
-        return "nobody, as no replica is up"
+        return "no broker, because no replica is up"
     if outlook.winner is not None:
         reason = "the only replica that is up" if len(outlook.up) == 1 else "the most complete log that is up"
         return f"broker {outlook.winner}, {reason}"

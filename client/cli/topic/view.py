@@ -52,7 +52,7 @@ def format_description(view: TopicView, *, wide: bool, mirror: MirrorView | None
     if view.least_free is not None:
         free_bytes, node_id = view.least_free
         lines.append(
-            f"disk  {format_size(view.size_bytes)} per copy; the fullest disk with a replica, on {_node(node_id)}, "
+            f"disk  {format_size(view.size_bytes)} per replica; the fullest disk with a replica, on {_node(node_id)}, "
             f"has {format_size(free_bytes)} free"
         )
     lines.append(_partitions(view, wide=wide))
@@ -66,7 +66,7 @@ def format_list(
     unreadable: Collection[DamagedOffsets] = (),
 ) -> str:
     """Format the topic list. `full_disks` and `unresponsive` are the ids of brokers with these problems."""
-    broker_problems = dict.fromkeys(full_disks, "disk full on") | dict.fromkeys(unresponsive, "no answer from")
+    broker_problems = dict.fromkeys(full_disks, "disk full on") | dict.fromkeys(unresponsive, "no response from")
     damaged = Counter(partition.topic for partition in {damage.partition for damage in unreadable})
     rows = [_list_row(topic, broker_problems, damaged[topic.name]) for topic in topics]
     return table(("TOPIC", "PARTITIONS", "RF", "STATE"), rows)
@@ -75,7 +75,7 @@ def format_list(
 def format_move(copies: int, replicas: Sequence[int] | None) -> str:
     """Describe the effect of reassigning a partition with `copies` replicas to `replicas` (None cancels a move)."""
     if replicas is None:
-        return "stays where it is"
+        return "keeps its replicas"
     change = f": the number of replicas changes from {copies} to {len(replicas)}, and with it the topic's guarantee"
     return f"moves to {join_ids(replicas)}{'' if len(replicas) == copies else change}"
 

@@ -89,7 +89,7 @@ class DescribeLogDirsDamage(Struct):
     partition_index: int32 = field("2+")
     first_offset: int64 = field("2+")
     last_offset: int64 = field("2+")
-    #: Whether no replica has a sound copy.
+    #: Whether the records have no intact replica.
     is_lost: bool = field("2+")
 
 

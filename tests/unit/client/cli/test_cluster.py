@@ -45,7 +45,7 @@ def health(
         (health(isr=(1,), needed=2), "1 partition under min.insync.replicas: acks=all is refused"),
         (health(isr=(1,)), "1 partition under-replicated"),
         (health(free_bytes=1000), "the disk of broker 1 is full"),
-        (health(strays=("a-0.0-stray",)), "broker 1 keeps 1 log that the metadata does not know"),
+        (health(strays=("a-0.0-stray",)), "broker 1 has 1 stray log, unknown to the metadata"),
     ],
 )
 def test_cluster_problems_are_reported(found: Health, words: str) -> None:

@@ -79,7 +79,7 @@ def test_lag_is_shown_in_records_and_in_time(run: Run, orders: FakeCluster) -> N
 
 
 def test_a_group_is_described_in_text_and_kafka_formats(run: Run, orders: FakeCluster) -> None:
-    assert "it has no members" in run("group", "describe", "billing").output
+    assert "the group has no members" in run("group", "describe", "billing").output
     head, first, _ = run("group", "describe", "billing", "--format", "kafka").output.splitlines()
     assert head.split()[3:6] == ["CURRENT-OFFSET", "LOG-END-OFFSET", "LAG"]
     assert first.split()[:6] == ["billing", "orders", "0", "2", "3", "1"]
@@ -230,16 +230,16 @@ def test_a_group_reads_several_topics(run: Run, fake: FakeCluster) -> None:
 def test_the_description_explains_which_member_waits_for_which() -> None:
     moving = group("Reconciling", member("m1", A, B, target=(A,)), member("m2", target=(B,)), type="consumer")
     assert summary_sentences(moving, []) == [
-        "partitions are on their way from one member to another",
+        "partitions are being revoked from some members and assigned to others",
         "m1 has not yet revoked orders/1",
-        "m2 is about to get orders/1",
+        "m2 is about to be assigned orders/1",
     ]
     idle = summary_sentences(group("Stable", member("m1", A), member("m2")), [])
     assert "1 member has nothing to read: there are more members than partitions" in idle
     unread = PartitionLag(partition=B, committed=OffsetAndMetadata(1), end=5, member=None)
     silent = PartitionLag(partition=A, committed=None, end=5, member=member("m1", A))
     reported = format_description(group("Stable", member("m1", A)), [silent, unread], 0)
-    assert "nobody reads orders/1, where records are waiting" in reported
+    assert "no member is assigned orders/1, where records are waiting" in reported
     assert "no committed offset for orders/0" in reported
 
 

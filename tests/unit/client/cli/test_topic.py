@@ -20,9 +20,9 @@ def test_create_defaults_to_three_partitions_and_replicas_and_prints_the_guarant
     identity = format_uuid(fake.topics["orders"].topic_id)
     assert result.stdout.splitlines() == [
         f"created orders  id={identity}  partitions=3 rf=3 min.insync.replicas=2 (from rf) flush=os",
-        "guarantee  acks=all survives the loss of 1 disk; writes go on with 1 broker down; with 2 down they stop and "
-        "nothing acknowledged is lost. Failover needs 2 of the 3 controllers (nodes 1,2,3). "
-        "Power loss of every in-sync broker at once may lose the last moments (flush.messages=1 prevents).",
+        "guarantee  acks=all survives the loss of 1 disk; writes continue with 1 broker down; with 2 down they stop "
+        "and nothing acknowledged is lost. Failover needs 2 of the 3 controllers (nodes 1,2,3). "
+        "Power loss of every in-sync broker at once may lose unflushed records (flush.messages=1 prevents this).",
         "P  LEADER  REPLICAS  ISR",
         "0  n1      1,2,3     1,2,3",
         "1  n2      2,3,1     2,3,1",
@@ -113,7 +113,7 @@ def test_describe_shows_the_guarantee_configs_and_offsets(fake: FakeCluster, run
     lines = run("topic", "describe", "orders").stdout.splitlines()
     assert lines[0].endswith("partitions=2 rf=3 min.insync.replicas=2 flush=ack")
     assert lines[1].startswith("guarantee  acks=all survives the loss of 1 disk;")
-    assert lines[1].endswith("Records are on disk before they count: power loss loses none.")
+    assert lines[1].endswith("Records are flushed before they are acknowledged, and survive power loss.")
     assert lines[2:] == [
         "config  retention.ms=60000",
         "P  LEADER  EPOCH  REPLICAS  ISR    START  END  SIZE  STATE",
@@ -249,7 +249,7 @@ def test_reassign_warns_when_one_broker_would_lead_all_partitions(fake: FakeClus
 def test_a_topic_is_not_ok_while_a_broker_of_its_isr_does_not_answer(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders", rf=3)
     fake.brokers[3].is_paused = True
-    assert run("topic", "list").stdout.endswith("no answer from n3\n")
+    assert run("topic", "list").stdout.endswith("no response from n3\n")
 
 
 @pytest.mark.parametrize(

@@ -54,4 +54,4 @@ def test_no_offset_is_claimed_while_a_candidate_is_unknown_or_offline():
 
 
 def test_nothing_is_elected_without_a_live_replica():
-    assert shown(()).endswith("elects: nobody, as no replica is up")
+    assert shown(()).endswith("elects: no broker, because no replica is up")

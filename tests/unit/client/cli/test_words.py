@@ -16,13 +16,13 @@ from cluster.errors import ErrorCode
 @pytest.mark.parametrize(
     ("copies", "needed", "expected_text"),
     [
-        (1, 1, "one copy: records are unavailable while its broker is down, and lost with its disk."),
-        (3, 1, "that may be the leader alone: its disk may then take acknowledged records with it"),
-        (3, 2, "survives the loss of 1 disk; writes go on with 1 broker down; with 2 down they stop"),
-        (5, 3, "survives the loss of 2 disks; writes go on with 2 brokers down; with 3 down they stop"),
+        (1, 1, "one replica: records are unavailable while its broker is down, and lost with its disk."),
+        (3, 1, "that may be the leader alone: the loss of its disk then loses acknowledged records"),
+        (3, 2, "survives the loss of 1 disk; writes continue with 1 broker down; with 2 down they stop"),
+        (5, 3, "survives the loss of 2 disks; writes continue with 2 brokers down; with 3 down they stop"),
         (2, 2, "survives the loss of 1 disk; writes need every replica; with 1 down they stop"),
         (2, 3, "survives the loss of 1 disk; writes need every replica; with 1 down they stop"),
-        (1, 2, "one copy: records are unavailable while its broker is down, and lost with its disk."),
+        (1, 2, "one replica: records are unavailable while its broker is down, and lost with its disk."),
     ],
 )
 def test_the_guarantee_states_which_failures_are_survived_and_when_writes_stop(
@@ -34,11 +34,17 @@ def test_the_guarantee_states_which_failures_are_survived_and_when_writes_stop(
 @pytest.mark.parametrize(
     ("copies", "needed", "ids", "combined", "expected_text"),
     [
-        (3, 2, (1, 2, 3), 3, "go on with 1 broker down; with 2 down they stop and nothing acknowledged is lost."),
-        (5, 2, (1, 2, 3), 3, "go on with 1 broker down; with 2 brokers down writes may stop for lack of controllers"),
-        (5, 2, (1, 2, 3, 4, 5), 5, "go on with 2 brokers down; with 3 brokers down writes may stop"),
-        (5, 2, (6, 7, 8), 0, "go on with 3 brokers down"),
-        (5, 2, (1, 7, 8), 1, "go on with 3 brokers down"),
+        (3, 2, (1, 2, 3), 3, "continue with 1 broker down; with 2 down they stop and nothing acknowledged is lost."),
+        (
+            5,
+            2,
+            (1, 2, 3),
+            3,
+            "continue with 1 broker down; with 2 brokers down writes may stop for lack of controllers",
+        ),
+        (5, 2, (1, 2, 3, 4, 5), 5, "continue with 2 brokers down; with 3 brokers down writes may stop"),
+        (5, 2, (6, 7, 8), 0, "continue with 3 brokers down"),
+        (5, 2, (1, 7, 8), 1, "continue with 3 brokers down"),
         (5, 2, (6, 7, 8), 0, "Failover needs 2 of the 3 controllers (nodes 6,7,8)."),
         (3, 2, (1,), 1, "1 disk; with 1 broker down writes may stop"),
         (3, 2, (1,), 1, "the only controller (node 1); after the loss of 1 controller's disk"),
@@ -70,7 +76,7 @@ def test_the_guarantee_states_the_effect_of_power_loss() -> None:
     assert Durability(**base, flush_messages=100).flush == "interval"
     assert Durability(**base, flush_ms=100).flush == "interval"
     assert "Power loss of its broker may" in Durability(replication_factor=1, min_insync_replicas=1).describe()
-    assert "after the last flush" in Durability(**base, flush_ms=100).describe()
+    assert "since the last flush" in Durability(**base, flush_ms=100).describe()
 
 
 @pytest.mark.parametrize(
