@@ -47,7 +47,8 @@ class Replication:
         self._transfers: dict[int, _SnapshotTransfer] = {}
         #: Index and term of the last entry in the stored snapshot; None if there is no snapshot.
         self.snapshot_last: tuple[int, int] | None = None
-        #: Peers whose acknowledgements are not counted, each with the index whose commit makes it a voter again.
+        #: Peer -> log index, for the voters that have lost their disks; they are not the learners of `voter`. Such a
+        #: peer is not counted in a majority until the others have committed the entry at that index.
         self.observers: dict[int, int] = {}
 
     def send_to(self, peer: int) -> None:
