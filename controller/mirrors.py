@@ -20,7 +20,7 @@ def check_new_mirror(image: MetadataImage, name: str, config: Mapping[str, str])
     if MIRROR_SWITCH in config:
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{MIRROR_SWITCH} is set by `blumfeld mirror --switch` only")
     if MIRROR_SOURCE in config and name in INTERNAL_TOPICS:
-        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} is written by brokers, and cannot be mirrored")
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} is an internal topic, and cannot be mirrored")
     if MIRROR_SOURCE in config and not image.supports(MIRROR_MIN_LEVEL):
         raise KafkaError(ErrorCode.INVALID_CONFIG, "a topic can be mirrored only once every broker is newer than 0.4.0")
 
@@ -34,7 +34,7 @@ def check_mirror_change(topic: TopicImage, old: Mapping[str, str], new: Mapping[
     if not is_read_only(old) or before[0] != after[0] or switch is None:
         raise KafkaError(
             ErrorCode.INVALID_CONFIG,
-            f"{MIRROR_SOURCE} and {MIRROR_SWITCH} are kept by `blumfeld mirror`: its --switch makes a copy writable",
+            f"{MIRROR_SOURCE} and {MIRROR_SWITCH} cannot be changed; `blumfeld mirror --switch` makes a copy writable",
         )
     if len(switch.end_offsets) != len(topic.partitions):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{MIRROR_SWITCH} needs one end offset for each partition")

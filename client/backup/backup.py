@@ -100,7 +100,7 @@ async def back_up(
                 raise
             kept = "" if previous is None else "; its previous backup is still usable"
             raise BackupError(
-                f"cannot write to {folder.path}: {error.strerror}{kept} -> free some space, and run this again"
+                f"cannot write to {folder.path}: {error.strerror}{kept} -> free some space, and run the backup again"
             ) from None
     old = {file for copy in (previous.partitions.values() if previous else ()) for file in copy.files}
     new = (file for copy in manifest.partitions.values() for file in copy.files if file not in old)
@@ -171,7 +171,7 @@ async def _copy(
         cut = await next_cut()
     key, reason = next(iter(outdated.items()))
     raise BackupError(
-        f"the logs changed during each of {_CUTS_MAX} attempts, last {key.topic}/{key.partition}: {reason} -> try "
+        f"the logs changed during each of {_CUTS_MAX} attempts ({key.topic}/{key.partition}: {reason}) -> try "
         "again; for a compacted topic, raise min.compaction.lag.ms"
     )
 

@@ -129,12 +129,14 @@ class BackupAdmin(Admin):
         log_dirs = await self.describe_log_dirs([self._cluster.leader_of(topic, key.partition)])
         return next((each for each in unreadable_offsets([topic], log_dirs) if each.partition == key), None)
 
-    async def all_group_offsets(self, *, skip_offline: bool = False) -> Mapping[str, GroupOffsets]:
-        """Return the offsets of every group that has some.
+    async def all_group_offsets(
+        self, *, skip_offline: bool = False, is_selected: Callable[[str], bool] = lambda _: True
+    ) -> Mapping[str, GroupOffsets]:
+        """Return the offsets of every selected group that has some.
 
         With `skip_offline`, the partitions of a share group whose start offset is unavailable are left out.
         """
-        listed = await self.list_groups()
+        listed = [each for each in await self.list_groups() if is_selected(each.group_id)]
         groups = await self.offsets_of_groups([each.group_id for each in listed if each.type.lower() != "share"])
         share_ids = [each.group_id for each in listed if each.type.lower() == "share"]
         groups |= await self._in_pages(share_ids, partial(self._start_offsets, skip_offline))

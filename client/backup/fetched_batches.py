@@ -28,7 +28,7 @@ def whole_batches(key: TopicPartition, data: PartitionData) -> Buffer:
         if records[end + _MAGIC_AT] < MAGIC:
             raise BackupError(
                 f"{key.topic}/{key.partition} has records of format {records[end + _MAGIC_AT]}, from "
-                "before Kafka 0.11 -> delete those records, or wait until retention has"
+                "before Kafka 0.11 -> delete those records, or wait until retention deletes them"
             )
         size = LOG_OVERHEAD + int.from_bytes(records[end + 8 : end + LOG_OVERHEAD], "big")
         if end + size > len(records):

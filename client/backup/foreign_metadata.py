@@ -1,7 +1,7 @@
 """Describes a cluster that lacks ExportMetadata, such as Apache Kafka, by Kafka's own APIs."""
 
 import hashlib
-from collections.abc import Awaitable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Final, TypeVar
 
 from client.admin.admin import Admin, ConfigEntry, ConfigResource, ConfigSource, ResourceType
@@ -30,10 +30,11 @@ _TIERED_STORAGE_PREFIXES: Final = ("remote.", "local.retention.")
 
 
 class ForeignMetadata:
-    """`read` raises BackupError and KafkaError."""
+    """`read` raises BackupError and KafkaError. It leaves out the configs of topics that are not selected."""
 
-    def __init__(self, admin: Admin) -> None:
+    def __init__(self, admin: Admin, is_selected: Callable[[str], bool] = lambda _: True) -> None:
         self._admin = admin
+        self._is_selected = is_selected
         #: What the last `read` had to leave out.
         self.omitted: set[str] = set()
 
@@ -43,9 +44,10 @@ class ForeignMetadata:
         cluster_id = (await self._admin.describe_cluster()).cluster_id or ""
         topics = {topic.name: topic for topic in await self._admin.list_topics(internal=True)}
         if any(topic.topic_id == ZERO_UUID for topic in topics.values()):
-            raise BackupError("the cluster reports no topic ids -> upgrade it to Kafka 3.0 or later")
+            raise BackupError("the cluster reports no topic ids -> upgrade the cluster to Kafka 3.0 or later")
         configs: dict[ConfigKey, dict[str, str]] = {}
-        resources = [ConfigResource(ResourceType.TOPIC, name) for name in topics if not topics[name].is_internal]
+        selected = (name for name, topic in topics.items() if not topic.is_internal and self._is_selected(name))
+        resources = [ConfigResource(ResourceType.TOPIC, name) for name in selected]
         for resource, entries in (await self._admin.describe_configs(resources)).items():
             if not isinstance(entries, KafkaError):
                 configs[records.ResourceType.TOPIC, resource.name] = self._portable(entries)

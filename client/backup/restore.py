@@ -111,7 +111,7 @@ class Restore:
         _, self._target = await self._admin.export_metadata()
         topics = user_topics(self._target)
         if topics or self._target.next_producer_id:
-            reason = f"it has the topic {topics[0].name}" if topics else "producers or a restore have used it"
+            reason = f"it has the topic {topics[0].name}" if topics else "producer ids have already been allocated"
             raise BackupError(f"the cluster is not new: {reason} -> restore into a cluster with empty data directories")
 
     async def _check_authorizer(self) -> None:

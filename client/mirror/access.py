@@ -4,7 +4,8 @@ from collections.abc import Collection, Mapping
 
 from client.backup.calls import BackupAdmin
 from client.backup.restore import raise_first, sliced
-from client.mirror.options import MirrorError, MirrorOptions
+from client.mirror.errors import MirrorError
+from client.mirror.options import MirrorOptions
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage

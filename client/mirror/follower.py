@@ -1,4 +1,4 @@
-"""Follows a source in rounds: first its metadata and groups, then for a few seconds its records."""
+"""Follows a source in rounds: first its metadata, then for a few seconds its groups and records."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
@@ -11,8 +11,9 @@ from client.backup.progress import work_through
 from client.backup.restore import some_of
 from client.mirror.access import AccessCopy
 from client.mirror.checkpoints import read_checkpoints, write_checkpoints
+from client.mirror.errors import MirrorError, SourceError, at_source, describe_failure
 from client.mirror.groups import read_groups, write_groups
-from client.mirror.options import MirrorError, MirrorOptions
+from client.mirror.options import MirrorOptions, Patterns
 from client.mirror.partition import Bounds, PartitionMirror
 from client.mirror.topics import TopicCopies, TopicPlan, plan_topics
 from client.offsets import EARLIEST, LATEST
@@ -30,6 +31,9 @@ _FETCH_BYTES: Final = 4 * 2**20
 _LOOPS_PER_BROKER: Final = 2
 #: The most responses in memory.
 _FETCHES_AT_ONCE: Final = 6
+#: The most notes that are remembered in order not to repeat them.
+_NOTES_MAX: Final = 10_000
+_FAILURES_SHOWN: Final = 10
 
 
 class Mirror:
@@ -45,20 +49,20 @@ class Mirror:
         self.destination = destination
         self.options = options
         self._report = report
-        self._metadata = ForeignMetadata(source)
+        self._metadata = ForeignMetadata(source, options.topics.matches)
         self._topics = TopicCopies(destination, options)
         self._access = AccessCopy(destination, options)
         self._fetches = asyncio.Semaphore(_FETCHES_AT_ONCE)
         self._throttled_until_ms = 0.0
         self._notes: set[str] = set()
         self._reported_problems: set[str] = set()
-        self._refused_groups: dict[str, str] = {}
+        #: Why the last round could not copy the metadata, and why it could not copy groups.
+        self._metadata_failures: list[str] = []
+        self._group_failures: list[str] = []
         self.image = MetadataImage()
         self.plan = TopicPlan()
         self.partitions: dict[TopicPartition, PartitionMirror] = {}
         self.copied_bytes = 0
-        #: Why the last round failed, or "".
-        self.error = ""
 
     @property
     def omitted(self) -> set[str]:
@@ -68,9 +72,18 @@ class Mirror:
     @property
     def problems(self) -> list[str]:
         """Why topics and partitions have stopped for good."""
-        taken = f"the destination has other topics named {some_of(self.plan.taken)} -> delete them, or --exclude-topic"
+        taken = (
+            f"the destination has topics that are not copies from this source: {some_of(self.plan.taken)} -> leave "
+            "them out with --exclude-topic, or delete them at the destination"
+        )
         stopped = [each.problem for each in self.partitions.values() if each.problem]
         return [taken] * bool(self.plan.taken) + [*self.plan.problems.values(), *stopped]
+
+    @property
+    def failures(self) -> list[str]:
+        """What has failed and is being retried."""
+        errors = sorted(each.error for each in self.partitions.values() if each.error and not each.problem)
+        return [*self._metadata_failures, *self._group_failures, *errors]
 
     @property
     def lag(self) -> int:
@@ -79,20 +92,30 @@ class Mirror:
 
     def note(self, text: str) -> None:
         if text not in self._notes:
+            if len(self._notes) == _NOTES_MAX:
+                self._notes.clear()
             self._notes.add(text)
             self._report(text)
 
     async def prepare(self) -> None:
         """Check both clusters, without changing anything."""
         _, destination = await self.destination.export_metadata()
-        _, self.image = await self._metadata.read()
+        with at_source():
+            _, self.image = await self._metadata.read()
+        # Cluster ids can be equal in different clusters, but topic ids are random.
+        if not self.image.topics.keys().isdisjoint(destination.topics):
+            raise MirrorError("the source and the destination are the same cluster -> name the destination with -b")
         self.plan = plan = plan_topics(self.image, destination, self.options)
         if plan.taken:
             raise MirrorError("\n".join(self.problems))
         if not (plan.missing or plan.mirrored or plan.switched or plan.problems):
             raise MirrorError("the source has no topic that matches the patterns and that this user may describe")
         await self._access.check(self.image)
-        await self._topics.create(self.image, plan.missing, validate_only=True)
+        if refused := await self._topics.create(self.image, plan.missing, validate_only=True):
+            raise MirrorError("\n".join(refused.values()))
+        for pattern in self.options.topics.included:
+            if not any(map(Patterns((pattern,)).matches, self.image.topic_ids)):
+                self.note(f"--topic {pattern} matches no topic of the source")
 
     @property
     def is_switched(self) -> bool:
@@ -106,21 +129,24 @@ class Mirror:
                 await self.refresh()
                 await self.locate()
                 await self.save_checkpoints()
-                await self._copy_groups()
-                self.error = ""
+                self._metadata_failures = []
             except KafkaError as error:
-                self.error = str(error)
+                self._metadata_failures = [describe_failure(error)]
             self._report_problems()
-            if not self.is_switched:
+            if self._metadata_failures:
+                # The topics may have been switched, so the groups are left alone.
                 await self.copy_records()
+            elif not self.is_switched:
+                await self._copy_groups_and_records()
 
     async def refresh(self) -> None:
         """Copy ACLs, quotas, topics and configs."""
-        _, image = await self._metadata.read()
+        with at_source():
+            _, image = await self._metadata.read()
+            await self.source.cluster.refresh(self.source.cluster.deadline())
         if image.cluster_id != self.image.cluster_id:
             raise MirrorError(f"{self.options.servers} now belongs to another cluster, {image.cluster_id}")
         self.image = image
-        await self.source.cluster.refresh(self.source.cluster.deadline())
         # The ACLs protect the records, so they come first.
         await self._access.update(image, self._metadata.omitted)
         self.plan = await self._topics.update(image)
@@ -158,9 +184,9 @@ class Mirror:
         async def locate(each: PartitionMirror) -> None:
             copy, source = copies[each.key], sources[each.key]
             if isinstance(copy, KafkaError):
-                each.error = f"at the destination: {copy}"
+                each.error = describe_failure(copy)
             elif isinstance(source, KafkaError):
-                each.error = f"at the source: {source}"
+                each.error = describe_failure(SourceError(source))
             else:
                 await _attempt(each, each.locate(copy, source, checkpoints.get(each.key)))
 
@@ -175,14 +201,23 @@ class Mirror:
         located = {key for key, each in self.partitions.items() if each.is_located}
         return await read_groups(self.source, self.options.groups, located)
 
-    async def _copy_groups(self) -> None:
-        positions = {key: each.position for key, each in self.partitions.items()}
-        self._refused_groups = await write_groups(self.destination, await self.read_groups(), positions)
+    async def _copy_groups_and_records(self) -> None:
+        """Records are copied for as long as the groups take, which is long if there are many or a coordinator fails."""
+        async with asyncio.TaskGroup() as tasks:
+            groups = tasks.create_task(self.copy_groups())
+            while not groups.done():
+                await self.copy_records()
+
+    async def copy_groups(self) -> None:
+        try:
+            refused = await write_groups(self.destination, await self.read_groups())
+            self._group_failures = sorted(refused.values())
+        except KafkaError as error:
+            self._group_failures = [f"the offsets of groups are not copied: {describe_failure(error)}"]
 
     def _report_problems(self) -> None:
-        errors = sorted({each.error for each in self.partitions.values() if each.error and not each.problem})
-        retried = [f"retrying: {error}" for error in (self.error, *errors[:3]) if error]
-        problems = [*self.problems, *self._refused_groups.values(), *retried]
+        failures = list(dict.fromkeys(self.failures))[:_FAILURES_SHOWN]
+        problems = [*self.problems, *(f"retrying: {each}" for each in failures)]
         for problem in problems:
             if problem not in self._reported_problems:
                 self._report(problem)
@@ -232,7 +267,7 @@ class Mirror:
             fetched = await self.source.fetch_many(wanted, max_bytes)
         except KafkaError as error:
             for each in partitions:
-                each.is_located, each.error = False, f"at the source: {error}"
+                each.is_located, each.error = False, describe_failure(SourceError(error))
             return {}
         is_empty = not any(data.records for data in fetched.values())
         sizes = {}
@@ -268,6 +303,6 @@ async def _attempt(partition: PartitionMirror, step: Awaitable[None]) -> None:
     try:
         await step
     except KafkaError as error:
-        partition.is_located, partition.error = False, str(error)
+        partition.is_located, partition.error = False, describe_failure(error)
     except (MirrorError, BackupError) as error:
         partition.is_located, partition.problem = False, str(error)

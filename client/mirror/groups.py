@@ -9,7 +9,9 @@ from client.backup.manifest import GroupOffsets
 from client.backup.progress import work_through
 from client.backup.restore import raise_first
 from client.mirror.checkpoints import CHECKPOINT_GROUP
+from client.mirror.errors import at_source
 from client.mirror.options import Patterns
+from client.offsets import LATEST
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 
@@ -20,27 +22,31 @@ async def read_groups(
     source: BackupAdmin, patterns: Patterns, partitions: Collection[TopicPartition]
 ) -> dict[str, GroupOffsets]:
     """Return the offsets that the selected groups have in `partitions`. Raises KafkaError."""
+    with at_source():
+        selected = await source.all_group_offsets(is_selected=patterns.matches)
     groups = {}
-    for name, group in (await source.all_group_offsets()).items():
+    for name, group in selected.items():
         offsets = {key: at for key, at in group.offsets.items() if key in partitions}
-        if offsets and name in patterns and name != CHECKPOINT_GROUP:
+        if offsets and name != CHECKPOINT_GROUP:
             groups[name] = replace(group, offsets=offsets)
     return groups
 
 
-async def write_groups(
-    destination: BackupAdmin, groups: Mapping[str, GroupOffsets], end_offsets: Mapping[TopicPartition, int]
-) -> dict[str, str]:
+async def write_groups(destination: BackupAdmin, groups: Mapping[str, GroupOffsets]) -> dict[str, str]:
     """Commit the offsets that differ, none beyond the copy's end. Return why the other groups were not copied.
 
     Raises KafkaError.
     """
-    present = await destination.all_group_offsets() if groups else {}
+    if not groups:
+        return {}
+    # Another run may have copied more than this one. Its offsets must not be lowered to this run's positions.
+    ends = await destination.offsets_at({key for group in groups.values() for key in group.offsets}, LATEST)
+    present = await destination.all_group_offsets(is_selected=lambda name: name in groups)
     refused = {}
 
     async def write(name: str) -> None:
         before = present[name].offsets if name in present else {}
-        wanted = {key: at._replace(offset=min(at.offset, end_offsets[key])) for key, at in groups[name].offsets.items()}
+        wanted = {key: at._replace(offset=min(at.offset, ends[key].offset)) for key, at in groups[name].offsets.items()}
         changed = {key: at for key, at in wanted.items() if before.get(key) != at}
         try:
             if changed and groups[name].is_share:
@@ -49,7 +55,11 @@ async def write_groups(
             elif changed:
                 raise_first((await destination.alter_group_offsets(name, changed)).values())
         except KafkaError as error:
-            reason = "it has members at the destination -> stop them" if error.code in _HAS_MEMBERS else error
+            reason = (
+                "the group has members at the destination -> stop those consumers"
+                if error.code in _HAS_MEMBERS
+                else error
+            )
             refused[name] = f"the offsets of the group {name} are not copied: {reason}"
 
     await work_through(groups, write)

@@ -1,11 +1,7 @@
-"""What a mirror copies, and the error with which it refuses."""
+"""What a mirror copies."""
 
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-
-
-class MirrorError(Exception):
-    """A mirror or its switch is refused. The message gives the cause and a fix."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,7 +11,7 @@ class Patterns:
     included: tuple[str, ...] = ()
     excluded: tuple[str, ...] = ()
 
-    def __contains__(self, name: str) -> bool:
+    def matches(self, name: str) -> bool:
         is_included = not self.included or any(fnmatchcase(name, pattern) for pattern in self.included)
         return is_included and not any(fnmatchcase(name, pattern) for pattern in self.excluded)
 

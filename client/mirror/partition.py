@@ -9,7 +9,7 @@ from client.backup.log_restore import from_offset
 from client.backup.survey import LogSurvey
 from client.errors import failure
 from client.mirror.checkpoints import Checkpoint
-from client.mirror.options import MirrorError
+from client.mirror.errors import MirrorError, SourceError, at_source
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import parse_header
@@ -19,7 +19,7 @@ from cluster.wire.messages.fetch import PartitionData
 
 #: While nothing fails, the time between two reads counts as a pause only if it is longer than this.
 _STEADY_MS: Final = 60_000
-_COPY_AGAIN: Final = "delete the topic at the destination, and it is copied again"
+_COPY_AGAIN: Final = "delete the topic at the destination, so that the mirror copies it again"
 
 
 class Bounds(NamedTuple):
@@ -54,6 +54,8 @@ class PartitionMirror:
         #: The copy's log start and end offsets, and the source's leader epoch of the last copied batch or -1.
         self.start_offset, self.position, self.epoch = 0, 0, -1
         self.source_end_offset = 0
+        #: Whether `locate` found the copy's last batch at the source. Compaction or retention may have removed it.
+        self.is_last_batch_compared = False
         #: Why the partition has stopped for good, and why the last attempt failed; else "".
         self.problem, self.error = "", ""
         #: How long the source keeps tombstones and markers, or None if it does not compact.
@@ -83,7 +85,7 @@ class PartitionMirror:
         """Go on at the end of the copy, if the source still has that log. `copy` must be older than `source`."""
         self.start_offset, self.position = copy
         self.source_end_offset, self.epoch = source.end_offset, -1
-        self._found_checkpoint = checkpoint
+        self._found_checkpoint, self.is_last_batch_compared = checkpoint, False
         if checkpoint is not None:
             self._read_ms = max(self._read_ms, checkpoint.read_ms)
             self._current_ms = self._current_ms or checkpoint.read_ms
@@ -101,8 +103,12 @@ class PartitionMirror:
 
     async def on_fetched(self, data: PartitionData, *, is_response_empty: bool) -> int:
         """Append what the source has sent, and return its size."""
+        if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+            # `locate` tells whether retention has overtaken the copy or the source has lost records.
+            self.is_located = False
+            return 0
         if data.error_code:
-            raise failure(data.error_code, f"{self.name} at the source")
+            raise SourceError(failure(data.error_code, self.name))
         if has_diverged(data):
             raise self._diverged()
         self.source_end_offset = max(self.source_end_offset, data.high_watermark)
@@ -121,10 +127,11 @@ class PartitionMirror:
     async def _append(self, records: Buffer, log_start_offset: int) -> None:
         is_empty = self.position == self.start_offset
         first = last = parse_header(records)
-        for header, has_gap in checked_batches(self.key, records, self.position, 2**63, may_begin_earlier=is_empty):
-            last = header
-            if has_gap and not is_empty:
-                self._on_gap()
+        with at_source():
+            for header, has_gap in checked_batches(self.key, records, self.position, 2**63, may_begin_earlier=is_empty):
+                last = header
+                if has_gap and not is_empty:
+                    self._on_gap()
         if first.base_offset < self.position:
             records = from_offset(bytes(records), 0, first, self.position)
         await self._write(records, log_start_offset)
@@ -155,7 +162,7 @@ class PartitionMirror:
 
     async def _fill_gap_at_end(self) -> None:
         """Kafka's compaction can remove the last batches of a log. An empty batch then stands for them."""
-        data = await self._source.fetch_batches(self.key, self.source_id, self.position, self.epoch)
+        data = await self._fetch_original(self.position, self.epoch)
         if data.records or has_diverged(data) or data.high_watermark <= self.position:
             return
         self._on_read(_STEADY_MS)
@@ -168,29 +175,31 @@ class PartitionMirror:
     # Divergence.
 
     async def _compare_last_batch(self, source: Bounds, checkpoint: Checkpoint | None) -> None:
-        copied = await self._batch_at(self._destination, self.copy_id, self.position - 1)
-        original = await self._batch_at(self._source, self.source_id, self.position - 1)
+        last_offset = self.position - 1
+        data = await self._destination.fetch_batches(self.key, self.copy_id, last_offset, -1, max_bytes=1)
+        copied = whole_batches(self.key, data)
+        original = whole_batches(self.key, await self._fetch_original(last_offset, -1))
         if not copied:
-            raise failure(ErrorCode.OFFSET_NOT_AVAILABLE, f"{self.name} at the destination")
+            raise failure(ErrorCode.OFFSET_NOT_AVAILABLE, self.name)
         if original and parse_header(original).base_offset < self.position:
             if not is_same_batch(copied, original):
                 raise self._diverged()
-            self.epoch = parse_header(original).leader_epoch
-        # Compaction has removed that batch, so only the leader epochs can tell.
+            self.epoch, self.is_last_batch_compared = parse_header(original).leader_epoch, True
         elif checkpoint and checkpoint.source_epoch >= 0 and source.start_offset < checkpoint.offset <= self.position:
-            data = await self._source.fetch_batches(
-                self.key, self.source_id, checkpoint.offset, checkpoint.source_epoch, max_bytes=1
-            )
+            # Compaction has removed that batch, so only the leader epochs can tell.
+            data = await self._fetch_original(checkpoint.offset, checkpoint.source_epoch)
             if has_diverged(data):
                 raise self._diverged()
 
-    async def _batch_at(self, admin: BackupAdmin, topic_id: Uuid, offset: int) -> Buffer:
-        return whole_batches(self.key, await admin.fetch_batches(self.key, topic_id, offset, -1, max_bytes=1))
+    async def _fetch_original(self, offset: int, last_epoch: int) -> PartitionData:
+        """Fetch one batch from the source."""
+        with at_source():
+            return await self._source.fetch_batches(self.key, self.source_id, offset, last_epoch, max_bytes=1)
 
     def _diverged(self) -> MirrorError:
         return MirrorError(
             f"the source has lost records of {self.name} below offset {self.position}, which the copy has -> save "
-            f"them if you need them; then {_COPY_AGAIN}"
+            f"the records that you need; then {_COPY_AGAIN}"
         )
 
     # Compaction at the source.

@@ -1,27 +1,29 @@
 """Makes copies writable: after a last comparison with the source, or by force without it."""
 
-import asyncio
+from asyncio import sleep
 from collections.abc import Callable, Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from client.admin.admin import ConfigChange, ConfigResource, ResourceType
 from client.admin.transactions import ActiveProducer
 from client.backup.calls import BackupAdmin
-from client.backup.manifest import user_topics
+from client.backup.manifest import GroupOffsets, user_topics
 from client.backup.progress import work_through
 from client.backup.restore import PRODUCER_ID_MARGIN, some_of
 from client.backup.survey import PRODUCER_ID_MAX, LogSurvey
 from client.errors import failure
 from client.mirror.checkpoints import read_checkpoints
+from client.mirror.errors import MirrorError, at_source, describe_failure
 from client.mirror.follower import Mirror
 from client.mirror.groups import write_groups
-from client.mirror.options import MirrorError, MirrorOptions
+from client.mirror.options import MirrorOptions
 from client.offsets import LATEST, READ_COMMITTED, READ_UNCOMMITTED
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import TopicImage
 from cluster.metadata.mirroring import MIRROR_SWITCH, MirrorSwitch, is_read_only, source_of
+from cluster.topic_names import CONSUMER_OFFSETS
 
 #: The source counts as stopped if nothing is written or committed for this long.
 _QUIET_S: Final = 3
@@ -33,39 +35,34 @@ _Offsets = Mapping[TopicPartition, int]
 _Producers = Mapping[TopicPartition, tuple[ActiveProducer, ...]]
 
 
-async def switch(mirror: Mirror) -> tuple[list[TopicImage], int]:
-    """Return the switched topics and the number of copied groups. Raises MirrorError, BackupError and KafkaError."""
-    await mirror.refresh()
-    _refuse_problems(mirror)
-    ends = await _end_offsets(mirror.source, mirror.partitions)
-    await asyncio.sleep(_QUIET_S)
-    await _check_stopped(mirror, ends)
-    await _catch_up(mirror)
-    groups = await mirror.read_groups()
-    await asyncio.sleep(_QUIET_S if groups else 0)
-    if moved := {name for name, group in (await mirror.read_groups()).items() if groups.get(name) != group}:
-        raise MirrorError(f"{_NOT_SWITCHED}: these groups still commit at the source: {some_of(moved)} -> stop them")
-    listed = await mirror.source.list_groups()
-    if joined := {each.group_id for each in listed if each.group_id in groups and each.state not in ("Empty", "Dead")}:
-        mirror.note(f"these groups still have members at the source, whose later commits are lost: {some_of(joined)}")
-    await _compare(mirror, ends)
-    producers = await _producers(mirror.destination, ends)
-    if unended := {key for key, each in producers.items() if _open_transactions(each)}:
-        raise MirrorError(
-            f"{_NOT_SWITCHED}: the copies of {_names(unended)} have open transactions that the source has ended -> "
-            "delete those topics at the destination, and they are copied again"
-        )
-    if refused := await write_groups(mirror.destination, groups, ends):
-        raise MirrorError("\n".join((f"{_NOT_SWITCHED}:", *refused.values())))
-    await _check_stopped(mirror, ends)
+class SwitchResult(NamedTuple):
+    topics: list[TopicImage]
+    groups: int
+    #: The number of partitions, and of those whose last batch both sides still had.
+    partitions: int
+    compared_batches: int
+
+
+async def switch(mirror: Mirror) -> SwitchResult:
+    """Raises MirrorError, BackupError and KafkaError."""
+    try:
+        ends, producers, groups = await _complete_copy(mirror)
+    except (MirrorError, KafkaError) as error:
+        reason = describe_failure(error) if isinstance(error, KafkaError) else error
+        raise MirrorError(f"{_NOT_SWITCHED}: {reason}") from None
     topics = [copy for _, copy in mirror.plan.mirrored]
     await _make_writable(mirror.destination, topics, ends, producers)
-    if late := _differing(ends, await _end_offsets(mirror.source, ends)):
+    try:
+        late = _differing(ends, await _source_end_offsets(mirror, ends))
+    except KafkaError as error:
+        raise MirrorError(f"the topics are switched, but the source may have later records: {error}") from None
+    if late:
         raise MirrorError(
             f"the topics are switched, but the source was written to meanwhile: the copies of {_names(late)} lack "
             "those records -> stop that producer, and send its last records again"
         )
-    return topics, len(groups)
+    compared_batches = sum(each.is_last_batch_compared for each in mirror.partitions.values())
+    return SwitchResult(topics, groups, len(ends), compared_batches)
 
 
 async def force_switch(
@@ -79,6 +76,13 @@ async def force_switch(
     checkpoints = await read_checkpoints(destination)
     ends = await _end_offsets(destination, ids)
     producers = await _producers(destination, ends)
+    if any(map(_open_transactions, producers.values())):
+        # An abort marker makes a copy differ from its source for good, so first rule out a mirror that still copies.
+        await sleep(_QUIET_S)
+        await _check_not_copied(destination, ends)
+    for problem in dict.fromkeys(checkpoints[key].problem for key in ids if key in checkpoints):
+        if problem:
+            report(f"the last mirror reported: {problem}")
     now_ms = destination.cluster.clock.wall_ms()
     for key in ids:
         name, end_offset, checkpoint = _names({key}), ends[key], checkpoints.get(key)
@@ -94,8 +98,7 @@ async def force_switch(
                 f"{count(len(unended), 'open transaction')} in {name} (producer ids {some_of(set(map(str, unended)))})"
             )
             report(f"aborted {aborted}, which the source and other partitions may have committed")
-    if moved := _differing(ends, await _end_offsets(destination, ends)):
-        raise MirrorError(f"{_NOT_SWITCHED}: a mirror still copies {_names(moved)} -> stop it, or leave out --force")
+    await _check_not_copied(destination, ends)
     await _make_writable(destination, topics, ends, producers)
     read_ms = min((checkpoints[key].read_ms if key in checkpoints else 0 for key in ids), default=0)
     since = f"in the last {count((now_ms - read_ms) // 1000 + 1, 'second')}" if read_ms else "since the mirror last ran"
@@ -109,26 +112,54 @@ async def _copies_of(destination: BackupAdmin, options: MirrorOptions) -> list[T
     origins = {each.name: origin for each in user_topics(image) if (origin := source_of(image.topic_config(each.name)))}
     servers = set(options.servers.split(","))
     clusters = {origin.cluster_id for origin in origins.values() if servers & set(origin.servers.split(","))}
-    names = {name for name, origin in origins.items() if origin.cluster_id in clusters and name in options.topics}
+    names = {name for name, origin in origins.items() if origin.cluster_id in clusters and options.topics.matches(name)}
     if not names:
         known = some_of({origin.servers for origin in origins.values()}) or "none"
         raise MirrorError(f"no selected topic is a copy from {options.servers}; the sources of copies are: {known}")
     return [each for each in user_topics(image) if each.name in names and is_read_only(image.topic_config(each.name))]
 
 
+async def _check_not_copied(destination: BackupAdmin, ends: _Offsets) -> None:
+    if moved := _differing(ends, await _end_offsets(destination, ends)):
+        raise MirrorError(
+            f"{_NOT_SWITCHED}: a mirror still copies {_names(moved)} -> stop that mirror, or leave out --force"
+        )
+
+
+async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
+    """Copy the rest of a source that has stopped. Return the end offsets, the producers and the number of groups."""
+    await mirror.refresh()
+    _refuse_problems(mirror)
+    ends = await _source_end_offsets(mirror, mirror.partitions)
+    await sleep(_QUIET_S)
+    await _check_stopped(mirror, ends)
+    await _catch_up(mirror)
+    groups = await _final_groups(mirror)
+    await _compare(mirror, ends)
+    _check_coordinators(mirror)
+    producers = await _producers(mirror.destination, ends)
+    if unended := {key for key, each in producers.items() if _open_transactions(each)}:
+        raise MirrorError(
+            f"the copies of {_names(unended)} have open transactions that the source has ended -> delete those topics "
+            "at the destination, so that the mirror copies them again"
+        )
+    if refused := await write_groups(mirror.destination, groups):
+        raise MirrorError("\n".join(refused.values()))
+    await _check_stopped(mirror, ends)
+    return ends, producers, len(groups)
+
+
 def _refuse_problems(mirror: Mirror) -> None:
     if mirror.problems:
-        raise MirrorError("\n".join((f"{_NOT_SWITCHED}:", *mirror.problems)))
+        raise MirrorError("\n".join(mirror.problems))
 
 
 async def _check_stopped(mirror: Mirror, ends: _Offsets) -> None:
-    stable = await _end_offsets(mirror.source, ends, READ_COMMITTED)
-    if written := _differing(ends, await _end_offsets(mirror.source, ends)):
-        raise MirrorError(f"{_NOT_SWITCHED}: the source is still written to in {_names(written)} -> stop the producers")
+    stable = await _source_end_offsets(mirror, ends, READ_COMMITTED)
+    if written := _differing(ends, await _source_end_offsets(mirror, ends)):
+        raise MirrorError(f"producers still write to {_names(written)} at the source -> stop the producers")
     if unended := _differing(ends, stable):
-        raise MirrorError(
-            f"{_NOT_SWITCHED}: the source has open transactions in {_names(unended)} -> wait until they end or time out"
-        )
+        raise MirrorError(f"the source has open transactions in {_names(unended)} -> wait until they end or time out")
 
 
 async def _catch_up(mirror: Mirror) -> None:
@@ -143,12 +174,37 @@ async def _catch_up(mirror: Mirror) -> None:
             return
         if not deadline.remaining_ms():
             reason = next((each.error for each in behind if each.error), "the source sends no records")
-            raise MirrorError(f"{_NOT_SWITCHED}: {_names({each.key for each in behind})} cannot be copied: {reason}")
+            raise MirrorError(f"{_names({each.key for each in behind})} cannot be copied: {reason}")
         copied_bytes = mirror.copied_bytes
         await mirror.copy_records(until_current=True)
         if mirror.copied_bytes > copied_bytes:
             deadline = cluster.deadline(_STALL_MS)
         await mirror.refresh()
+
+
+async def _final_groups(mirror: Mirror) -> dict[str, GroupOffsets]:
+    """Return the offsets of the source's groups, once they no longer change."""
+    _check_coordinators(mirror)
+    groups = await mirror.read_groups()
+    await sleep(_QUIET_S if groups else 0)
+    if moved := {name for name, group in (await mirror.read_groups()).items() if groups.get(name) != group}:
+        raise MirrorError(f"these groups still commit at the source: {some_of(moved)} -> stop their consumers")
+    with at_source():
+        listed = await mirror.source.list_groups()
+    if joined := {each.group_id for each in listed if each.group_id in groups and each.state not in ("Empty", "Dead")}:
+        mirror.note(f"these groups still have members at the source, whose later commits are lost: {some_of(joined)}")
+    return groups
+
+
+def _check_coordinators(mirror: Mirror) -> None:
+    """The groups of an offline coordinator are missing from the source's list, without an error."""
+    topic = mirror.image.topic(CONSUMER_OFFSETS)
+    partitions = enumerate(() if topic is None else topic.partitions)
+    if offline := {TopicPartition(CONSUMER_OFFSETS, number) for number, each in partitions if each.leader < 0}:
+        raise MirrorError(
+            f"some groups cannot be read, because the source has no leader for {_names(offline)} -> start the "
+            "missing brokers"
+        )
 
 
 async def _compare(mirror: Mirror, ends: _Offsets) -> None:
@@ -157,9 +213,11 @@ async def _compare(mirror: Mirror, ends: _Offsets) -> None:
     for each in mirror.partitions.values():
         each.is_located = False
     await _catch_up(mirror)
+    if switched := {key.topic for key in ends}.intersection(mirror.plan.switched):
+        raise MirrorError(f"another run has switched {some_of(switched)} meanwhile -> run the switch again")
     positions = {key: each.position for key, each in mirror.partitions.items()}
     if changed := _differing(ends, positions):
-        raise MirrorError(f"{_NOT_SWITCHED}: {_names(changed)} changed at the source meanwhile -> stop the clients")
+        raise MirrorError(f"{_names(changed)} changed at the source meanwhile -> stop the clients")
 
 
 async def _make_writable(admin: BackupAdmin, topics: list[TopicImage], ends: _Offsets, producers: _Producers) -> None:
@@ -178,10 +236,22 @@ async def _make_writable(admin: BackupAdmin, topics: list[TopicImage], ends: _Of
         for broker in (await admin.describe_cluster()).brokers:
             _, seen = await admin.export_metadata(broker.node_id)
             if any(is_read_only(seen.topic_config(topic.name)) for topic in topics):
-                raise failure(ErrorCode.BROKER_NOT_AVAILABLE, f"broker {broker.node_id}", "it lags behind the switch")
+                raise failure(
+                    ErrorCode.BROKER_NOT_AVAILABLE, f"broker {broker.node_id}", "its metadata lacks the switch"
+                )
 
-    await work_through(topics, switch_topic)
-    await admin.cluster.retrying(check_brokers, admin.cluster.deadline())
+    try:
+        await work_through(topics, switch_topic)
+        await admin.cluster.retrying(check_brokers, admin.cluster.deadline())
+    except KafkaError as error:
+        raise MirrorError(f"some topics may still be read-only -> run the switch again\n{error}") from None
+
+
+async def _source_end_offsets(
+    mirror: Mirror, keys: Mapping[TopicPartition, object], isolation_level: int = READ_UNCOMMITTED
+) -> dict[TopicPartition, int]:
+    with at_source():
+        return await _end_offsets(mirror.source, keys, isolation_level)
 
 
 async def _end_offsets(
@@ -197,7 +267,7 @@ async def _producers(admin: BackupAdmin, ends: _Offsets) -> _Producers:
             raise result
         found[key] = result
     if unknown := ends.keys() - found.keys():
-        raise MirrorError(f"{_NOT_SWITCHED}: the producers of {_names(unknown)} are unknown -> try again")
+        raise MirrorError(f"the producers of {_names(unknown)} are unknown -> run the switch again")
     return found
 
 

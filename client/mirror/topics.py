@@ -10,7 +10,8 @@ from client.backup.calls import BackupAdmin
 from client.backup.manifest import user_topics
 from client.backup.restore import in_requests, without_local_keys
 from client.errors import failure
-from client.mirror.options import MirrorError, MirrorOptions
+from client.mirror.errors import MirrorError
+from client.mirror.options import MirrorOptions
 from client.network.retry import Deadline
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import format_uuid
@@ -18,6 +19,14 @@ from cluster.metadata.image import MetadataImage, TopicImage
 from cluster.metadata.mirroring import MIRROR_SOURCE, MirrorSource, is_read_only, source_of
 
 _POLL_INTERVAL_S: Final = 0.1
+#: The errors with which the destination refuses one topic, while the others can be copied.
+_REFUSALS: Final = (
+    ErrorCode.INVALID_CONFIG,
+    ErrorCode.INVALID_PARTITIONS,
+    ErrorCode.INVALID_REPLICATION_FACTOR,
+    ErrorCode.INVALID_TOPIC_EXCEPTION,
+    ErrorCode.POLICY_VIOLATION,
+)
 
 
 @dataclass(slots=True)
@@ -39,7 +48,7 @@ def plan_topics(source: MetadataImage, destination: MetadataImage, options: Mirr
     plan = TopicPlan()
     for topic in user_topics(source):
         name = topic.name
-        if name not in options.topics:
+        if not options.topics.matches(name):
             continue
         copy, config = destination.topic(name), destination.topic_config(name)
         origin = source_of(config)
@@ -50,7 +59,7 @@ def plan_topics(source: MetadataImage, destination: MetadataImage, options: Mirr
         elif not is_read_only(config):
             plan.switched.append(name)
         elif origin.topic_id != format_uuid(topic.topic_id):
-            plan.problems[name] = f"the source has deleted {name} and created it anew -> delete the copy"
+            plan.problems[name] = f"the source has deleted and recreated the topic {name} -> delete the copy"
         elif len(copy.partitions) > len(topic.partitions):
             plan.problems[name] = f"the copy of {name} has more partitions than its source -> delete the copy"
         else:
@@ -58,11 +67,11 @@ def plan_topics(source: MetadataImage, destination: MetadataImage, options: Mirr
     for copy in user_topics(destination):
         name, config = copy.name, destination.topic_config(copy.name)
         origin = source_of(config)
-        is_ours = origin is not None and origin.cluster_id == source.cluster_id and name in options.topics
+        is_ours = origin is not None and origin.cluster_id == source.cluster_id and options.topics.matches(name)
         if is_ours and is_read_only(config) and source.topic(name) is None:
             plan.problems[name] = (
-                f"the source has deleted {name}, or hides it from this user -> delete the copy, or keep it with "
-                f"--switch --force --topic {name}"
+                f"the source has deleted the topic {name}, or this user may not describe it -> delete the copy, or "
+                f"keep it with --switch --force --topic {name}"
             )
     return plan
 
@@ -76,30 +85,38 @@ class TopicCopies:
         #: The config that this run last saw at the source. Other keys of a copy were set by an operator, and stay.
         self._seen: dict[str, Mapping[str, str]] = {}
 
-    async def create(self, source: MetadataImage, topics: list[TopicImage], *, validate_only: bool = False) -> None:
+    async def create(
+        self, source: MetadataImage, topics: list[TopicImage], *, validate_only: bool = False
+    ) -> dict[str, str]:
+        """Return the reason for each topic that the destination refuses."""
         if not topics:
-            return
+            return {}
         cluster = await self._destination.describe_cluster()
         new = [self._new_topic(source, topic, len(cluster.brokers) + len(cluster.fenced)) for topic in topics]
+        refused = {}
         for some in in_requests(new):
-            for result in (await self._destination.create_topics(some, validate_only=validate_only)).values():
-                if isinstance(result, KafkaError) and result.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
-                    if result.code is ErrorCode.INVALID_CONFIG and MIRROR_SOURCE in str(result):
-                        raise MirrorError(f"the destination cannot hold a mirror: {result} -> upgrade all its nodes")
-                    raise result
+            for name, result in (await self._destination.create_topics(some, validate_only=validate_only)).items():
+                if not isinstance(result, KafkaError) or result.code is ErrorCode.TOPIC_ALREADY_EXISTS:
+                    continue
+                if result.code is ErrorCode.INVALID_CONFIG and MIRROR_SOURCE in str(result):
+                    raise MirrorError(f"the destination cannot hold a mirror: {result} -> upgrade all its nodes")
+                refused[name] = _describe_refusal(name, result)
+        return refused
 
     async def update(self, source: MetadataImage) -> TopicPlan:
-        """Create topics and partitions and copy configs. Return a plan in which no topic or partition is missing."""
+        """Create topics and partitions and copy configs. In the returned plan, each missing topic has a problem."""
         deadline: Deadline | None = None
+        refused: dict[str, str] = {}
         while True:
             _, destination = await self._destination.export_metadata()
             plan = plan_topics(source, destination, self._options)
+            missing = [topic for topic in plan.missing if topic.name not in refused]
             grown = [topic for topic, copy in plan.mirrored if len(copy.partitions) < len(topic.partitions)]
-            if not plan.missing and not grown:
+            if not missing and not grown:
                 break
             if deadline is not None and not deadline.remaining_ms():
-                raise failure(ErrorCode.REQUEST_TIMED_OUT, "the destination", "new topics have not appeared yet")
-            await self.create(source, plan.missing)
+                raise failure(ErrorCode.REQUEST_TIMED_OUT, "metadata", "the new topics have not appeared yet")
+            refused |= await self.create(source, missing)
             for topic in grown:
                 await self._add_partitions(topic)
             # Creating takes as long as there are topics; only the wait for them to appear is limited.
@@ -107,7 +124,11 @@ class TopicCopies:
             await asyncio.sleep(_POLL_INTERVAL_S)
         for topic, _ in plan.mirrored:
             wanted = without_local_keys(source.topic_config(topic.name))
-            await self._copy_config(topic.name, wanted, destination.topic_config(topic.name))
+            try:
+                await self._copy_config(topic.name, wanted, destination.topic_config(topic.name))
+            except KafkaError as error:
+                refused[topic.name] = _describe_refusal(topic.name, error)
+        plan.problems |= refused
         return plan
 
     def _new_topic(self, source: MetadataImage, topic: TopicImage, brokers: int) -> NewTopic:
@@ -135,3 +156,11 @@ class TopicCopies:
         if changes:
             await self._destination.alter_configs(ConfigResource(ResourceType.TOPIC, name), changes)
         self._seen[name] = wanted
+
+
+def _describe_refusal(name: str, error: KafkaError) -> str:
+    """Raises `error` unless it concerns only this topic."""
+    if error.code not in _REFUSALS:
+        raise error
+    cure = "lower --replicas" if error.code is ErrorCode.INVALID_REPLICATION_FACTOR else "change the source's topic"
+    return f"the destination refuses the topic {name}: {error.message} -> {cure}, or --exclude-topic {name}"

@@ -18,11 +18,20 @@ def _parse_address(ctx: click.Context, param: click.Parameter, value: str | None
     return host.strip("[]"), int(port)
 
 
+def _read_source_settings(ctx: click.Context, param: click.Parameter, path: Path | None) -> dict[str, str]:
+    try:
+        return {} if path is None else read_client_file(path)
+    except click.BadParameter as error:
+        # That error names --command-config.
+        raise click.BadParameter(error.message) from None
+
+
 @click.command(context_settings=HELP_OPTIONS)
 @click.option("--from", "servers", required=True, metavar="HOST:PORT", help="Brokers of the source, as a comma list.")
 @click.option(
     "--from-config",
     type=click.Path(path_type=Path),
+    callback=_read_source_settings,
     metavar="FILE",
     help="A properties file with the client settings for the source; -F and -X are for the destination.",
 )
@@ -33,7 +42,7 @@ def _parse_address(ctx: click.Context, param: click.Parameter, value: str | None
     metavar="KEY=VALUE",
     help="A client setting for the source. Not for secrets: `ps` shows it.",
 )
-@click.option("--topic", multiple=True, metavar="PATTERN", help="Topics to copy, such as 'orders.*'.  [default: all]")
+@click.option("--topic", multiple=True, metavar="PATTERN", help="Topics to copy, such as 'orders-*'.  [default: all]")
 @click.option("--exclude-topic", multiple=True, metavar="PATTERN", help="Topics to leave out.")
 @click.option("--group", multiple=True, metavar="PATTERN", help="Groups whose offsets are copied.  [default: all]")
 @click.option("--exclude-group", multiple=True, metavar="PATTERN", help="Groups to leave out.")
@@ -50,12 +59,12 @@ def _parse_address(ctx: click.Context, param: click.Parameter, value: str | None
 @click.option("--skip-quotas", is_flag=True, help="Leave out the quotas.")
 @click.option("--metrics", callback=_parse_address, metavar="HOST:PORT", help="Serve metrics for Prometheus there.")
 @click.option("--dry-run", is_flag=True, help="Show what would be copied, without changing anything.")
-@click.option("--switch", is_flag=True, help="Copy the rest, compare both sides and make the topics writable.")
+@click.option("--switch", is_flag=True, help="Copy the rest, compare the ends and make the topics writable.")
 @click.option("--force", is_flag=True, help="With --switch: do not ask the source, and abort open transactions.")
 @target_options
 def mirror(
     servers: str,
-    from_config: Path | None,
+    from_config: dict[str, str],
     from_setting: tuple[tuple[str, str], ...],
     topic: tuple[str, ...],
     exclude_topic: tuple[str, ...],
@@ -93,7 +102,7 @@ def mirror(
         bootstrap_servers=servers,
         timeout_ms=target.timeout_ms,
         settings={canonical_name(name): value for name, value in from_setting},
-        file_settings={} if from_config is None else read_client_file(from_config),
+        file_settings=from_config,
     )
     options = MirrorOptions(
         servers=servers.replace(" ", ""),

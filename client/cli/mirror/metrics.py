@@ -25,8 +25,7 @@ class _MirrorCollector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         mirror, lags = self._mirror, Counter[str]()
-        partitions = list(mirror.partitions.values())
-        for each in partitions:
+        for each in mirror.partitions.values():
             lags[each.key.topic] += each.lag
         lag = GaugeMetricFamily(
             "blumfeld_mirror_lag_offsets", "Offsets not copied yet, as last read.", labels=["topic"]
@@ -35,5 +34,5 @@ class _MirrorCollector(Collector):
             lag.add_metric([topic], offsets)
         yield lag
         yield CounterMetricFamily("blumfeld_mirror_copied_bytes", "Bytes copied by this run.", mirror.copied_bytes)
-        failing = len(mirror.problems) + bool(mirror.error) + sum(bool(each.error) for each in partitions)
-        yield GaugeMetricFamily("blumfeld_mirror_problems", "Topics, partitions and steps that fail.", failing)
+        failing = len(mirror.problems) + len(mirror.failures)
+        yield GaugeMetricFamily("blumfeld_mirror_problems", "Topics, partitions, groups and steps that fail.", failing)

@@ -14,12 +14,14 @@ from client.cli.options import Target
 from client.cli.output import count, format_size, table
 from client.cli.terminal import echo
 from client.mirror import switch as switching
+from client.mirror.errors import MirrorError, SourceError, at_source
 from client.mirror.follower import Mirror, read_bounds
 from client.mirror.groups import read_groups
-from client.mirror.options import MirrorError, MirrorOptions
+from client.mirror.options import MirrorOptions
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import TopicImage
+from cluster.printable import one_line
 
 _LINE_INTERVAL_S: Final = 5
 _ALL_SWITCHED: Final = "the selected topics have been switched, so nothing is left to copy"
@@ -47,7 +49,8 @@ async def dry_run(source: Target, target: Target, options: MirrorOptions) -> Non
         states = [(topic, "new") for topic in plan.missing] + [(topic, "mirrored") for topic, _ in plan.mirrored]
         keys = {key for topic, _ in states for key in _partitions(topic)}
         bounds = await read_bounds(mirror.source, keys)
-        sizes = await _sizes(mirror.source)
+        with at_source():
+            sizes = await _sizes(mirror.source)
         groups = await read_groups(mirror.source, options.groups, keys)
     rows = []
     for topic, state in sorted(states, key=lambda each: each[0].name):
@@ -73,14 +76,18 @@ async def switch(source: Target, target: Target, options: MirrorOptions) -> None
         if mirror.is_switched:
             echo(_ALL_SWITCHED)
             return
-        topics, groups = await switching.switch(mirror)
-    echo(f"both sides end at the same offsets with the same batches; copied the offsets of {count(groups, 'group')}")
+        result = await switching.switch(mirror)
+    echo(
+        f"equal on both sides: the end offsets of {count(result.partitions, 'partition')}, and the last batch of "
+        f"{result.compared_batches:,} of them; earlier batches were verified by their checksums when they were copied"
+    )
+    echo(f"copied the offsets of {count(result.groups, 'group')}")
     _echo_omitted(mirror)
-    _echo_switched(topics)
+    _echo_switched(result.topics)
 
 
 async def force(target: Target, options: MirrorOptions) -> None:
-    async with _connected(target, "destination") as destination:
+    async with _destination(target) as destination:
         _echo_switched(await switching.force_switch(destination, options, echo))
 
 
@@ -89,7 +96,7 @@ def _echo_omitted(mirror: Mirror) -> None:
 
 
 def _echo_switched(topics: list[TopicImage]) -> None:
-    done = f"switched {count(len(topics), 'topic')} -> start the clients anew with this cluster's address"
+    done = f"switched {count(len(topics), 'topic')} -> restart the clients with this cluster's address"
     echo(done if topics else _ALL_SWITCHED)
 
 
@@ -109,24 +116,31 @@ async def _sizes(admin: BackupAdmin) -> dict[TopicPartition, int]:
 
 
 @asynccontextmanager
-async def _connected(target: Target, side: str) -> AsyncIterator[BackupAdmin]:
-    """Also turn a refusal into the command's failure."""
+async def _destination(target: Target) -> AsyncIterator[BackupAdmin]:
+    """Connect, and turn a refusal or a failure of either cluster into the command's failure."""
     async with BackupAdmin(target.config()) as admin:
         try:
             await admin.open(target.timeout_ms)
-        except KafkaError as error:
-            raise CommandFailed(f"the {side}: {format_error(error)}", exit_code_of(error)) from None
-        try:
             yield admin
+        except SourceError as error:
+            # The usual advice names -b and --dir, which are not the source.
+            raise CommandFailed(one_line(str(error)), exit_code_of(error.cause)) from None
+        except KafkaError as error:
+            raise CommandFailed(f"the destination: {format_error(error)}", exit_code_of(error)) from None
         except NoBackupApis:
-            raise CommandFailed("the destination is not a current Blumfeld -> name the source with --from") from None
+            raise CommandFailed(
+                "the destination is Apache Kafka or an old Blumfeld -> name the source with --from, and a current "
+                "Blumfeld with -b"
+            ) from None
         except (MirrorError, BackupError) as error:
             raise CommandFailed(str(error)) from None
 
 
 @asynccontextmanager
 async def _prepared(source: Target, target: Target, options: MirrorOptions) -> AsyncIterator[Mirror]:
-    async with _connected(target, "destination") as destination, _connected(source, "source") as origin:
+    async with _destination(target) as destination, BackupAdmin(source.config()) as origin:
+        with at_source():
+            await origin.open(source.timeout_ms)
         mirror = Mirror(origin, destination, options, partial(echo, err=True))
         await mirror.prepare()
         display = asyncio.create_task(_print_progress(mirror))

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from client.mirror.options import MirrorError
+from client.mirror.errors import MirrorError
 from client.mirror.partition import Bounds, PartitionMirror
 from cluster.records.record import build_empty_batch
 from tests.unit.client.backup.rig import KEY, Rig, batch_at

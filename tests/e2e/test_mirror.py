@@ -1,0 +1,260 @@
+"""`blumfeld mirror` between two Blumfeld nodes: the steps of the manual, and what can go wrong on the way."""
+
+import asyncio
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+from confluent_kafka import Producer
+
+from blumfeld.sync import Admin
+from client.admin.admin import NewTopic
+from client.backup.calls import BackupAdmin
+from client.cli.mirror.command import mirror as mirror_command
+from client.mirror import switch as switching
+from client.mirror.errors import MirrorError
+from client.mirror.follower import Mirror
+from client.mirror.options import MirrorOptions, Patterns
+from client.offsets import OffsetAndMetadata
+from cluster.ids import TopicPartition
+from node.local.free_ports import free_ports
+from tests.e2e.harness import blumfeld, running_cluster, wait_for
+from tests.e2e.mirroring import batches, following
+from tests.e2e.test_backup import bounds, read, write
+
+PAGE = (Path(__file__).parents[2] / "docs" / "migrating.md").read_text()
+
+
+class Side:
+    def __init__(self, cluster, admin):
+        self.servers, self.admin = cluster.bootstrap, admin
+        self.config = {"bootstrap.servers": cluster.bootstrap}
+
+    def fill(self, topic, records=10):
+        self.admin.create_topic(NewTopic(name=topic, partitions=1))
+        write(self.config, topic, range(records))
+        return TopicPartition(topic, 0)
+
+    def commit(self, group, key, offset):
+        assert self.admin.alter_group_offsets(group, {key: OffsetAndMetadata(offset)}) == {key: None}
+
+    def end_offset(self, key):
+        return getattr(self.admin.list_offsets({key: -1})[key], "offset", None)
+
+
+def side(tmp_path_factory):
+    with (
+        running_cluster(tmp_path_factory.mktemp("cluster"), nodes=1) as cluster,
+        Admin(bootstrap_servers=cluster.bootstrap) as admin,
+    ):
+        yield Side(cluster, admin)
+
+
+@pytest.fixture(scope="module")
+def old(tmp_path_factory):
+    yield from side(tmp_path_factory)
+
+
+@pytest.fixture(scope="module")
+def new(tmp_path_factory):
+    yield from side(tmp_path_factory)
+
+
+@pytest.fixture(autouse=True)
+def _no_quiet_time(monkeypatch):
+    monkeypatch.setattr(switching, "_QUIET_S", 0)
+
+
+def command(old, new, *arguments):
+    return CliRunner().invoke(mirror_command, ["--from", old.servers, "-b", new.servers, *arguments])
+
+
+def with_mirror(old, new, pattern, steps):
+    """Call `steps` with a mirror that has copied everything once."""
+
+    async def run():
+        async with BackupAdmin(old.config) as source, BackupAdmin(new.config) as destination:
+            options = MirrorOptions(servers=old.servers, topics=Patterns((pattern,)))
+            mirror = Mirror(source, destination, options, print)
+            await mirror.prepare()
+            await copy_once(mirror)
+            await steps(mirror)
+
+    asyncio.run(run())
+
+
+async def copy_once(mirror):
+    await mirror.refresh()
+    await mirror.locate()
+    await mirror.copy_records(until_current=True)
+    await mirror.save_checkpoints()
+
+
+def copy(old, new, pattern):
+    with_mirror(old, new, pattern, lambda _: asyncio.sleep(0))
+
+
+def open_transaction(old, topic):
+    producer = Producer({**old.config, "transactional.id": topic})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce(topic, b"open")
+    assert producer.flush(30) == 0
+    return producer
+
+
+def test_the_commands_of_the_manual_move_a_cluster_and_promote_a_standby(tmp_path):
+    dry_run, follow, switch, force = re.findall(r"```sh\n *blumfeld (.*)\n *```", PAGE)
+    assert PAGE.count("```") == 8
+
+    def arguments(line, destination):
+        return shlex.split(line.replace("kafka-1:9092", first.bootstrap).replace("new-1:9092", destination.bootstrap))
+
+    def lag(cluster):
+        return blumfeld("topic", "describe", "orders", "-b", cluster.bootstrap, check=False).stdout
+
+    with (
+        running_cluster(tmp_path / "first", nodes=1) as first,
+        running_cluster(tmp_path / "second", nodes=1) as second,
+        running_cluster(tmp_path / "standby", nodes=1) as standby,
+        Admin(bootstrap_servers=first.bootstrap) as admin,
+    ):
+        source = Side(first, admin)
+        source.commit("audit", source.fill("orders"), 7)
+        assert "would copy 1 topic, 1 group" in blumfeld(*arguments(dry_run, second)).stdout
+        with following(*arguments(follow, second)) as follower, following(*arguments(follow, standby)):
+            wait_for(lambda: "a read-only copy" in lag(second) or None, "a copy", 120)
+            output = blumfeld(*arguments(switch, second)).stdout
+            assert "the end offsets of 1 partition, and the last batch of 1 of them" in output
+            assert follower.wait(60) == 0
+            wait_for(lambda: "lag 0 offsets" in lag(standby) or None, "a current standby", 120)
+            expected = batches(source.config, {"orders": 1})
+            first.kill(1)
+            assert "switched 1 topic" in blumfeld(*arguments(force, standby)).stdout
+        for cluster in (second, standby):
+            config = {"bootstrap.servers": cluster.bootstrap}
+            assert batches(config, {"orders": 1}) == expected
+            write(config, "orders", [10])
+            assert bounds(config, {"orders": 1}) == {TopicPartition("orders", 0): (0, 11)}
+        rest = blumfeld("consume", "orders", "--group", "audit", "-e", "-b", second.bootstrap).stdout
+        assert rest.split() == [str(number) * 20 for number in range(7, 11)]
+
+
+def test_a_wrong_argument_is_named_with_its_side(old, new):
+    old.fill("wrong")
+    nowhere = f"127.0.0.1:{free_ports(1)}"
+    for arguments, expected in (
+        (("--from", nowhere, "-b", new.servers), "the source: NETWORK_EXCEPTION"),
+        (("--from", old.servers, "-b", nowhere), "the destination: NETWORK_EXCEPTION"),
+        (("--from", old.servers, "-b", old.servers), "the source and the destination are the same cluster"),
+        (("--from", old.servers, "-b", new.servers, "--from-config", "missing"), "'--from-config': missing"),
+        (("--from", old.servers, "-b", new.servers, "--topic", "wrong", "-r", "2"), "lower --replicas"),
+    ):
+        result = CliRunner().invoke(mirror_command, [*arguments, "--dry-run"])
+        assert (bool(result.exit_code), expected in result.output) == (True, True), result.output
+    output = command(old, new, "--topic", "wrong", "--topic", "wrnog", "--dry-run").output
+    assert "--topic wrnog matches no topic" in output
+    assert "-b HOST" not in CliRunner().invoke(mirror_command, ["--from", nowhere, "-b", new.servers]).output
+
+
+def test_a_recreated_topic_stops_the_switch_until_its_copy_is_deleted(old, new):
+    old.fill("recreated")
+    copy(old, new, "recreated")
+    old.admin.delete_topics(["recreated"])
+    assert "has deleted the topic recreated" in command(old, new, "--topic", "recreated", "--switch").output
+    key = old.fill("recreated", 20)
+    refused = command(old, new, "--topic", "recreated", "--switch")
+    assert (refused.exit_code, "deleted and recreated" in refused.output, new.end_offset(key)) == (1, True, 10)
+    new.admin.delete_topics(["recreated"])
+    assert command(old, new, "--topic", "recreated", "--switch").exit_code == 0
+    assert batches(new.config, {"recreated": 1}) == batches(old.config, {"recreated": 1})
+
+
+def test_a_running_mirror_that_retention_overtakes_says_so_without_a_failure(old, new, capsys):
+    key = old.fill("overtaken")
+
+    async def steps(mirror):
+        write(old.config, "overtaken", range(10))
+        await mirror.source.delete_records({key: 15})
+        await copy_once(mirror)
+        assert not mirror.failures
+        await copy_once(mirror)
+
+    with_mirror(old, new, "overtaken", steps)
+    assert "deleted offsets 10 to 14 of overtaken/0" in capsys.readouterr().out
+    assert read(new.config, {"overtaken": 1}) == read(old.config, {"overtaken": 1})
+
+
+def test_a_topic_that_the_destination_refuses_does_not_stop_the_others(old, new):
+    key = old.fill("refused-not")
+    # The two names would collide in metrics.
+    new.fill("refused.name")
+
+    async def steps(mirror):
+        await mirror.source.create_topics([NewTopic(name="refused_name"), NewTopic(name="refused-later")])
+        await mirror.source.wait_for_topic("refused-later")
+        write(old.config, key.topic, range(5))
+        await copy_once(mirror)
+        assert ["refuses the topic refused_name" in each for each in mirror.problems] == [True]
+        assert {each.topic for each in mirror.partitions} == {"refused-not", "refused-later"}
+
+    with_mirror(old, new, "refused*", steps)
+    assert new.end_offset(key) == 15
+
+
+def test_a_slow_mirror_does_not_lower_the_offsets_that_the_switch_has_copied(old, new):
+    key = old.fill("slow")
+
+    async def steps(mirror):
+        write(old.config, "slow", range(10))
+        await mirror.source.alter_group_offsets("slow", {key: OffsetAndMetadata(18)})
+        await mirror.copy_groups()
+        assert (await mirror.destination.list_group_offsets("slow"))[key].offset == 10
+        assert (await asyncio.to_thread(command, old, new, "--topic", "slow", "--switch")).exit_code == 0
+        await mirror.copy_groups()
+
+    with_mirror(old, new, "slow", steps)
+    assert new.admin.list_group_offsets("slow")[key].offset == 18
+
+
+def test_a_share_group_goes_on_at_its_start_offset(old, new):
+    key = old.fill("jobs")
+    assert old.admin.alter_share_group_offsets("workers", {key: 4}) == {key: None}
+    assert "the offsets of 1 group" in command(old, new, "--topic", "jobs", "--switch").output
+    assert [each.start_offset for each in new.admin.list_share_group_offsets("workers")] == [4]
+
+
+def test_force_aborts_nothing_while_a_mirror_still_copies(old, new, monkeypatch):
+    key = old.fill("forced")
+    producer = open_transaction(old, "forced")
+
+    async def steps(mirror):
+        async def copy_meanwhile(_):
+            monkeypatch.undo()
+            producer.commit_transaction(60)
+            wait_for(lambda: bounds(old.config, {"forced": 1})[key][1] == 12 or None, "the marker")
+            await copy_once(mirror)
+
+        monkeypatch.setattr(switching, "sleep", copy_meanwhile)
+        with pytest.raises(MirrorError, match="a mirror still copies forced/0"):
+            await switching.force_switch(mirror.destination, mirror.options, print)
+
+    with_mirror(old, new, "forced", steps)
+    assert read(new.config, {"forced": 1}, "read_committed")["forced", 0][-1][3] == b"open"
+
+
+def test_the_switch_refuses_a_source_whose_coordinator_is_offline(tmp_path, new):
+    settings = {"offsets.topic.replication.factor": "1", "offsets.topic.num.partitions": "3"}
+    with (
+        running_cluster(tmp_path, settings=settings) as cluster,
+        Admin(bootstrap_servers=cluster.bootstrap) as admin,
+    ):
+        source = Side(cluster, admin)
+        cluster.create_topic("uncoordinated")
+        source.commit("lost", TopicPartition("uncoordinated", 0), 0)
+        cluster.kill(admin.describe_groups(["lost"])["lost"].coordinator)
+        wait_for(lambda: len(admin.describe_cluster().brokers) == 2 or None, "a fenced broker")
+        refused = command(source, new, "--switch")
+    assert (refused.exit_code, "some groups cannot be read" in refused.output) == (1, True), refused.output
