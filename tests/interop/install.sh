@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the clients of other languages and Kafka's own tools into .tools/. Skips what is up to date.
 # Needs a JDK with Maven, Go and Node.js; kcat comes from apt when root runs this.
+# BLUMFELD_INTEROP_KAFKA=3.9.1 adds that version of Apache Kafka, which the tests then run as their nodes.
 set -euo pipefail
 cd "$(dirname "$0")"
 SOURCES=$PWD
@@ -37,6 +38,11 @@ java_client() {
     javac -d "$folder/classes" -cp "$folder/*" "$SOURCES"/java/*.java
 }
 
+other_kafka() {
+  mvn -q -B -f "$SOURCES/java/pom.xml" dependency:copy-dependencies -Dkafka.version="$BLUMFELD_INTEROP_KAFKA" \
+    -DoutputDirectory="$TOOLS/kafka-$BLUMFELD_INTEROP_KAFKA"
+}
+
 go_clients() {
   cd "$SOURCES/go" && go build -o "$TOOLS/go/" ./franz ./sarama ./franzmember ./franzshare ./saramamember
 }
@@ -70,6 +76,9 @@ FAILED=0
 for job in "${RUNNING[@]}"; do
   wait "$job" || FAILED=1
 done
+if [ -n "${BLUMFELD_INTEROP_KAFKA:-}" ]; then
+  install "kafka-$BLUMFELD_INTEROP_KAFKA" other_kafka mvn java/pom.xml || FAILED=1
+fi
 
 # In CI a missing client would go unnoticed, so fail.
 if [ "$FAILED" = 1 ] && [ "${CI:-}" = true ]; then
