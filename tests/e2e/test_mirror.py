@@ -37,6 +37,10 @@ class Side:
         write(self.config, topic, range(records))
         return TopicPartition(topic, 0)
 
+    def delete(self, topic):
+        self.admin.delete_topics([topic])
+        wait_for(lambda: all(each.name != topic for each in self.admin.list_topics()) or None, "deletion")
+
     def commit(self, group, key, offset):
         assert self.admin.alter_group_offsets(group, {key: OffsetAndMetadata(offset)}) == {key: None}
 
@@ -97,7 +101,7 @@ def copy(old, new, pattern):
 
 
 def open_transaction(old, topic):
-    producer = Producer({**old.config, "transactional.id": topic})
+    producer = Producer({**old.config, "transactional.id": topic, "transaction.timeout.ms": 900_000})
     producer.init_transactions(60)
     producer.begin_transaction()
     producer.produce(topic, b"open")
@@ -128,7 +132,7 @@ def test_the_commands_of_the_manual_move_a_cluster_and_promote_a_standby(tmp_pat
             wait_for(lambda: "a read-only copy" in lag(second) or None, "a copy", 120)
             output = blumfeld(*arguments(switch, second)).stdout
             assert "the end offsets of 1 partition, and the last batch of 1 of them" in output
-            assert follower.wait(60) == 0
+            assert follower.wait(120) == 0
             wait_for(lambda: "lag 0 offsets" in lag(standby) or None, "a current standby", 120)
             expected = batches(source.config, {"orders": 1})
             first.kill(1)
@@ -162,12 +166,12 @@ def test_a_wrong_argument_is_named_with_its_side(old, new):
 def test_a_recreated_topic_stops_the_switch_until_its_copy_is_deleted(old, new):
     old.fill("recreated")
     copy(old, new, "recreated")
-    old.admin.delete_topics(["recreated"])
+    old.delete("recreated")
     assert "has deleted the topic recreated" in command(old, new, "--topic", "recreated", "--switch").output
     key = old.fill("recreated", 20)
     refused = command(old, new, "--topic", "recreated", "--switch")
     assert (refused.exit_code, "deleted and recreated" in refused.output, new.end_offset(key)) == (1, True, 10)
-    new.admin.delete_topics(["recreated"])
+    new.delete("recreated")
     assert command(old, new, "--topic", "recreated", "--switch").exit_code == 0
     assert batches(new.config, {"recreated": 1}) == batches(old.config, {"recreated": 1})
 
@@ -194,7 +198,8 @@ def test_a_topic_that_the_destination_refuses_does_not_stop_the_others(old, new)
 
     async def steps(mirror):
         await mirror.source.create_topics([NewTopic(name="refused_name"), NewTopic(name="refused-later")])
-        await mirror.source.wait_for_topic("refused-later")
+        for name in ("refused_name", "refused-later"):
+            await mirror.source.wait_for_topic(name)
         write(old.config, key.topic, range(5))
         await copy_once(mirror)
         assert ["refuses the topic refused_name" in each for each in mirror.problems] == [True]

@@ -1,63 +1,40 @@
 """Apache Kafka is mirrored into Blumfeld while the command and a leader are killed, and then switched."""
 
-import asyncio
 import json
-import subprocess
-from contextlib import contextmanager
 from urllib.request import urlopen
 
+import pytest
 from confluent_kafka import Consumer, Producer
 
 from blumfeld.sync import Admin
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
-from client.backup.calls import BackupAdmin
-from client.backup.fetched_batches import whole_batches
 from client.offsets import OffsetAndMetadata
+from cluster.config.properties import render_properties
 from cluster.ids import TopicPartition
-from cluster.records.batch import iterate_batches
+from cluster.security.acls import AclOperation, AclResourceType
 from node.local.free_ports import free_ports
-from tests.e2e.harness import BLUMFELD, blumfeld, running_cluster, wait_for
+from tests.e2e.harness import blumfeld, running_cluster, wait_for
+from tests.e2e.logins import librdkafka
+from tests.e2e.mirroring import batches, following
 from tests.e2e.test_backup import bounds, read, write
 from tests.interop.apache_kafka import running_kafka
+from tests.interop.secured import secured_blumfeld, secured_kafka
+from tests.unit.broker.api.guards.guarded import entry
 
 TOPICS = {"codecs": 3, "compacted": 1, "late": 1, "transactions": 1, "trimmed": 1}
 COMPACT_SOON = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
 TRIMMED = TopicPartition("trimmed", 0)
 
 
-@contextmanager
-def following(*arguments):
-    process = subprocess.Popen([*BLUMFELD, *arguments])
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.wait()
-
-
-async def batches(config, topic, partitions):
-    """Return the offset and the checksum of each batch. The checksum covers all but the leader epoch."""
-    found = []
-    async with BackupAdmin(config) as admin:
-        topic_id = (await admin.wait_for_topic(topic)).topic_id
-        for key in (TopicPartition(topic, number) for number in range(partitions)):
-            offset = 0
-            while records := whole_batches(key, await admin.fetch_batches(key, topic_id, offset, -1)):
-                for _, header in iterate_batches(records):
-                    found.append((key, header.base_offset, header.crc))
-                    offset = header.next_offset
-    return found
-
-
 def contents(config):
-    stored = [asyncio.run(batches(config, name, TOPICS[name])) for name in ("codecs", "transactions")]
+    stored = batches(config, {name: TOPICS[name] for name in ("codecs", "transactions")})
     with Admin(config) as admin:
         quotas = admin.describe_client_quotas()
     return bounds(config, TOPICS), read(config, TOPICS), read(config, TOPICS, "read_committed"), stored, quotas
 
 
 def transactional(config, name):
-    producer = Producer({**config, "transactional.id": name})
+    producer = Producer({**config, "transactional.id": name, "transaction.timeout.ms": 900_000})
     producer.init_transactions(60)
     return producer
 
@@ -106,7 +83,7 @@ def test_offsets_batches_and_groups_survive_kills_and_the_switch(tmp_path):
 
         port = free_ports(1)
         with following(*mirror, "--metrics", f"127.0.0.1:{port}"):
-            wait_for(lambda: describe("codecs").get("mirror", {}).get("age_s") is not None or None, "a checkpoint")
+            wait_for(lambda: describe("codecs").get("mirror", {}).get("age_s") is not None or None, "checkpoint", 120)
             with urlopen(f"http://127.0.0.1:{port}/metrics") as response:
                 assert b'blumfeld_mirror_lag_offsets{topic="codecs"}' in response.read()
             write(source, "codecs", range(3000))
@@ -131,7 +108,7 @@ def test_offsets_batches_and_groups_survive_kills_and_the_switch(tmp_path):
             forced = blumfeld(*mirror, "--switch", "--force", "--topic", "open").stdout
             assert "aborted 1 open transaction in open/0" in forced
             assert "switched 5 topics" in blumfeld(*mirror, "--switch").stdout
-            assert follower.wait(30) == 0
+            assert follower.wait(120) == 0
 
         assert contents(destination) == contents(source)
         assert describe("codecs")["configs"]["retention.ms"] == "-1"
@@ -145,3 +122,53 @@ def test_offsets_batches_and_groups_survive_kills_and_the_switch(tmp_path):
         committed = read(destination, {"open": 1, "transactions": 1}, "read_committed")
         assert [record[3] for record in committed["open", 0]] == [b"new"]
         assert (committed["transactions", 0][-1][0], committed["transactions", 0][-1][3]) == (6, b"new")
+
+
+def login(cluster, user, mechanism):
+    settings = librdkafka(cluster.login(user, mechanism)) | {"bootstrap.servers": cluster.by_login}
+    del settings["log_level"]
+    return settings
+
+
+@pytest.mark.long
+def test_each_side_has_its_own_authority_and_login_and_the_source_needs_only_the_rights_of_the_manual(tmp_path):
+    for name in ("old", "new"):
+        (tmp_path / name).mkdir()
+    with secured_kafka(tmp_path / "old") as kafka, secured_blumfeld(tmp_path / "new") as cluster:
+        source, destination = login(kafka, "admin", "SCRAM-SHA-512"), login(cluster, "admin", "PLAIN")
+        describing = (AclOperation.DESCRIBE, AclOperation.DESCRIBE_CONFIGS)
+        acls = {
+            *(entry("alice", each, AclResourceType.TOPIC, "orders") for each in (AclOperation.READ, *describing)),
+            *(entry("alice", each, AclResourceType.CLUSTER, "kafka-cluster") for each in describing),
+            entry("alice", AclOperation.DESCRIBE, AclResourceType.GROUP, "audit"),
+            # Neither of these is selected, so they need no further rights.
+            entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, "salaries"),
+            entry("bob", AclOperation.READ, AclResourceType.GROUP, "payroll"),
+        }
+        orders = TopicPartition("orders", 0)
+        with Admin(source) as admin:
+            admin.create_topics([NewTopic(name="orders"), NewTopic(name="salaries")])
+            write(source, "orders", range(5000))
+            for group in ("audit", "payroll"):
+                admin.alter_group_offsets(group, {orders: OffsetAndMetadata(7)})
+            admin.alter_client_quotas({"ip": "10.1.2.3"}, {"connection_creation_rate": 5.0})
+            admin.alter_client_quotas({"user": "bob", "client-id": None}, {"controller_mutation_rate": 5.0})
+            admin.create_acls(acls)
+            wait_for(lambda: set(admin.describe_acls()) == acls or None, "ACLs")
+            quotas = admin.describe_client_quotas()
+        (tmp_path / "from").write_text(render_properties(login(kafka, "alice", "SCRAM-SHA-256")))
+        (tmp_path / "to").write_text(render_properties(destination))
+        mirror = ("mirror", "--from", kafka.by_login, "-F", str(tmp_path / "to"), "--topic", "orders")
+        mirror += ("--from-config", str(tmp_path / "from"), "--switch")
+
+        for setting in ("sasl.password=wrong", f"ssl.ca.location={destination['ssl.ca.location']}"):
+            refused = blumfeld(*mirror, "--from-setting", setting, check=False)
+            assert (refused.returncode, refused.stderr[:11]) == (4, "the source:"), refused.stderr
+        assert "payroll" in blumfeld(*mirror, check=False).stderr
+        assert "switched 1 topic" in blumfeld(*mirror, "--group", "audit").stdout
+
+        assert batches(destination, {"orders": 1}) == batches(source, {"orders": 1})
+        assert len(read(login(cluster, "admin", "SCRAM-SHA-256"), {"orders": 1})["orders", 0]) == 5000
+        with Admin(destination) as admin:
+            assert (set(admin.describe_acls()), admin.describe_client_quotas()) == (acls, quotas)
+            assert admin.list_group_offsets("audit")[orders].offset == 7
