@@ -17,7 +17,7 @@ from client.group.coordinator import Coordinator
 from client.group.membership import Identity
 from client.group.protocol import PROTOCOL_TYPE, by_topic, decode_assignment, decode_subscription
 from client.network.retry import TRANSIENT, Deadline
-from client.offsets import LATEST, READ_UNCOMMITTED, OffsetAndMetadata, list_offsets
+from client.offsets import EARLIEST, LATEST, READ_UNCOMMITTED, OffsetAndMetadata, list_offsets
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.wire.messages.consumer_groups import (
@@ -113,6 +113,15 @@ class PartitionLag:
     #: The high watermark, or None if it could not be looked up.
     end: int | None
     member: GroupMember | None
+    #: The log start offset, or None if it could not be looked up.
+    start: int | None = None
+
+    @property
+    def deleted_unread(self) -> int:
+        """The number of offsets that count in `lag` although they are below the log start offset."""
+        if self.committed is None or self.start is None or self.committed.offset < 0:
+            return 0
+        return max(0, self.start - self.committed.offset)
 
     @property
     def lag(self) -> int | None:
@@ -280,21 +289,38 @@ class GroupAdmin(AdminCalls):
         owners = {partition: member for member in description.members for partition in member.assignment}
         partitions = sorted({*committed, *owners})
         self._track(partition.topic for partition in partitions)
-        ends = await list_offsets(self._cluster, dict.fromkeys(partitions, LATEST), READ_UNCOMMITTED, deadline)
-        lags = []
-        for partition in partitions:
-            end = ends.get(partition)
-            lags.append(
-                PartitionLag(
-                    partition=partition,
-                    committed=committed.get(partition),
-                    end=None if end is None or isinstance(end, KafkaError) else end.offset,
-                    member=owners.get(partition),
-                )
+        # A lookup in a partition without a leader would be retried until the deadline.
+        offline = await self._without_leader({partition.topic for partition in partitions}, deadline)
+        online = [partition for partition in partitions if partition not in offline]
+
+        async def offsets_at(timestamp: int) -> dict[TopicPartition, int]:
+            found = await list_offsets(self._cluster, dict.fromkeys(online, timestamp), READ_UNCOMMITTED, deadline)
+            return {key: each.offset for key, each in found.items() if not isinstance(each, KafkaError)}
+
+        ends, starts = await offsets_at(LATEST), await offsets_at(EARLIEST)
+        return [
+            PartitionLag(
+                partition=partition,
+                committed=committed.get(partition),
+                end=ends.get(partition),
+                member=owners.get(partition),
+                start=starts.get(partition),
             )
-        return lags
+            for partition in partitions
+        ]
 
     # Requests.
+
+    async def _without_leader(self, topics: Collection[str], deadline: Deadline) -> set[TopicPartition]:
+        if not topics:
+            return set()
+        response = await self._cluster.describe_topics(sorted(topics), deadline)
+        return {
+            TopicPartition(topic.name or "", partition.partition_index)
+            for topic in response.topics
+            for partition in topic.partitions
+            if partition.leader_id < 0
+        }
 
     async def _describe(self, group_id: str, deadline: Deadline) -> GroupDescription:
         coordinator = Coordinator(self._cluster, group_id)

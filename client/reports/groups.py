@@ -60,6 +60,10 @@ def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> 
     unknown_end = [each.partition for each in lags if each.end is None]
     if unknown_end:
         sentences.append(f"the end offset of {format_partitions(unknown_end)} is unknown: deleted, or without a leader")
+    if behind := [each for each in lags if each.deleted_unread]:
+        offsets = count(sum(each.deleted_unread for each in behind), "offset")
+        partitions = format_partitions(each.partition for each in behind)
+        sentences.append(f"the lag includes {offsets} of {partitions} that the log deleted before the group read them")
     return sentences
 
 

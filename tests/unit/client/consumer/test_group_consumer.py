@@ -219,6 +219,20 @@ def test_group_operations_are_rejected_without_a_group_id() -> None:
     run(scenario)
 
 
+def test_the_lag_leaves_out_a_partition_without_a_leader_and_counts_what_was_deleted_unread() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async with Admin(bootstrap_servers=fake.bootstrap_servers) as admin:
+            await admin.alter_group_offsets("billing", dict.fromkeys((A, B), OffsetAndMetadata(0)))
+            first, second = fake.topics["orders"].logs
+            first.start, second.leader = 2, -1
+            # Retries until the call's own deadline would exceed this one.
+            async with asyncio.timeout(60):
+                lags = await admin.group_lag("billing", timeout_ms=600_000)
+            assert [(each.lag, each.deleted_unread) for each in lags] == [(3, 2), (None, 0)]
+
+    run(scenario)
+
+
 def test_groups_are_listed_described_and_deleted() -> None:
     async def scenario(fake: FakeCluster) -> None:
         async with Admin(bootstrap_servers=fake.bootstrap_servers) as admin:
