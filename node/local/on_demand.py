@@ -1,6 +1,7 @@
 """A server of a local cluster that starts at its first connection: the console, or the schema registry.
 
-Until then a forked process only holds the listening socket, which costs no startup time and almost no memory.
+A forked process holds the listening socket, which costs no startup time and almost no memory. It starts the server when
+a connection is waiting and no server runs, so clients also outlast a server that was killed.
 """
 
 import os
@@ -16,11 +17,14 @@ from typing import Final
 
 from node.local.cluster import CLUSTER_FILE, LocalCluster
 from node.runtime import node_lock
-from node.runtime.processes import fork
+from node.runtime.processes import describe_exit, fork
 
 #: The waiting process checks at this interval whether the cluster's directory still exists.
 _CHECK_INTERVAL_S: Final = 5.0
 _EXIT_TIMEOUT_S: Final = 5.0
+#: A server that exits with an error this soon has failed to start. After several such starts, connections are refused.
+_START_S: Final = 30.0
+_FAILED_STARTS_MAX: Final = 3
 
 
 def listen(host: str, port: int | None, default_port: int) -> socket.socket:
@@ -43,12 +47,12 @@ def start(
     arguments: Sequence[str] = (),
     variables: Mapping[str, str] | None = None,
 ) -> None:
-    """Fork the process that becomes `blumfeld COMMAND`, and close this process's copy of `listener`."""
+    """Fork the process that runs `blumfeld COMMAND`, and close this process's copy of `listener`."""
     stop(cluster, command)
     directory = cluster.directory / command
     directory.mkdir(exist_ok=True)
     with listener:
-        main = partial(_wait_for_connection, cluster, command, listener, arguments, variables or {})
+        main = partial(_serve_on_demand, cluster, command, listener, arguments, variables or {})
         pid = fork(command, main, parent_death_signal=None if detach else signal.SIGTERM, new_group=True)
         # Wait for the lock, so that `stop` finds the process from now on.
         while node_lock.owner(directory) != pid and os.waitpid(pid, os.WNOHANG)[0] == 0:
@@ -62,25 +66,36 @@ def stop(cluster: LocalCluster, command: str) -> None:
         if (pid := node_lock.owner(directory)) is None:
             return
         with suppress(ProcessLookupError):
-            os.kill(pid, signal_number)
+            os.killpg(pid, signal_number)
         deadline = time.monotonic() + _EXIT_TIMEOUT_S
         while node_lock.owner(directory) is not None and time.monotonic() < deadline:
             time.sleep(0.01)
 
 
-def _wait_for_connection(
+def _serve_on_demand(
     cluster: LocalCluster, command: str, listener: socket.socket, arguments: Sequence[str], variables: Mapping[str, str]
 ) -> int:
     directory = cluster.directory / command
-    os.set_inheritable(node_lock.take(directory), True)
+    lock = node_lock.take(directory)
     output = os.open(directory / f"{command}.log", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     for source, target in ((os.open(os.devnull, os.O_RDONLY), 0), (output, 1), (output, 2)):
         os.dup2(source, target)
-    while not select.select([listener], [], [], _CHECK_INTERVAL_S)[0]:
-        if not (cluster.directory / CLUSTER_FILE).exists():
-            return 0
+    # The server shares the lock, so that `stop` waits for both processes.
+    os.set_inheritable(lock, True)
     listener.set_inheritable(True)
     options = ["--dir", str(cluster.directory), "--socket", str(listener.fileno()), *arguments]
-    return os.execve(
-        sys.executable, [sys.executable, "-P", "-m", "blumfeld", command, *options], {**os.environ, **variables}
-    )
+    line = [sys.executable, "-P", "-m", "blumfeld", command, *options]
+    failed_starts = 0
+    while (cluster.directory / CLUSTER_FILE).exists():
+        if not select.select([listener], [], [], _CHECK_INTERVAL_S)[0]:
+            continue
+        started_s = time.monotonic()
+        execute = partial(os.execve, sys.executable, line, {**os.environ, **variables})
+        pid = fork(command, execute, parent_death_signal=signal.SIGTERM)
+        code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        failed_starts = failed_starts + 1 if code > 0 and time.monotonic() < started_s + _START_S else 0
+        if failed_starts == _FAILED_STARTS_MAX:
+            os.write(2, f"the {command} failed {failed_starts} times in a row; blumfeld up starts it again\n".encode())
+            return 1
+        os.write(2, f"the {command} ended ({describe_exit(code)}); the next connection starts it again\n".encode())
+    return 0

@@ -39,9 +39,12 @@ def brokers_seen_with_login(
     import asyncio
 
     from client.config import client_config
+    from client.network import problem_log
     from client.network.client import Cluster
     from cluster.errors import KafkaError
 
+    # A node that is starting refuses connections.
+    problem_log.silence()
     timeout_ms = round(_TIMEOUT_S * 1000)
     overrides = {"bootstrap.servers": f"{host}:{port}", "socket.connection.setup.timeout.ms": str(timeout_ms)}
 

@@ -45,6 +45,7 @@ def cluster_with_console(directory, *options):
         "up", "--dir", str(directory), "--port", str(free_ports(3)), "--console-port=0", "--detach", *options
     )
     try:
+        assert not output.stderr
         yield Cluster(load(directory)), Console(output.stdout)
     finally:
         blumfeld("down", "--dir", str(directory))
