@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from client.admin.admin import Admin
@@ -23,6 +24,7 @@ from client.network.client import Cluster
 from client.network.metadata import ClusterDescription, TopicMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint, TopicPartition
+from cluster.metadata.history import EVENTS_PER_QUERY_MAX
 
 #: The time series keep this many samples.
 POINTS_MAX: Final = 300
@@ -35,6 +37,8 @@ _PARTITIONS_PER_INTERVAL: Final = 300
 #: Disks, configs and consumer groups are sampled once in this many normal intervals.
 _DETAILS_EVERY: Final = 5
 _TIMEOUT_MS: Final = 1500
+#: A sample asks for this many decisions first, and for as many as a query allows only if there are more.
+_DECISIONS_USUAL: Final = 1000
 #: The lag time series covers at most this many groups.
 GROUPS_MAX: Final = 200
 
@@ -190,12 +194,20 @@ class Monitor:
             offsets.unresponsive.add(node_id)
 
     async def _read_history(self) -> None:
+        read = partial(self._admin.describe_history, after_offset=self._history_offset)
+        limit = _DECISIONS_USUAL
         try:
-            decisions = await self._admin.describe_history(after_offset=self._history_offset, timeout_ms=_TIMEOUT_MS)
+            decisions = await read(limit=limit, timeout_ms=_TIMEOUT_MS)
         except KafkaError as error:
             self.has_history = self.has_history and error.code is not ErrorCode.UNSUPPORTED_VERSION
             return
         self.has_history = True
+        if len(decisions) == limit:
+            with suppress(KafkaError):
+                decisions = await read(limit=EVENTS_PER_QUERY_MAX, timeout_ms=2 * _TIMEOUT_MS)
+                limit = EVENTS_PER_QUERY_MAX
+        if len(decisions) == limit:
+            self.timeline.add_gap(decisions[0].timestamp_ms)
         if decisions:
             self._history_offset = decisions[-1].offset
             self.timeline.add_decisions(decisions)

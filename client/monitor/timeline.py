@@ -5,8 +5,9 @@ Apache Kafka, gets events from the differences between snapshots.
 """
 
 from bisect import insort
+from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import groupby
 from typing import Final
@@ -17,6 +18,12 @@ from client.monitor.snapshot import Snapshot
 EVENTS_MAX: Final = 300
 #: One event lists at most this many changes.
 CHANGES_MAX: Final = 20
+_INCIDENTS_MAX: Final = 20
+#: A broker leaves the service at most this long after a fault, or after it began to shut down.
+_CONSEQUENCE_MS: Final = 15_000
+_SHUT_DOWN: Final = "shut down"
+#: The decisions with which a broker leaves the service, and their words in an incident.
+_DEPARTURES: Final = {"is fenced": "failed", "is shutting down": _SHUT_DOWN}
 
 
 class Source(StrEnum):
@@ -51,11 +58,41 @@ class Event:
     omitted: int = 0
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Incident:
+    """A broker left the service, and the partitions that it led got other leaders or none."""
+
+    time_ms: int
+    node_id: int
+    #: Such as "node 1 failed" or "you killed node 1".
+    cause: str
+    successors: tuple[int, ...]
+    moved: int
+    leaderless: int
+
+
 class Timeline:
-    """The latest events, oldest first."""
+    """The latest events and incidents, oldest first."""
 
     def __init__(self) -> None:
         self.events: list[Event] = []
+        self._incidents: deque[Incident] = deque(maxlen=_INCIDENTS_MAX)
+        #: The time, node and title of each fault that the user caused.
+        self._faults: deque[tuple[int, int, str]] = deque(maxlen=_INCIDENTS_MAX)
+
+    @property
+    def incidents(self) -> list[Incident]:
+        """A fault of the user is the cause of its node's next incident, if that follows soon."""
+        incidents = list(self._incidents)
+        for time_ms, node_id, title in self._faults:
+            for index, each in enumerate(incidents):
+                if each.node_id == node_id and 0 <= each.time_ms - time_ms <= _CONSEQUENCE_MS:
+                    incidents[index] = replace(each, cause=title)
+                    break
+        return incidents
+
+    def add_fault(self, time_ms: int, node_id: int, title: str) -> None:
+        self._faults.append((time_ms, node_id, title))
 
     def add(self, time_ms: int, source: Source, title: str, changes: Sequence[Change] = ()) -> None:
         shown = tuple(changes[:CHANGES_MAX])
@@ -67,10 +104,20 @@ class Timeline:
         """Add one event per metadata entry. Its title is the first cause, and new leaders are listed first."""
         for _, group in groupby(decisions, key=lambda decision: decision.offset):
             entry = list(group)
-            title = entry[0].cause
+            title = _title(entry[0])
+            self._find_incident(entry)
             entry.sort(key=_display_order)
-            changes = [Change(text=decision.text, reason=_reason(decision)) for decision in entry]
+            changes = [
+                Change(text=decision.text, reason=_reason(decision))
+                for decision in entry
+                if not (decision.text.endswith(" is fenced") and " was fenced: " in title)
+            ]
             self.add(entry[0].timestamp_ms, Source.DECISION, title, changes)
+
+    def add_gap(self, time_ms: int) -> None:
+        """Note that decisions up to this time are missing."""
+        advice = Change(text="There were too many at once. blumfeld explain TOPIC lists those of one topic.")
+        self.add(time_ms, Source.OBSERVATION, "some decisions up to here are not shown", [advice])
 
     def add_differences(self, before: Snapshot, after: Snapshot) -> None:
         """Add the changes of nodes and partitions between two snapshots."""
@@ -78,6 +125,48 @@ class Timeline:
             self.add(after.time_ms, Source.OBSERVATION, title)
         if changes := [Change(text=text) for text in _partition_differences(before, after)]:
             self.add(after.time_ms, Source.OBSERVATION, "partitions changed", changes)
+        was_up = {node.id for node in before.nodes if node.broker not in (None, "down")}
+        for node_id in (node.id for node in after.nodes if node.broker == "down" and node.id in was_up):
+            led = {(row.topic, row.partition) for row in before.partitions if row.leader == node_id}
+            leaders = [row.leader for row in after.partitions if (row.topic, row.partition) in led]
+            self._add_incident(after.time_ms, node_id, "went down", [None if each < 0 else each for each in leaders])
+
+    def _find_incident(self, entry: Sequence[Decision]) -> None:
+        for decision in entry:
+            verb = _DEPARTURES.get(decision.text.removeprefix(f"broker {decision.node_id} "))
+            if verb is None or decision.node_id is None:
+                continue
+            leaders = [each.leader for each in entry if each.previous_leader == decision.node_id]
+            earlier = next((each for each in reversed(self._incidents) if each.node_id == decision.node_id), None)
+            # A broker that shuts down first hands over its partitions, and is fenced afterwards.
+            if (
+                earlier
+                and earlier.cause.endswith(_SHUT_DOWN)
+                and decision.timestamp_ms - earlier.time_ms < _CONSEQUENCE_MS
+            ):
+                self._incidents.remove(earlier)
+                self._incidents.append(replace(earlier, leaderless=earlier.leaderless + leaders.count(None)))
+            else:
+                self._add_incident(decision.timestamp_ms, decision.node_id, verb, leaders)
+
+    def _add_incident(self, time_ms: int, node_id: int, verb: str, leaders: Sequence[int | None]) -> None:
+        """`leaders` has the next leader of each partition that the broker led."""
+        successors = [each for each in leaders if each is not None and each != node_id]
+        self._incidents.append(
+            Incident(
+                time_ms=time_ms,
+                node_id=node_id,
+                cause=f"node {node_id} {verb}",
+                successors=tuple(sorted(set(successors))),
+                moved=len(successors),
+                leaderless=leaders.count(None),
+            )
+        )
+
+
+def _title(decision: Decision) -> str:
+    """Return the cause. That of a controller's election says "it", and a title has nothing before it."""
+    return decision.cause.replace(" elected it", f" elected controller {decision.node_id}")
 
 
 def _display_order(decision: Decision) -> tuple[bool, bool]:

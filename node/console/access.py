@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 from cluster.config.addresses import is_loopback
 
-_READING_POSTS: Final = ("/api/records/search", "/api/subject/check")
+_READING_POSTS: Final = ("/api/records/search", "/api/records/export", "/api/subject/check")
 
 
 class Refusal(NamedTuple):
@@ -38,7 +38,8 @@ class AccessPolicy:
             return None
         is_own_origin = headers.get("origin") in (None, f"http://{host}", f"https://{host}")
         if not is_own_origin or headers.get("sec-fetch-site") not in (None, "same-origin", "none"):
-            return Refusal(403, "the console serves only requests of its own page")
+            advice = "a proxy must pass on the Host header with its port; in nginx: proxy_set_header Host $http_host"
+            return Refusal(403, f"the console serves only requests of its own page -> {advice}")
         presented = headers.get("authorization", "").removeprefix("Bearer ")
         if self.token is not None and not hmac.compare_digest(presented.encode(), self.token.encode()):
             return Refusal(401, "this console needs the token that it printed at its start")

@@ -40,7 +40,13 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("GET", "topic/history"): topics.history,
     ("POST", "topic/create"): topics.create,
     ("POST", "topic/configure"): topics.configure,
+    ("POST", "topic/grow"): topics.grow,
+    ("POST", "topic/empty"): topics.empty,
+    ("POST", "topic/delete"): topics.delete,
+    ("GET", "record/value"): records.long_value,
+    ("POST", "record/resend"): records.resend,
     ("POST", "records/search"): records.search,
+    ("POST", "records/export"): records.export,
     ("POST", "records/send"): records.send,
     ("GET", "subjects"): schemas.list_subjects,
     ("GET", "subject"): schemas.describe_subject,
@@ -48,6 +54,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("GET", "groups"): groups.list_groups,
     ("GET", "group"): groups.describe_group,
     ("POST", "group/seek"): groups.seek,
+    ("POST", "group/delete"): groups.delete,
     ("GET", "transactions"): groups.open_transactions,
 }
 

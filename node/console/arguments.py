@@ -41,10 +41,26 @@ class Arguments:
         items = self._object(name).items()
         return {_text(name, key): None if value is None else _text(name, value) for key, value in items}
 
+    def pairs(self, name: str) -> list[tuple[str, str | None]]:
+        """Return a list of [name, string or null], in which a name may repeat, or the items of such an object."""
+        if not isinstance(self._values.get(name), list):
+            return list(self.texts(name).items())
+        return [(_text(name, key), None if value is None else _text(name, value)) for key, value in self._pairs(name)]
+
+    def positions(self, name: str) -> list[tuple[int, int]]:
+        """Return a list of [partition, offset]."""
+        return [(_number(name, key, 0, INT32_MAX), _number(name, at, 0, _INT64_MAX)) for key, at in self._pairs(name)]
+
     def offsets(self, name: str) -> dict[int, int]:
         """Return an object that maps partition numbers to offsets."""
         items = self._object(name).items()
         return {_number(name, key, 0, INT32_MAX): _number(name, value, 0, _INT64_MAX) for key, value in items}
+
+    def _pairs(self, name: str) -> list[list[Any]]:
+        items = self._values.get(name)
+        if not isinstance(items, list) or not all(isinstance(item, list) and len(item) == 2 for item in items):
+            raise BadRequest(f"{name} must be a list of pairs")
+        return items
 
     def _object(self, name: str) -> Mapping[str, Any]:
         value = self._values.get(name) or {}

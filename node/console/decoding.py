@@ -3,7 +3,7 @@
 import asyncio
 import threading
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from client.consumer.record_reader import ConsumerRecord
 from client.registry_target import RegistryTarget
@@ -17,6 +17,14 @@ Outcome = Decoded | str | None
 class DecodedRecord(NamedTuple):
     key: Outcome = None
     value: Outcome = None
+
+
+NOT_DECODED: Final = DecodedRecord()
+
+
+def readable(data: bytes | None, outcome: Outcome) -> bytes | None:
+    """Return the decoded text of a key or value if there is one, and else its bytes."""
+    return outcome.text.encode() if isinstance(outcome, Decoded) else data
 
 
 class RecordDecoding:
@@ -37,7 +45,7 @@ class RecordDecoding:
             # A local cluster's registry may get its address after the console has started.
             address = self._registry.address()
             if address is None:
-                return [DecodedRecord()] * len(records)
+                return [NOT_DECODED] * len(records)
             if address != self._address:
                 client = self._registry.open()
                 self._decoders = {field: JsonDecoder(client, field) for field in DecodedRecord._fields}

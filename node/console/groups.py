@@ -13,7 +13,7 @@ from client.admin.transactions import OPEN_STATES
 from client.config import CONSUMER_KEYS
 from client.consumer.consumer import Consumer
 from client.offset_search import offsets_at
-from client.positions import Position, PositionError, parse_position
+from client.positions import Position, PositionError, Since, parse_position
 from client.reports.groups import LagView, group_json, is_partial, lag_json, share_group_json, totals
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -80,11 +80,13 @@ async def _group_config(admin: Admin, name: str) -> dict[str, str | None] | None
 
 
 async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Move a group's offsets in one topic. With `dry_run`, only return the new offsets."""
+    """Move a group's offsets in one topic, or in one `partition` of it. With `dry_run`, only return the new offsets."""
     admin, name, topic = session.admin, arguments.text("name"), arguments.text("topic")
     position = position_of(arguments, "to")
     async with Consumer(session.config_for(CONSUMER_KEYS), allow_auto_create_topics=False) as consumer:
-        numbers = (await consumer.partitions_for(topic)).partitions
+        numbers = list((await consumer.partitions_for(topic)).partitions)
+        if arguments.has("partition"):
+            numbers = [arguments.number("partition", high=len(numbers) - 1)]
         ends = await consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
         offsets = await offsets_at(consumer, position, ends)
     group = (await admin.describe_groups([name]))[name]
@@ -101,7 +103,14 @@ async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
         {"partition": key.partition, "from": committed[key].offset if key in committed else None, "to": offset}
         for key, offset in sorted(offsets.items())
     ]
-    return {"moves": moves}
+    return {"moves": moves, "to_ms": position.timestamp_ms if isinstance(position, Since) else None}
+
+
+async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:
+    name = arguments.text("name")
+    if (error := (await session.admin.delete_groups([name]))[name]) is not None:
+        raise error
+    return {}
 
 
 async def open_transactions(session: Session, arguments: Arguments) -> dict[str, Any]:

@@ -3,13 +3,15 @@
 import asyncio
 import time
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import asdict
 from typing import Any, Final
 
 from client.admin.health import PartitionState
-from client.monitor.snapshot import Snapshot
+from client.monitor.snapshot import PartitionRow, Snapshot
 from client.monitor.timeline import Source
 from node.console.arguments import Arguments, BadRequest
+from node.console.incidents import describe_incident
 from node.console.session import Session
 from node.local import faults
 from node.local.cluster import ClusterError, load
@@ -17,14 +19,25 @@ from node.local.cluster import ClusterError, load
 PAGE_SIZE: Final = 50
 #: The state of a partition or topic while no broker responds.
 UNKNOWN: Final = "unknown"
+#: The columns by which partitions can be sorted.
+_ORDERS: Final[dict[str, Callable[[PartitionRow], Any]]] = {
+    "Partition": lambda row: (row.topic, row.partition),
+    "Leader": lambda row: row.leader,
+    "Epoch": lambda row: row.epoch,
+    "High watermark": lambda row: row.high_watermark or 0,
+    "Size": lambda row: row.size_bytes or 0,
+    "State": lambda row: list(PartitionState).index(row.state),
+}
 _EVENTS_SHOWN: Final = 60
+_INCIDENTS_SHOWN: Final = 3
+_FAULTS: Final = ("kill", "stop", "pause", "cut")
 
 
 async def status(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return the verdict that every page shows."""
     monitor = await session.current_monitor()
     view: dict[str, Any] = {"bootstrap_servers": session.bootstrap_servers, "problems": [], "unchecked": []}
-    view |= {"advice": None, "stops_writes": False, "is_current": False}
+    view |= {"advice": None, "stops_writes": False, "is_current": False, "read_only": session.read_only}
     if monitor.error is not None:
         return view | {"verdict": "unreachable", "problems": [session.format_error(monitor.error)]}
     if monitor.snapshot is None:
@@ -46,6 +59,7 @@ async def overview(session: Session, arguments: Arguments) -> dict[str, Any]:
     monitor, processes = session.monitor, _process_states(session)
     snapshot = monitor.snapshot
     nodes = {node.id: asdict(node) for node in snapshot.nodes} if snapshot else {}
+    test_load = session.load.view()
     return view | {
         "time_ms": round(time.time() * 1000),
         "nodes": [
@@ -55,8 +69,12 @@ async def overview(session: Session, arguments: Arguments) -> dict[str, Any]:
         "partitions": snapshot and partition_page(snapshot, arguments, is_stale=monitor.error is not None),
         "points": [asdict(point) for point in monitor.points if point.time_ms > arguments.number("since_ms", 0)],
         "events": [asdict(event) for event in reversed(monitor.timeline.events[-_EVENTS_SHOWN:])],
+        "incidents": [
+            {"time_ms": incident.time_ms, "text": describe_incident(incident, test_load)}
+            for incident in reversed(monitor.timeline.incidents[-_INCIDENTS_SHOWN:])
+        ],
         "has_causes": monitor.has_history,
-        "load": session.load.view(),
+        "load": test_load,
     }
 
 
@@ -65,17 +83,23 @@ def partition_page(snapshot: Snapshot, arguments: Arguments, *, is_stale: bool =
 
     With `is_stale`, no broker responds any more, and every state is unknown.
     """
+    hidden = 0
     if arguments.has("name"):
         rows = [row for row in snapshot.partitions if row.topic == arguments.text("name")]
     else:
         text, internal = arguments.text("filter", "").lower(), arguments.flag("internal")
         rows = [row for row in snapshot.partitions if (internal or not row.internal) and text in row.topic.lower()]
+        if not internal and not is_stale:
+            hidden = sum(row.internal and row.state is not PartitionState.OK for row in snapshot.partitions)
     states = Counter(UNKNOWN if is_stale else row.state for row in rows)
     if arguments.flag("problems") and not is_stale:
         rows = [row for row in rows if row.state is not PartitionState.OK]
+    if (order := _ORDERS.get(arguments.text("sort", ""))) is not None:
+        rows.sort(key=order, reverse=arguments.flag("descending"))
     page = min(arguments.number("page", 0), max(0, len(rows) - 1) // PAGE_SIZE)
     return {
         "states": states,
+        "hidden_problems": hidden,
         "total": len(rows),
         "page": page,
         "page_size": PAGE_SIZE,
@@ -98,7 +122,10 @@ async def node_action(session: Session, arguments: Arguments) -> dict[str, Any]:
         await asyncio.to_thread(faults.apply, load(session.local_directory), action, node_id)
     except (ClusterError, OSError) as error:
         raise BadRequest(str(error)) from None
-    session.monitor.timeline.add(time_ms, Source.ACTION, f"you {faults.ACTIONS[action].past_tense} node {node_id}")
+    title = f"you {faults.ACTIONS[action].past_tense} node {node_id}"
+    session.monitor.timeline.add(time_ms, Source.ACTION, title)
+    if action in _FAULTS:
+        session.monitor.timeline.add_fault(time_ms, node_id, title)
     session.monitor.hurry()
     return {}
 

@@ -1,16 +1,7 @@
-"""The API for searching and sending records.
-
-One search reads for a bounded time and returns a cursor with which the page continues it. A record is shortened as soon
-as it has matched, so memory is bounded by one fetch response.
-"""
+"""The API for searching, reading and sending records."""
 
 import asyncio
-import codecs
-import heapq
-import time
-from collections import Counter
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, consumer_config
@@ -20,105 +11,114 @@ from client.network.client import Cluster
 from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.network.metadata import NO_LEADER
 from client.offset_search import offsets_at
-from client.positions import AtOffset, Last
+from client.positions import AtOffset, Position, Since
 from client.producer.producer import Producer
-from client.schemas.records.as_json import Decoded, json_encoder
+from client.reports.records import render_json
+from client.schemas.records.as_json import json_encoder
 from client.wording import join_ids
 from cluster.errors import KafkaError
-from cluster.ids import TopicPartition
-from cluster.printable import printable
-from node.console.arguments import Arguments, BadRequest
-from node.console.decoding import DecodedRecord, Outcome, RecordDecoding
+from cluster.ids import TopicPartition, format_uuid
+from cluster.records.record import Headers
+from node.console.arguments import INT32_MAX, Arguments, BadRequest
+from node.console.decoding import readable
 from node.console.groups import position_of
+from node.console.record_filter import RecordFilter
+from node.console.record_scan import RESULTS_MAX, Offsets, Page, Scanner
+from node.console.record_views import VALUE_BYTES_MAX, bytes_view, field_view, record_view
 from node.console.session import Session
 
-RESULTS_MAX: Final = 50
-#: The page gets at most this much of a value, and of a key or a header.
-VALUE_BYTES_MAX: Final = 16 * 1024
-_FIELD_BYTES_MAX: Final = 1024
-_HEADERS_MAX: Final = 32
-#: A search returns after this time, with what it has found so far.
-_SEARCH_S: Final = 2.0
-#: A filtered search of the newest records covers about this many.
-_NEWEST_SEARCHED: Final = 20_000
+#: The names that were released in this module stay importable.
+__all__ = ["RESULTS_MAX", "VALUE_BYTES_MAX", "RecordFilter", "bytes_view", "record_view"]
+__all__ += ["export", "long_value", "resend", "search", "send"]
+
+#: The page shows at most this much of one value. The rest can be copied and downloaded.
+_SHOWN_BYTES_MAX: Final = 2**20
+_EXPORT_BYTES_MAX: Final = 64 * 2**20
 _FETCH_BYTES_MAX: Final = 4 * 2**20
 _OFFLINE_NAMED_MAX: Final = 10
-_NOT_DECODED: Final = DecodedRecord()
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RecordFilter:
-    """Selects records by substrings of their decoded text or their bytes. An empty field matches every record."""
-
-    key: bytes = b""
-    #: A header's name, or `name=part of its value`.
-    header: str = ""
-    #: A part of the key or the value.
-    text: bytes = b""
-
-    def matches(self, record: ConsumerRecord, decoded: DecodedRecord = _NOT_DECODED) -> bool:
-        key = _searched(record.key, decoded.key)
-        if self.key not in key or (self.text not in key and self.text not in _searched(record.value, decoded.value)):
-            return False
-        name, _, part = self.header.partition("=")
-        return not name or any(each == name and part.encode() in (value or b"") for each, value in record.headers)
-
-
-def _searched(data: bytes | None, outcome: Outcome) -> bytes:
-    return outcome.text.encode() if isinstance(outcome, Decoded) else data or b""
 
 
 async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Return the matching records from `cursor`, or else from the position `from`, which may also be `newest`."""
+    """Return a page of matching records: those below `before`, from `cursor`, or else from the position `from`.
+
+    The result's `cursor` continues the search, and its `before` goes back. That is None at the beginning of the logs.
+    """
     topic = arguments.text("topic")
     wanted = RecordFilter(
         key=arguments.text("key", "").encode(),
         header=arguments.text("header", ""),
         text=arguments.text("text", "").encode(),
+        field=arguments.text("field", ""),
+        ignores_case=arguments.flag("ignore_case"),
     )
-    settings: dict[str, Setting] = {
-        "allow.auto.create.topics": False,
-        "auto.offset.reset": "earliest",
-        "fetch.max.bytes": _FETCH_BYTES_MAX,
-        "fetch.max.wait.ms": 100,
-        "isolation.level": "read_uncommitted" if arguments.flag("uncommitted") else "read_committed",
-    }
-    config = session.config_for(CONSUMER_KEYS) | settings
+    position = None if arguments.text("from", "newest") == "newest" else position_of(arguments, "from")
+    config = _consumer_settings(session, uncommitted=arguments.flag("uncommitted"))
     cluster = Cluster(consumer_config(config))
     async with (
         Consumer(config, cluster=cluster) as consumer,
-        Consumer(config | {"isolation.level": "read_uncommitted"}, cluster=cluster) as uncommitted,
+        Consumer(_consumer_settings(session, uncommitted=True), cluster=cluster) as uncommitted,
         session.searches,
     ):
         numbers = list((await consumer.partitions_for(topic)).partitions)
         if arguments.has("partition"):
             numbers = [arguments.number("partition", high=len(numbers) - 1)]
         unconfirmed = await confirm_leaders(cluster, [topic])
-        partitions = (await consumer.partitions_for(topic)).partitions
-        offline = [number for number in numbers if partitions[number].leader_id == NO_LEADER]
-        numbers = [number for number in numbers if partitions[number].leader_id != NO_LEADER]
-        if not numbers:
+        metadata = await consumer.partitions_for(topic)
+        offline = [number for number in numbers if metadata.partitions[number].leader_id == NO_LEADER]
+        keys = [TopicPartition(topic, number) for number in numbers if number not in offline]
+        if not keys:
             raise BadRequest(_describe_offline(topic, offline))
         unconfirmed = {key: silent for key, silent in unconfirmed.items() if key.partition in numbers}
-        ends = await consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
-        high_watermarks = await uncommitted.end_offsets(list(ends))
-        is_newest = arguments.text("from", "newest") == "newest"
-        starts = await _start_offsets(consumer, arguments, ends, is_filtered=wanted != RecordFilter())
-        if is_newest and wanted == RecordFilter() and not arguments.offsets("cursor"):
-            page = await _newest(consumer, session.decoding, starts, ends)
-        else:
-            page, _ = await _scan(consumer, session.decoding, starts, ends, wanted, keep_newest=is_newest)
+        beginnings, ends = await consumer.beginning_offsets(keys), await consumer.end_offsets(keys)
+        high_watermarks = await uncommitted.end_offsets(keys)
+        page = await _read_page(Scanner(consumer, session.decoding, wanted), arguments, position, beginnings, ends)
         # An end that has moved meanwhile would look like an open transaction, so the stable ends are read last.
         has_gap = any(high_watermarks[key] > end for key, end in ends.items())
-        stable = await consumer.end_offsets(list(ends)) if has_gap else ends
+        stable = await consumer.end_offsets(keys) if has_gap else ends
     warnings = [_describe_offline(topic, offline)] if offline else []
     warnings += [describe_unconfirmed(unconfirmed)] if unconfirmed else []
-    return page | {
+    cursor, has_older = arguments.offsets("cursor"), any(page.starts[key] > beginnings[key] for key in keys)
+    return {
+        "records": [match.view for match in sorted(page.matches)],
+        "scanned": page.scanned.total(),
+        "omitted": page.omitted,
+        "remaining": page.remaining,
         # An offline partition keeps its place.
-        "cursor": arguments.offsets("cursor") | page["cursor"],
+        "cursor": cursor | _by_number(page.cursor),
+        "before": arguments.offsets("before") | _by_number(page.starts) if has_older else None,
+        "deleted": sum(max(0, start - cursor.get(key.partition, start)) for key, start in beginnings.items()),
         "held_back": sum(max(0, high_watermarks[key] - end) for key, end in stable.items()),
+        "end_offset": max(ends.values()),
+        "from_ms": position.timestamp_ms if isinstance(position, Since) else None,
+        "topic_id": format_uuid(metadata.topic_id),
         "warning": "; ".join(warnings) or None,
     }
+
+
+async def _read_page(
+    scanner: Scanner, arguments: Arguments, position: Position | None, beginnings: Offsets, ends: Offsets
+) -> Page:
+    """`position` is None for the newest records."""
+
+    def within_logs(offsets: Mapping[int, int]) -> Offsets:
+        return {key: min(max(offsets.get(key.partition, 0), beginnings[key]), end) for key, end in ends.items()}
+
+    if before := arguments.offsets("before"):
+        return await scanner.backward(beginnings, within_logs(before))
+    if cursor := arguments.offsets("cursor"):
+        starts = within_logs(cursor)
+    elif position is None:
+        return await scanner.backward(beginnings, ends)
+    elif isinstance(position, AtOffset):
+        # An offset need not exist in every partition.
+        starts = within_logs({key.partition: position.offset for key in ends})
+    else:
+        starts = await offsets_at(scanner.consumer, position, ends)
+    return await scanner.forward(starts, ends, keep_newest=position is None)
+
+
+def _by_number(offsets: Offsets) -> dict[int, int]:
+    return {key.partition: offset for key, offset in offsets.items()}
 
 
 def _describe_offline(topic: str, numbers: list[int]) -> str:
@@ -127,140 +127,68 @@ def _describe_offline(topic: str, numbers: list[int]) -> str:
     return f"the records of {topic} in {partitions} cannot be read, because there is no leader"
 
 
-async def _newest(
-    consumer: Consumer, decoding: RecordDecoding, starts: dict[TopicPartition, int], ends: Mapping[TopicPartition, int]
-) -> dict[str, Any]:
-    """Step back until each partition has yielded a page of records, or its log begins.
-
-    Compaction, aborted transactions and transaction markers leave offsets without records.
-    """
-    page, counts = await _scan(consumer, decoding, starts, ends, RecordFilter(), keep_newest=True)
-    offsets = RESULTS_MAX
-    while not page["remaining"]:
-        short = {key: end for key, end in ends.items() if counts[key] < RESULTS_MAX and end - starts[key] >= offsets}
-        if not short:
-            break
-        offsets *= 4
-        starts = starts | await offsets_at(consumer, Last(offsets), short)
-        wider, counts = await _scan(consumer, decoding, starts, ends, RecordFilter(), keep_newest=True)
-        if wider["remaining"] and page["records"]:
-            break
-        page = wider
-    return page
-
-
-async def _start_offsets(
-    consumer: Consumer, arguments: Arguments, ends: Mapping[TopicPartition, int], *, is_filtered: bool
-) -> dict[TopicPartition, int]:
-    if cursor := arguments.offsets("cursor"):
-        return {partition: min(cursor.get(partition.partition, 0), end) for partition, end in ends.items()}
-    if arguments.text("from", "newest") == "newest":
-        each = max(RESULTS_MAX, _NEWEST_SEARCHED // len(ends)) if is_filtered else RESULTS_MAX
-        return await offsets_at(consumer, Last(each), ends)
-    position = position_of(arguments, "from")
-    if isinstance(position, AtOffset):
-        # An offset need not exist in every partition. One below the log start falls back to the first record.
-        return {partition: min(position.offset, end) for partition, end in ends.items()}
-    return await offsets_at(consumer, position, ends)
-
-
-async def _scan(
-    consumer: Consumer,
-    decoding: RecordDecoding,
-    starts: Mapping[TopicPartition, int],
-    ends: Mapping[TopicPartition, int],
-    wanted: RecordFilter,
-    *,
-    keep_newest: bool,
-) -> tuple[dict[str, Any], Counter[TopicPartition]]:
-    """Read until the ends, the time limit, or (unless `keep_newest`) RESULTS_MAX matches.
-
-    Return the page, and how many records each partition has yielded.
-    """
-    cursor = dict(starts)
-    unfinished = {partition for partition, offset in starts.items() if offset < ends[partition]}
-    consumer.assign(unfinished)
-    for partition in unfinished:
-        consumer.resume(partition)
-        consumer.seek(partition, starts[partition])
-    # A heap of (timestamp, partition, offset, view), so that the oldest match is dropped first.
-    matches: list[tuple[int, int, int, dict[str, Any]]] = []
-    scanned: Counter[TopicPartition] = Counter()
-    matched = 0
-    deadline_s = time.monotonic() + _SEARCH_S
-    while unfinished and time.monotonic() < deadline_s and (keep_newest or matched < RESULTS_MAX):
-        records = await consumer.poll(100, max_records=2000)
-        for record, decoded in zip(records, await decoding.decode(records), strict=True):
-            if not keep_newest and matched == RESULTS_MAX:
-                break
-            partition = TopicPartition(record.topic, record.partition)
-            scanned[partition] += 1
-            cursor[partition] = record.offset + 1
-            if wanted.matches(record, decoded):
-                matched += 1
-                order = (record.timestamp, record.partition, record.offset)
-                if len(matches) < RESULTS_MAX:
-                    heapq.heappush(matches, (*order, record_view(record, decoded)))
-                elif order > matches[0][:3]:
-                    heapq.heapreplace(matches, (*order, record_view(record, decoded)))
-        else:
-            # The position also moves past transaction markers and aborted records.
-            for partition in list(unfinished):
-                cursor[partition] = await consumer.position(partition)
-                if cursor[partition] >= ends[partition]:
-                    unfinished.remove(partition)
-                    consumer.pause(partition)
-    return {
-        "records": [match[3] for match in sorted(matches, key=lambda match: match[:3])],
-        "scanned": scanned.total(),
-        "omitted": matched - len(matches),
-        "remaining": sum(max(0, ends[partition] - offset) for partition, offset in cursor.items()),
-        "cursor": {partition.partition: offset for partition, offset in cursor.items()},
-    }, scanned
-
-
-def record_view(record: ConsumerRecord, decoded: DecodedRecord = _NOT_DECODED) -> dict[str, Any]:
-    headers = [
-        {"name": printable(name[:_FIELD_BYTES_MAX]), "value": bytes_view(value, _FIELD_BYTES_MAX)}
-        for name, value in record.headers[:_HEADERS_MAX]
-    ]
-    return {
-        "partition": record.partition,
-        "offset": record.offset,
-        "timestamp": record.timestamp,
-        "key": _field_view(record.key, decoded.key, _FIELD_BYTES_MAX),
-        "value": _field_view(record.value, decoded.value, VALUE_BYTES_MAX),
-        "headers": headers,
-        "header_count": len(record.headers),
+def _consumer_settings(session: Session, *, uncommitted: bool) -> dict[str, Setting]:
+    return session.config_for(CONSUMER_KEYS) | {
+        "allow.auto.create.topics": False,
+        "auto.offset.reset": "earliest",
+        "fetch.max.bytes": _FETCH_BYTES_MAX,
+        "fetch.max.wait.ms": 100,
+        "isolation.level": "read_uncommitted" if uncommitted else "read_committed",
     }
 
 
-def _field_view(data: bytes | None, outcome: Outcome, size_max: int) -> dict[str, Any] | None:
-    """Return `bytes_view` with the decoded `text` and its `schema`, or with the `problem` that prevents decoding."""
-    view = bytes_view(data, size_max)
-    if view is None or outcome is None:
-        return view
-    if isinstance(outcome, str):
-        return view | {"problem": printable(outcome[:_FIELD_BYTES_MAX])}
-    text = outcome.text[:size_max].replace("\t", " ")
-    if printable(text) != text:
-        text = "".join(each if printable(each) == each else f"\\u{ord(each):04x}" for each in text)
-    schema = {"id": outcome.schema_id, "type": outcome.schema_type}
-    return {"size": view["size"], "truncated": len(outcome.text) > size_max, "text": text, "schema": schema}
+async def long_value(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return a longer view of one record's value than a search does."""
+    record = await _record_at(session, arguments)
+    [decoded] = await session.decoding.decode([record])
+    return {"value": field_view(record.value, decoded.value, _SHOWN_BYTES_MAX)}
 
 
-def bytes_view(data: bytes | None, bytes_max: int) -> dict[str, Any] | None:
-    """Return the size and the first `bytes_max` bytes, as `text` if they are printable UTF-8 and else as `hex`."""
-    if data is None:
-        return None
-    head, truncated = data[:bytes_max], len(data) > bytes_max
-    view: dict[str, Any] = {"size": len(data), "truncated": truncated}
-    try:
-        # The cut may fall inside a character.
-        text = codecs.getincrementaldecoder("utf-8")().decode(head, final=not truncated)
-    except UnicodeDecodeError:
-        return view | {"hex": head.hex()}
-    return view | ({"text": text} if printable(text) == text else {"hex": head.hex()})
+async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return whole records as the JSON lines of `blumfeld consume`, decoded unless `raw` is set."""
+    positions = arguments.positions("records")
+    records = await _records_at(session, arguments.text("topic"), positions)
+    if not arguments.flag("raw"):
+        records = [
+            record._replace(key=readable(record.key, decoded.key), value=readable(record.value, decoded.value))
+            for record, decoded in zip(records, await session.decoding.decode(records), strict=True)
+        ]
+    return {"text": b"".join(map(render_json, records)).decode(), "missing": len(positions) - len(records)}
+
+
+async def _record_at(session: Session, arguments: Arguments) -> ConsumerRecord:
+    position = arguments.number("partition", high=INT32_MAX), arguments.number("offset")
+    return (await _records_at(session, arguments.text("topic"), [position]))[0]
+
+
+async def _records_at(session: Session, topic: str, positions: Sequence[tuple[int, int]]) -> list[ConsumerRecord]:
+    """Return the records that exist at these partitions and offsets, in their order. Raises BadRequest if none does."""
+    found: dict[tuple[int, int], ConsumerRecord] = {}
+    size_bytes = 0
+    config = _consumer_settings(session, uncommitted=True)
+    cluster = Cluster(consumer_config(config))
+    async with Consumer(config, cluster=cluster) as consumer, session.searches:
+        await confirm_leaders(cluster, [topic])
+        ends = await consumer.end_offsets([TopicPartition(topic, number) for number in dict(positions)])
+        for key, end in ends.items():
+            consumer.assign([key])
+            offsets = sorted({offset for number, offset in positions if number == key.partition})
+            consumer.seek(key, min(offsets[0], end))
+            for offset in offsets:
+                if await consumer.position(key) < offset < end:
+                    consumer.seek(key, offset)
+                while await consumer.position(key) <= offset < end:
+                    for record in await consumer.poll(100, max_records=1):
+                        found[key.partition, record.offset] = record
+                        parts = (record.key, record.value, *(value for _, value in record.headers))
+                        size_bytes += sum(map(len, filter(None, parts)))
+                if size_bytes > _EXPORT_BYTES_MAX:
+                    raise BadRequest(
+                        f"the records have more than {_EXPORT_BYTES_MAX >> 20} MiB -> use blumfeld consume"
+                    )
+    if records := [found[position] for position in dict.fromkeys(positions) if position in found]:
+        return records
+    raise BadRequest(f"{topic} no longer has a record there -> search again")
 
 
 async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -278,22 +206,35 @@ async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
         value = await asyncio.to_thread(_encode, session, topic, "value", value)
     if arguments.flag("encode_key") and key is not None:
         key = await asyncio.to_thread(_encode, session, topic, "key", key)
-    # A producer would create a missing topic.
+    headers = tuple((name, None if each is None else each.encode()) for name, each in arguments.pairs("headers"))
+    high = await _partition_count(session, topic) - 1
+    partition = arguments.number("partition", high=high) if arguments.has("partition") else None
+    return await _produce(session, topic, partition, key, None if arguments.flag("tombstone") else value, headers)
+
+
+async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Send the key, value and headers of a record to the topic `to`. In its own topic, it keeps its partition."""
+    topic = arguments.text("to")
+    await _partition_count(session, topic)
+    record = await _record_at(session, arguments)
+    partition = record.partition if topic == record.topic else None
+    return await _produce(session, topic, partition, record.key, record.value, record.headers)
+
+
+async def _partition_count(session: Session, topic: str) -> int:
+    """Raises KafkaError for a missing topic, which a producer would create."""
     described = (await session.admin.describe_topics([topic]))[topic]
     if isinstance(described, KafkaError):
         raise described
-    high = len(described.partitions) - 1
+    return len(described.partitions)
+
+
+async def _produce(
+    session: Session, topic: str, partition: int | None, key: bytes | None, value: bytes | None, headers: Headers
+) -> dict[str, Any]:
     timeouts = {"max.block.ms": 10_000, "delivery.timeout.ms": 15_000, "request.timeout.ms": 10_000}
     async with Producer(session.config_for(PRODUCER_KEYS) | timeouts) as producer:
-        written = await producer.send_and_wait(
-            topic,
-            None if arguments.flag("tombstone") else value,
-            key=key,
-            partition=arguments.number("partition", high=high) if arguments.has("partition") else None,
-            headers=[
-                (name, None if each is None else each.encode()) for name, each in arguments.texts("headers").items()
-            ],
-        )
+        written = await producer.send_and_wait(topic, value, key=key, partition=partition, headers=headers)
     return {"partition": written.partition, "offset": written.offset}
 
 

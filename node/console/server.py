@@ -18,7 +18,7 @@ _CONNECTIONS_MAX: Final = 200
 
 async def serve(registry: RegistryTarget, listener: socket.socket, policy: AccessPolicy) -> None:
     """Serve until SIGINT or SIGTERM. Raises ConfigError, and any unexpected error of the monitor."""
-    session = Session(registry)
+    session = Session(registry, read_only=policy.read_only)
     config = uvicorn.Config(
         create_app(session, policy),
         interface="asgi3",

@@ -28,9 +28,10 @@ _SEARCHES_MAX: Final = 2
 class Session:
     """`local_directory` is the directory of a local cluster, or None. The constructor raises ConfigError."""
 
-    def __init__(self, registry: RegistryTarget) -> None:
+    def __init__(self, registry: RegistryTarget, *, read_only: bool = False) -> None:
         target = registry.target
         self.registry = registry
+        self.read_only = read_only
         self.decoding = RecordDecoding(registry)
         self.local_directory = registry.directory
         self.bootstrap_servers = target.bootstrap_servers

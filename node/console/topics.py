@@ -1,20 +1,31 @@
-"""The API of the topic pages: list, describe, create and configure."""
+"""The API of the topic pages: list, describe, create, change and delete."""
 
 from dataclasses import asdict
 from itertools import groupby
 from typing import Any, Final
 
-from client.admin.admin import AlterOperation, ConfigChange, ConfigResource, ConfigSource, NewTopic, ResourceType
+from client.admin.admin import (
+    HIGH_WATERMARK,
+    AlterOperation,
+    ConfigChange,
+    ConfigResource,
+    ConfigSource,
+    NewTopic,
+    ResourceType,
+)
 from client.admin.health import PartitionState
 from client.admin.topic_defaults import with_safe_min_isr
 from client.mirror.status import describe_mirrors
+from client.offsets import EARLIEST
 from client.reports.topics import describe_topic_view
 from cluster.errors import KafkaError
-from node.console.arguments import INT32_MAX, Arguments
+from cluster.ids import TopicPartition
+from node.console.arguments import INT32_MAX, Arguments, BadRequest
 from node.console.overview import UNKNOWN, partition_page
 from node.console.session import Session
 
 _DECISIONS_SHOWN: Final = 50
+_OFFSETS_TIMEOUT_MS: Final = 1500
 
 
 async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -41,10 +52,20 @@ async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def partitions(session: Session, arguments: Arguments) -> dict[str, Any] | None:
-    """Return a page of one topic's partitions, from the latest sample."""
-    monitor = await session.current_monitor()
-    snapshot = monitor.snapshot
-    return partition_page(snapshot, arguments, is_stale=monitor.error is not None) if snapshot else None
+    """Return a page of one topic's partitions from the latest sample, with the number of offsets that it holds."""
+    monitor, name = await session.current_monitor(), arguments.text("name")
+    if (snapshot := monitor.snapshot) is None:
+        return None
+    page = partition_page(snapshot, arguments, is_stale=monitor.error is not None)
+    led = [TopicPartition(name, row.partition) for row in snapshot.partitions if row.topic == name and row.leader >= 0]
+    wanted = dict.fromkeys(led if monitor.error is None else (), EARLIEST)
+    found = await session.admin.list_offsets(wanted, timeout_ms=_OFFSETS_TIMEOUT_MS)
+    starts = {key: each.offset for key, each in found.items() if not isinstance(each, KafkaError)}
+    for row in page["rows"]:
+        row["log_start_offset"] = starts.get(TopicPartition(name, row["partition"]))
+    ends = snapshot.high_watermarks
+    counts = [max(0, ends[key] - start) for key, start in starts.items() if key in ends]
+    return page | {"offsets": sum(counts) if counts else None, "is_partial": len(counts) < page["total"]}
 
 
 async def describe_topic(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -91,3 +112,41 @@ async def configure(session: Session, arguments: Arguments) -> dict[str, Any]:
     await session.admin.alter_configs(ConfigResource(ResourceType.TOPIC, arguments.text("name")), changes)
     session.monitor.hurry()
     return {}
+
+
+async def grow(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Raise the number of a topic's partitions."""
+    name, total = arguments.text("name"), arguments.number("partitions", low=1, high=INT32_MAX)
+    await _partitions_of_user_topic(session, name)
+    await session.admin.create_partitions(name, total)
+    session.monitor.hurry()
+    return {}
+
+
+async def empty(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Delete all records of a topic."""
+    keys = await _partitions_of_user_topic(session, arguments.text("name"))
+    for result in (await session.admin.delete_records(dict.fromkeys(keys, HIGH_WATERMARK))).values():
+        if isinstance(result, KafkaError):
+            raise result
+    session.monitor.hurry()
+    return {}
+
+
+async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:
+    name = arguments.text("name")
+    await _partitions_of_user_topic(session, name)
+    if (error := (await session.admin.delete_topics([name]))[name]) is not None:
+        raise error
+    session.monitor.hurry()
+    return {}
+
+
+async def _partitions_of_user_topic(session: Session, name: str) -> list[TopicPartition]:
+    """Raises KafkaError, and BadRequest for an internal topic."""
+    topic = (await session.admin.describe_topics([name]))[name]
+    if isinstance(topic, KafkaError):
+        raise topic
+    if topic.is_internal:
+        raise BadRequest(f"{name} holds the cluster's own state, so the console does not empty, grow or delete it")
+    return [TopicPartition(name, number) for number in topic.partitions]

@@ -1,8 +1,10 @@
 """The console's page in Chromium, on a real cluster. CONSOLE_PICTURE names a file for the picture of a failover."""
 
+import json
 import os
 import re
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -74,6 +76,8 @@ def test_killing_a_leader_shows_the_new_leader_the_cause_the_stall_and_no_loss(l
     expect(page.locator("#throughput .values")).to_contain_text(re.compile(r"written: [\d,.]+ records/s"))
     page.mouse.move(0, 0)
     expect(timeline).to_contain_text("Writes resumed after")
+    incident = page.locator(".incidents li").first
+    expect(incident).to_contain_text(re.compile(f"You killed node {leader}; nodes? .* took over .* paused for .* ms;"))
     if picture := os.environ.get("CONSOLE_PICTURE"):
         page.wait_for_timeout(6000)
         page.screenshot(path=picture)
@@ -83,6 +87,7 @@ def test_killing_a_leader_shows_the_new_leader_the_cause_the_stall_and_no_loss(l
     button(page, "Stop and check").click()
     expect(page.get_by_text("Everything was read again: 0 lost, 0 duplicated, 0 out of order.")).to_be_visible()
     expect(stat(page, "Lost")).to_have_text("0")
+    expect(page.locator(".incidents")).to_contain_text("it lost nothing.")
     expect(stat(page, "Longest stall")).to_have_text(re.compile(r"^[1-9][\d,]* m?s$"))
 
 
@@ -143,8 +148,92 @@ def test_the_newest_records_are_found_behind_transactions_and_typed_times_are_lo
         page.get_by_label("Text contains").fill("99")
         button(page, "Search").click()
         expect(page.locator(".record")).to_have_count(1)
+        expect(page.get_by_text(re.compile(r"^From [-\d]+ [:\d]+ \(Asia/Tokyo\)"))).to_be_visible()
         producer.abort()
     page.close()
+
+
+def test_older_records_gaps_and_a_recreated_topic_are_shown_and_a_search_has_an_address(lab, page):
+    cluster, console = lab
+    cluster.create_topic("events")
+    records = page.locator(".record")
+
+    def send(numbers):
+        # A transaction makes all records visible at once.
+        with Producer(bootstrap_servers=cluster.bootstrap, transactional_id="events") as producer:
+            producer.begin()
+            for number in numbers:
+                producer.send("events", f'{{"n": {number}}}')
+            producer.commit()
+        wait_for(lambda: not console.post("records/search", topic="events")["held_back"] or None, "the commit")
+
+    send(range(70))
+    page.goto(f"{console.url}#/topics/events/records?from=99999")
+    expect(page.get_by_text("No records from there on")).to_be_visible()
+    page.get_by_label("From").fill("")
+    page.get_by_label("JSON field").fill("n")
+    button(page, "Search").click()
+    expect(page).to_have_url(re.compile(r"records\?field=n$"))
+    page.reload()
+    expect(page.get_by_text("50 of 70 matches shown")).to_be_visible()
+    button(page, "Older").click()
+    expect(records).to_have_count(70)
+    expect(button(page, "Older")).to_have_count(0)
+
+    send(range(70, 150))
+    page.get_by_label("Follow").check()
+    expect(page.locator(".record-gap")).to_have_text("30 records skipped")
+    expect(page.locator(".record-gap + .record")).to_contain_text('{"n": 69}')
+    console.post("topic/delete", name="events")
+    console.post("topic/create", name="events", partitions=1, replicas=3)
+    send([1])
+    expect(page.get_by_text("deleted and created again")).to_be_visible()
+    expect(records).to_have_count(1)
+
+
+def test_a_large_value_is_shown_copied_downloaded_and_exported_whole(lab, page):
+    cluster, console = lab
+    cluster.create_topic("letters")
+    value = json.dumps({"text": "x" * 20_000, "phone": "\u202a+49"}, ensure_ascii=False)
+    page.context.grant_permissions(["clipboard-read", "clipboard-write"])
+    page.goto(f"{console.url}#/topics/letters")
+    button(page, "Send record").click()
+    page.locator("textarea[name=value]").fill(value)
+    page.locator("textarea[name=headers]").fill("h=1\nh=2")
+    button(page, "Send").click()
+    page.locator(".record summary").click()
+    button(page, "Show more").click()
+    expect(page.locator(".record .json-string").last).to_have_text('"\\u202a+49"')
+    button(page, "Copy value").click()
+    expect(page.locator("#toast")).to_have_text("Copied the value")
+    assert page.evaluate("navigator.clipboard.readText()") == value
+
+    def download(label):
+        with page.expect_download() as started:
+            button(page, label).click()
+        return Path(started.value.path()).read_bytes()
+
+    assert download("Download value") == value.encode()
+    line = json.loads(download("Export"))
+    assert (line["value"], [each["value"] for each in line["headers"]]) == (value, ["1", "2"])
+
+
+def test_topics_are_sorted_and_one_is_deleted_after_its_name_was_typed(lab, page):
+    cluster, console = lab
+    for name, partitions in (("sorted-a", 1), ("sorted-b", 2)):
+        cluster.create_topic(name, partitions=partitions)
+    page.goto(f"{console.url}#/topics")
+    page.get_by_label("Filter by name").fill("sorted-")
+    button(page, "Partitions").click()
+    expect(page.locator("tbody a")).to_have_text(["sorted-b", "sorted-a"])
+    page.get_by_role("link", name="sorted-b").click()
+    button(page, "Delete topic").click()
+    page.get_by_label("Type the name").fill("sorted-a")
+    button(page, "Delete").click()
+    expect(page.get_by_role("dialog")).to_contain_text('The name is "sorted-b"')
+    page.get_by_label("Type the name").fill("sorted-b")
+    button(page, "Delete").click()
+    expect(page.locator("tbody a", has_text="sorted-")).to_have_text(["sorted-a"])
 
 
 def test_the_offsets_of_a_group_with_an_awkward_name_are_previewed_and_moved(lab, page):
@@ -162,6 +251,10 @@ def test_the_offsets_of_a_group_with_an_awkward_name_are_previewed_and_moved(lab
     page.get_by_label("Only show the new offsets").uncheck()
     button(page, "Move").click()
     expect(stat(page, "Lag")).to_have_text("1")
+    button(page, "Delete group").click()
+    page.get_by_label("Type the name").fill(name)
+    button(page, "Delete").click()
+    expect(page.get_by_role("region", name="All groups")).not_to_contain_text(name)
     page.get_by_role("link", name="Transactions").click()
     expect(page.get_by_text("No transaction is open")).to_be_visible()
 
@@ -239,6 +332,8 @@ def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, pag
     with Producer(bootstrap_servers=cluster.bootstrap) as producer:
         for number in range(3):
             producer.send("single", "x", partition=number)
+    for number in (0, 1):
+        console.post("group/seek", name="singles", topic="single", partition=number, to="beginning")
     leader = cluster.leader("single", 1)
     cluster.kill(leader)
     try:
@@ -247,6 +342,9 @@ def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, pag
         expect(page.get_by_text("in partition 1 cannot be read, because there is no leader")).to_be_visible()
         expect(page.locator(".record")).to_have_count(2)
         assert "no leader" in console.post("records/search", 400, topic="single", partition=1)["error"]
+        page.goto(f"{console.url}#/groups/singles")
+        expect(stat(page, "Lag")).to_have_text("at least 1")
+        expect(page.get_by_text("The end offset of single/1 is unknown")).to_be_visible()
     finally:
         cluster.start(leader)
 
@@ -267,12 +365,17 @@ def test_a_thousand_partitions_fit_a_phone_in_the_dark(lab, page):
     expect(page.locator("html")).to_have_attribute("data-theme", "light")
 
 
-def test_the_page_asks_for_the_token_and_reports_a_stopped_server(lab, page, monkeypatch):
+def test_a_read_only_page_asks_for_the_token_offers_no_changes_and_reports_a_stopped_server(lab, page, monkeypatch):
     monkeypatch.setenv("BLUMFELD_CONSOLE_TOKEN", "a-token-of-the-test")
-    with standalone_console("-b", lab[0].bootstrap) as console:
+    with standalone_console("-b", lab[0].bootstrap, "--read-only") as console:
         page.goto(console.url.partition("#")[0])
         page.get_by_label("Token", exact=True).fill(console.token)
         page.keyboard.press("Enter")
         expect(page.get_by_role("article", name="Node 3")).to_be_visible()
         expect(button(page, "Kill node 3")).to_have_count(0)
+        expect(button(page, "Start test load")).to_have_count(0)
+        page.get_by_role("link", name="Topics", exact=True).click()
+        expect(page.get_by_role("region", name="All topics")).to_be_visible()
+        expect(page.locator("header")).to_contain_text("read-only")
+        expect(button(page, "Create topic")).to_have_count(0)
     expect(page.get_by_role("alert")).to_contain_text("does not respond")

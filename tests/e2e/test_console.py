@@ -1,10 +1,14 @@
 """The console's API and `blumfeld watch`, on real clusters. The page itself is tested in tests/console."""
 
+import json
 import socket
+import time
 
+import psutil
 import pytest
 from confluent_kafka import Consumer, Producer
 
+from node.runtime import node_lock
 from tests.e2e.consoles import cluster_with_console, standalone_console
 from tests.e2e.harness import blumfeld, wait_for
 
@@ -70,6 +74,37 @@ def test_a_search_continues_from_its_cursor_without_skipping_or_repeating(lab):
     assert console.post("records/search", topic="paged", **{"from": "100"})["records"] == [record]
 
 
+@pytest.mark.parametrize("text", ["", "1"])
+def test_older_pages_neither_skip_nor_repeat_although_timestamps_go_back_and_forth(lab, text):
+    cluster, console = lab
+    cluster.create_topic(topic := f"older{text}", partitions=3)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap})
+    now_ms = round(time.time() * 1000)
+    for number in range(200):
+        producer.produce(topic, str(number), partition=number % 3, timestamp=now_ms + number * 37 % 101)
+    assert producer.flush(60) == 0
+    pages = [console.post("records/search", topic=topic, text=text)]
+    while pages[-1]["before"]:
+        pages.append(console.post("records/search", topic=topic, text=text, before=pages[-1]["before"]))
+    found = [int(record["value"]["text"]) for page in pages for record in page["records"]]
+    assert sorted(found) == [number for number in range(200) if text in str(number)]
+
+
+def test_records_are_exported_and_sent_again_with_all_their_bytes(lab):
+    cluster, console = lab
+    cluster.create_topic("exact")
+    fill(cluster, "exact", [b"a", b"b" * 20_000, b"c"], key=b"\xff", headers=[("h", b"1"), ("h", None)])
+    assert console.post("record/resend", topic="exact", partition=0, offset=1, to="exact")["offset"] == 3
+    exported = console.post("records/export", topic="exact", records=[[0, 3], [0, 1], [0, 0], [0, 9]])
+    lines = [json.loads(line) for line in exported["text"].splitlines()]
+    assert [(each["offset"], each["value"]) for each in lines] == [(3, "b" * 20_000), (1, "b" * 20_000), (0, "a")]
+    assert (lines[0]["key_base64"], [each["value"] for each in lines[0]["headers"]]) == ("/w==", ["1", None])
+    assert exported["missing"] == 1
+    console.post("topic/empty", name="exact")
+    assert "no longer" in console.post("records/export", 400, topic="exact", records=[[0, 1]])["error"]
+    assert console.post("records/search", topic="exact", cursor={0: 1})["deleted"] == 3
+
+
 def test_a_record_of_30_mb_is_shortened(lab):
     cluster, console = lab
     cluster.create_topic("large", replicas=1, max_message_bytes="40000000")
@@ -102,6 +137,9 @@ def test_the_offsets_of_a_group_move_only_while_it_has_no_members(lab):
     assert console.get("group", name="a/b <i>")["total_lag"] == 0
     assert console.post("group/seek", name="a/b <i>", topic="bills", to="3") == preview
     wait_for(lambda: [each["lag"] for each in console.get("groups")["groups"]] == [7] or None, "the group's lag")
+    console.post("topic/empty", name="bills")
+    assert "includes 7 offsets of bills/0 that the log deleted" in console.get("group", name="a/b <i>")["in_words"][-1]
+    assert "own state" in console.post("topic/delete", 400, name="__consumer_offsets")["error"]
 
 
 def test_a_transaction_is_listed_while_it_is_open(lab):
@@ -164,6 +202,15 @@ def test_a_request_outlives_the_broker_that_the_console_prefers(lab):
             console.get("groups")
         finally:
             cluster.start(node_id)
+
+
+def test_a_killed_console_starts_again_at_the_next_request(lab):
+    cluster, console = lab
+    console.get("status")
+    [server] = psutil.Process(node_lock.owner(cluster.local.directory / "console")).children()
+    server.kill()
+    server.wait(60)
+    assert console.get("status")["bootstrap_servers"]
 
 
 def test_an_unreachable_cluster_is_reported_with_advice():

@@ -8,9 +8,11 @@ import {
   card,
   checkbox,
   empty,
+  glossary,
   notice,
   outageNotice,
   pager,
+  partitionSorting,
   partitionTable,
   pill,
   replicaLegend,
@@ -38,6 +40,7 @@ const HURRY_MS = 6000;
 
 export function clusterPage({ show, showStatus, guard, signal }) {
   const query = { filter: "", internal: false, problems: false, page: 0 };
+  const order = partitionSorting(() => setQuery({ sort: order.title, descending: order.descending }));
   const busyNodes = new Set();
   let view;
   let points = [];
@@ -90,7 +93,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
       h("h1.hidden", "Cluster"),
       summary,
       h(
-        "div.split",
+        "div.split.cluster",
         { "data-key": "split" },
         h(
           "div.stack",
@@ -134,7 +137,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
         node.controller &&
           role(
             "Controller",
-            node.controller === "active" ? "★ quorum leader" : node.controller,
+            node.controller === "active" ? "★ active" : node.controller,
             node.controller === "active" ? "accent" : toneOf(node.controller),
           ),
         node.broker &&
@@ -142,7 +145,9 @@ export function clusterPage({ show, showStatus, guard, signal }) {
             "Broker",
             node.broker === "in service"
               ? `leads ${format.number(node.leads)} of ${format.number(node.holds)}`
-              : node.broker,
+              : node.broker === "down" && node.process === "cut off"
+                ? "fenced; clients reach it"
+                : node.broker,
             node.broker === "in service" ? "" : toneOf(node.broker),
           ),
         node.broker &&
@@ -153,7 +158,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
       ),
       node.process &&
         h(
-          "div.tools",
+          "div.tools.changes",
           NODE_ACTIONS[node.process].map((each) => (each ? button(each) : h("span"))),
         ),
     );
@@ -171,7 +176,8 @@ export function clusterPage({ show, showStatus, guard, signal }) {
       isActive ? act("load/stop") : act("load/start", { acks: document.getElementById("acks").value });
     const label =
       { starting: "Starting…", running: "Stop and check", checking: "Checking…" }[load.state] ?? "Start test load";
-    const tools = [acks, h("button", { class: isActive ? "" : "primary", onclick }, label)];
+    const tools = h("div.tools", acks, h("button", { class: isActive ? "" : "primary", onclick }, label));
+    if (view.status.read_only) return null;
     if (load.acknowledged == null) {
       const fault = view.nodes.some((node) => node.process)
         ? "kill a node"
@@ -308,7 +314,12 @@ export function clusterPage({ show, showStatus, guard, signal }) {
       "Partitions",
       tools,
       h("div.bar", h("div.tools", isStale ? pill("", "last known state") : states), replicaLegend()),
-      h("div", { class: isStale ? "stale" : "" }, partitionTable(page.rows)),
+      h("div", { class: isStale ? "stale" : "" }, partitionTable(page.rows, order)),
+      page.hidden_problems > 0 &&
+        h(
+          "p.muted",
+          `Internal topics have ${format.count(page.hidden_problems, "more partition")} with problems. Tick Internal to list them.`,
+        ),
       pager(page, (number) => setQuery({ page: number })),
     );
   }
@@ -321,9 +332,16 @@ export function clusterPage({ show, showStatus, guard, signal }) {
       "Timeline",
       null,
       note,
+      view.incidents.length > 0 &&
+        h(
+          "ul.incidents",
+          { "data-key": "incidents", "aria-label": "Incidents, newest first" },
+          view.incidents.map((each) => h("li", h("time.muted", format.time(each.time_ms)), format.sentence(each.text))),
+        ),
       view.events.length
         ? timeline(view.events)
         : empty("Nothing has happened yet", "Leader elections and other decisions appear here."),
+      glossary(),
     );
   }
 }

@@ -1,6 +1,7 @@
 // Formats numbers, times and payloads as text.
 
 const UNKNOWN = "–";
+const UNITS_MS = { day: 86_400_000, hour: 3_600_000, minute: 60_000, second: 1000 };
 
 export const number = (value) => (value == null ? UNKNOWN : value.toLocaleString("en-US"));
 
@@ -27,16 +28,30 @@ export function time(ms) {
     second: "2-digit",
     fractionalSecondDigits: 3,
   });
-  return date.toDateString() === new Date().toDateString() ? clock : `${date.toLocaleDateString("sv")} ${clock}`;
+  return date.toDateString() === new Date().toDateString() ? clock : `${day(date)} ${clock}`;
 }
+
+export const day = (date) => date.toLocaleDateString("sv");
 
 export const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
+/** A time with its date and zone. */
+export const moment = (ms) => `${new Date(ms).toLocaleString("sv")} (${ZONE})`;
+
+/** Return a setting's value in a larger unit, such as "7 days", or nothing. */
+export function inLargerUnit(key, value) {
+  const amount = Number(value);
+  if (!Number.isSafeInteger(amount) || amount < 1000) return null;
+  if (key.endsWith(".bytes")) return bytes(amount);
+  const [unit, ms] = Object.entries(UNITS_MS).find(([, each]) => amount % each === 0) ?? [];
+  return key.endsWith(".ms") && unit && count(amount / ms, unit);
+}
+
 /** Read a typed date or time without a zone in the zone of `time`, and return it in UTC. Other text is unchanged. */
 export function withZone(text) {
-  const [, day, clock] = /^(\d{4}-\d\d-\d\d)?[T ]?(\d\d:\d\d(?::\d\d(?:\.\d+)?)?)?$/.exec(text?.trim()) ?? [];
-  const date = new Date(`${day ?? new Date().toLocaleDateString("sv")}T${clock ?? "00:00"}`);
-  return (day || clock) && !Number.isNaN(date.getTime()) ? date.toISOString() : text;
+  const [, date, clock] = /^(\d{4}-\d\d-\d\d)?[T ]?(\d\d:\d\d(?::\d\d(?:\.\d+)?)?)?$/.exec(text?.trim()) ?? [];
+  const parsed = new Date(`${date ?? day(new Date())}T${clock ?? "00:00"}`);
+  return (date || clock) && !Number.isNaN(parsed.getTime()) ? parsed.toISOString() : text;
 }
 
 export const sentence = (text) => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase());

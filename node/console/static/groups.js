@@ -5,7 +5,9 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import {
   card,
+  changeButton,
   checkbox,
+  confirmByName,
   dialog,
   empty,
   field,
@@ -15,6 +17,7 @@ import {
   pager,
   pill,
   search,
+  sorting,
   stat,
   table,
   timeline,
@@ -23,7 +26,7 @@ import {
 
 const PAGE_SIZE = 50;
 // The numeric columns of a group's partitions: heading -> field.
-const OFFSET_COLUMNS = { "#Committed": "current_offset", "#End": "log_end_offset", "#Lag": "lag" };
+const OFFSET_COLUMNS = { "~#Committed": "current_offset", "~#End": "log_end_offset", "#Lag": "lag" };
 const SHARE_COLUMNS = {
   "#Start": "start_offset",
   "#Lag": "lag",
@@ -33,14 +36,21 @@ const SHARE_COLUMNS = {
   "#Given up": "given_up",
 };
 
-const truncation = (shown, total, advice) =>
-  total > shown && h("p.muted", `The first ${shown} of ${format.number(total)}. ${advice}`);
+export function groupsPage(page) {
+  groupsCard({ ...page, show: (...content) => page.show(heading("Groups"), content) });
+}
 
-export function groupsPage({ show, guard, signal }) {
+/** List all groups, or those with offsets in `topic`. */
+export function groupsCard({ show, guard, signal }, topic) {
   let filter = "";
+  const order = sorting(
+    { Name: (group) => group.group_id, State: (group) => group.state, Lag: (group) => group.lag },
+    () => refresh(),
+  );
   const refresh = poll(signal, 3000, () =>
     guard(async () => {
       const { groups, total, warning } = await get("groups", { filter });
+      const shown = order.sorted(groups.filter((group) => !topic || group.topics.includes(topic)));
       const row = (group) => [
         group.group_id,
         link("groups", group.group_id),
@@ -55,15 +65,20 @@ export function groupsPage({ show, guard, signal }) {
       };
       const advice = filter
         ? "Change the filter."
-        : ["Start one with ", h("code", "blumfeld consume orders --group billing")];
+        : ["Start one with ", h("code", `blumfeld consume ${topic ?? "orders"} --group billing`)];
       show(
-        heading("Groups"),
         warning && notice("warn", warning),
         card(
-          "All groups",
+          topic ? "Groups with offsets in this topic" : "All groups",
           search("Filter by name", onchange),
-          total ? table(["Name", "State", "Protocol", "Topics", "#Lag"], groups.map(row)) : empty("No groups", advice),
-          truncation(groups.length, total, "Use the filter."),
+          shown.length
+            ? table(["Name", "State", "~Protocol", "~Topics", "#Lag"], shown.map(row), order)
+            : empty("No groups", advice),
+          total > groups.length &&
+            h(
+              "p.muted",
+              `Only the first ${groups.length} of ${format.count(total, "group")} were read. Use the filter.`,
+            ),
         ),
       );
     }),
@@ -94,6 +109,14 @@ function deliveryCard(config) {
 
 export function groupPage({ show, guard, signal }, name) {
   let page = 0;
+  const columns = Object.entries({ ...OFFSET_COLUMNS, ...SHARE_COLUMNS });
+  const order = sorting(
+    {
+      Partition: (each) => `${each.topic}/${each.partition}`,
+      ...Object.fromEntries(columns.map(([title, key]) => [title.replace(/^[~#]+/, ""), (each) => each[key]])),
+    },
+    () => refresh(),
+  );
   const refresh = poll(signal, 2000, () => guard(async () => render(await get("group", { name }))));
 
   function render(group) {
@@ -122,15 +145,20 @@ export function groupPage({ show, guard, signal }, name) {
     };
     const offsets = [
       table(
-        ["Partition", ...Object.keys(numbers), ...(isShare ? [] : ["Member"])],
-        group.partitions.slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE).map(offsetRow),
+        ["Partition", ...Object.keys(numbers), ...(isShare ? [] : ["~Member"])],
+        order
+          .sorted(group.partitions)
+          .slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE)
+          .map(offsetRow),
+        order,
       ),
       pager({ page, page_size: PAGE_SIZE, total: group.partitions.length }, goTo),
     ];
     show(
       heading(
         [h("a", { href: "#/groups" }, "Groups"), h("span.muted", " / "), name],
-        h("button.primary", { onclick: () => moveOffsets(group) }, "Move offsets"),
+        changeButton("Delete group", remove, "danger"),
+        changeButton("Move offsets", () => moveOffsets(group), "primary"),
       ),
       h(
         "div.split",
@@ -151,6 +179,7 @@ export function groupPage({ show, guard, signal }, name) {
               stat("Protocol", group.type),
               stat("Coordinator", `node ${group.coordinator}`),
             ),
+            group.in_words.map((text) => h("p.muted", `${format.sentence(text)}.`)),
           ),
           card(
             "Members",
@@ -170,6 +199,14 @@ export function groupPage({ show, guard, signal }, name) {
     );
   }
 
+  function remove() {
+    confirmByName("Delete", name, "The group is deleted with its offsets. It must have no members.", async () => {
+      await post("group/delete", { name });
+      toast(`Deleted ${name}`);
+      location.hash = "#/groups";
+    });
+  }
+
   function moveOffsets(group) {
     const topics = [...new Set(group.partitions.map((each) => each.topic))];
     const fields = [
@@ -179,6 +216,7 @@ export function groupPage({ show, guard, signal }, name) {
         { id: "group-topics" },
         topics.map((value) => h("option", { value })),
       ),
+      field("Partition", h("input", { name: "partition", type: "number", min: 0, placeholder: "all" })),
       field(
         `To: beginning, end, an offset, -100, 10m, or 2026-03-01 12:00 (${format.ZONE})`,
         h("input", { name: "to", value: "beginning", required: true }),
@@ -186,11 +224,15 @@ export function groupPage({ show, guard, signal }, name) {
       checkbox("Only show the new offsets", { name: "dry_run", checked: true }),
     ];
     dialog(`Move the offsets of ${name}`, "Move", fields, async (values) => {
-      const { moves } = await post("group/seek", { ...values, name, to: format.withZone(values.to) });
+      const { moves, to_ms: toMs } = await post("group/seek", { ...values, name, to: format.withZone(values.to) });
       if (values.dry_run)
-        return table(
-          ["Partition", "#From", "#To"],
-          moves.map((move) => [move.partition, move.partition, format.number(move.from), format.number(move.to)]),
+        return h(
+          "div.stack",
+          toMs != null && h("p", `To the first record from ${format.moment(toMs)} on:`),
+          table(
+            ["Partition", "#From", "#To"],
+            moves.map((move) => [move.partition, move.partition, format.number(move.from), format.number(move.to)]),
+          ),
         );
       toast(`Moved the offsets of ${format.count(moves.length, "partition")}`);
       refresh();
@@ -221,7 +263,11 @@ export function transactionsPage({ show, guard, signal }) {
           "Open transactions",
           null,
           content,
-          total > 100 && truncation(transactions.length, total, "For all: blumfeld transaction list"),
+          total > 100 &&
+            h(
+              "p.muted",
+              `The first ${transactions.length} of ${format.number(total)}. For all: blumfeld transaction list`,
+            ),
         ),
       );
     }),

@@ -31,6 +31,7 @@ function showHeader() {
     h("a.brand", { href: "#/cluster" }, h("img", { src: "logo.svg", alt: "" }), "Blumfeld"),
     h("nav", { "aria-label": "Sections" }, Object.entries(SECTIONS).map(tab)),
     h("span.address", status.bootstrap_servers),
+    status.read_only && pill("read-only"),
     h("a.verdict", { href: "#/cluster", title: status.problems.join("\n") }, pill(verdictOf(status))),
     h("button.theme", { onclick: toggleTheme, "aria-label": "Switch between light and dark" }, "◐"),
   );
@@ -38,6 +39,7 @@ function showHeader() {
 
 function showStatus(latest) {
   status = { ...status, ...latest };
+  document.body.classList.toggle("read-only", status.read_only === true);
   showHeader();
   showOutage();
 }
@@ -113,12 +115,13 @@ function navigate() {
   current.abort();
   document.querySelector("dialog")?.close();
   current = new AbortController();
-  const [name, ...path] = location.hash.slice(2).split("/").map(decodePart);
+  const [, address, query] = /^#?\/?([^?]*)(.*)$/.exec(location.hash);
+  const [name, ...path] = address.split("/").map(decodePart);
   section = Object.hasOwn(SECTIONS, name) ? name : "cluster";
   const [title, listPage, itemPage] = SECTIONS[section];
   document.title = `${path[0] || title} · Blumfeld`;
   showHeader();
-  const context = pageContext(current.signal);
+  const context = { ...pageContext(current.signal), query: Object.fromEntries(new URLSearchParams(query)) };
   (path[0] && itemPage ? itemPage : listPage)(context, ...path);
   if (section !== "cluster") {
     const onError = (error) => (error.status === 401 ? askForToken() : showStatus({ verdict: "disconnected" }));

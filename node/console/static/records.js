@@ -3,48 +3,37 @@
 import { poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { typeName } from "./schemas.js";
-import { card, checkbox, dialog, empty, field, notice, pairs, toast, valuesOf } from "./widgets.js";
+import { exportRecords, recordHeadings, recordRow } from "./record.js";
+import { card, changeButton, checkbox, dialog, empty, field, notice, pairs, toast, valuesOf } from "./widgets.js";
 
-/** The page keeps this many records, and drops the oldest. */
+/** When newer records arrive, the page keeps this many, and drops the oldest. */
 const RECORDS_MAX = 500;
-const PREVIEW_LENGTH = 240;
 
-export function recordsTab({ show, signal }, topic) {
-  /** One search: its form values, its records so far, and the server's latest response. */
+export function recordsTab({ show, signal, query }, topic) {
+  /**
+   * One search. `rows` are its records and gaps, oldest first. `response` is the latest one that went forward, and
+   * `before` is where older records end, or null.
+   */
   let search;
   let following = false;
-  const expanded = new Set();
 
-  startSearch({});
+  startSearch(query);
   poll(signal, 1000, async () => {
-    if (following && !search.busy) await readMore(search);
+    if (following) await read(search, readNewer);
   });
 
-  function startSearch(values) {
-    search = { values, records: [], scanned: 0, omitted: 0, response: null, error: null, busy: false };
-    readMore(search);
+  function startSearch(values, note) {
+    search = { values, note, rows: [], scanned: 0, response: null, before: null, error: null, busy: false };
+    read(search, readNewer);
   }
 
-  async function readMore(current) {
+  async function read(current, step) {
+    if (current.busy) return;
     current.busy = true;
     render();
     try {
-      const from = format.withZone(current.values.from);
-      const response = await post("records/search", {
-        ...current.values,
-        topic,
-        from,
-        cursor: current.response?.cursor,
-      });
-      const records = [...current.records, ...response.records];
-      current.omitted += response.omitted + Math.max(0, records.length - RECORDS_MAX);
-      Object.assign(current, {
-        response,
-        records: records.slice(-RECORDS_MAX),
-        scanned: current.scanned + response.scanned,
-        error: null,
-      });
+      await step(current);
+      current.error = null;
     } catch (error) {
       current.error = error.message;
     }
@@ -52,124 +41,123 @@ export function recordsTab({ show, signal }, topic) {
     render();
   }
 
-  function render() {
-    const { records, response, error, busy, values } = search;
+  /** Return the next page, or nothing if the search had to start again. */
+  async function request(current, place) {
+    const from = format.withZone(current.values.from);
+    const response = await post("records/search", { ...current.values, topic, from, ...place });
+    current.scanned += response.scanned;
+    if (!current.response || current.response.topic_id === response.topic_id) return response;
+    if (current === search) startSearch(current.values, "the topic was deleted and created again; this is the new one");
+  }
+
+  async function readNewer(current) {
+    const response = await request(current, { cursor: current.response?.cursor });
+    if (!response) return;
+    if (!current.response) {
+      Object.assign(current, { before: response.before, olderMatches: response.omitted, fromMs: response.from_ms });
+    } else {
+      if (response.deleted) current.rows.push({ gap: `${format.count(response.deleted, "offset")} deleted unread` });
+      if (response.omitted) current.rows.push({ gap: `${format.count(response.omitted, "record")} skipped` });
+    }
+    current.response = response;
+    current.rows.push(...response.records);
+    if (response.records.length > 0) dropOldest(current);
+  }
+
+  function dropOldest(current) {
+    const dropped = current.rows.splice(0, Math.max(0, current.rows.length - RECORDS_MAX));
+    for (const { partition, offset } of dropped.filter(isRecord))
+      current.before = { ...current.before, [partition]: offset + 1 };
+    if (dropped.length > 0) current.olderMatches = 0;
+  }
+
+  async function readOlder(current) {
+    const response = await request(current, { before: current.before });
+    if (!response) return;
+    const gap = response.remaining ? [{ gap: `${format.count(response.remaining, "offset")} not read in time` }] : [];
+    current.rows.unshift(...response.records, ...gap);
+    Object.assign(current, { before: response.before, olderMatches: response.omitted });
+  }
+
+  function searchForm({ values }) {
     const onsubmit = (event) => {
       event.preventDefault();
-      startSearch(valuesOf(event.target));
+      const typed = Object.fromEntries(Object.entries(valuesOf(event.target)).filter(([, value]) => value));
+      // The address has the time in UTC, so that it means the same to everybody.
+      const shared = new URLSearchParams({ ...typed, ...(typed.from && { from: format.withZone(typed.from) }) });
+      history.pushState(null, "", `#/topics/${encodeURIComponent(topic)}/records${shared.size ? `?${shared}` : ""}`);
+      startSearch(typed);
     };
-    const input = (label, name, placeholder) => field(label, h("input", { name, placeholder, autocomplete: "off" }));
-    const form = h(
+    const input = (label, name, attributes) =>
+      field(label, h("input", { name, value: values[name], autocomplete: "off", ...attributes }));
+    const flag = (label, name) => checkbox(label, { name, checked: String(values[name]) === "true" });
+    const positions = ["newest", "beginning", "10m", "1h", `${format.day(new Date())} 00:00`];
+    return h(
       "form.fields",
       { onsubmit, "data-key": "form" },
-      field(
-        "From",
-        h("input", {
-          name: "from",
-          placeholder: "newest",
-          list: "positions",
-          autocomplete: "off",
-          title: "newest, beginning, an offset, 10m, or 2026-03-01T12:00Z",
-        }),
-      ),
+      input("From", "from", {
+        placeholder: "newest",
+        list: "positions",
+        title: `newest, beginning, an offset, 10m, or 2026-03-01 12:00 (${format.ZONE})`,
+      }),
       h(
         "datalist",
         { id: "positions" },
-        ["newest", "beginning", "10m", "1h", `${new Date().toISOString().slice(0, 16)}Z`].map((value) =>
-          h("option", { value }),
-        ),
+        positions.map((value) => h("option", { value })),
       ),
-      input("Partition", "partition", "all"),
+      input("Partition", "partition", { placeholder: "all" }),
       input("Key contains", "key"),
-      input("Header", "header", "name=value"),
+      input("Header", "header", { placeholder: "name=value" }),
       input("Text contains", "text"),
-      checkbox("Uncommitted too", { name: "uncommitted" }),
-      h("button", "Search"),
+      input("JSON field", "field", { placeholder: "user.city=Bonn" }),
+      h("div.tools", flag("Ignore case", "ignore_case"), flag("Uncommitted too", "uncommitted"), h("button", "Search")),
     );
+  }
+
+  function render() {
+    if (signal.aborted) return;
+    const { rows, response, error, busy, values } = search;
+    const records = rows.filter(isRecord);
+    const onExport = () => exportRecords(topic, records).catch((failure) => toast(failure.message));
     const tools = [
       checkbox("Follow", { onchange: (event) => (following = event.target.checked) }),
-      h("button.primary", { onclick: sendRecord }, "Send record"),
+      h("button", { disabled: !records.length, onclick: onExport }, "Export"),
+      changeButton("Send record", sendRecord, "primary"),
     ];
     const newestFirst = ["", "newest"].includes(values.from ?? "");
-    const isEmpty = response && !records.length && !response.remaining && !response.held_back;
-    const progress =
-      response &&
-      `${format.count(records.length, "record")} shown, ${search.omitted ? `${format.number(search.omitted)} skipped, ` : ""}${format.number(search.scanned)} read${response.remaining ? `, ${format.number(response.remaining)} not read yet` : ""}`;
+    const row = (each) => (isRecord(each) ? recordRow(topic, each, render) : h("p.record-gap", each.gap));
+    const more = (label, step) =>
+      h("button", { "data-key": label, "aria-disabled": busy && "true", onclick: () => read(search, step) }, label);
+    const heldBack = response?.held_back > 0 && format.count(response.held_back, "offset");
+    const notes = [
+      search.note,
+      heldBack && `an open transaction holds back ${heldBack} -> tick "Uncommitted too" and search again`,
+    ].filter(Boolean);
     show(
       card(
         "Records",
         tools,
-        form,
+        searchForm(search),
+        search.fromMs != null && h("p.muted", { "data-key": "from" }, `From ${format.moment(search.fromMs)}`),
         error && notice("bad", error),
         response?.warning && notice("warn", response.warning),
-        response?.held_back > 0 &&
-          notice(
-            "plain",
-            `an open transaction holds back ${format.count(response.held_back, "offset")} -> tick "Uncommitted too" and search again`,
-          ),
-        isEmpty &&
-          (search.scanned
-            ? empty("No record matches", "Change the filters, or search from the beginning.")
-            : empty("No records", "Send one with the button above, or tick Follow to wait for some.")),
-        records.length > 0 &&
-          h(
-            "div.record-headings",
-            { "data-key": "headings" },
-            ["Partition @ offset", `Time (${format.ZONE})`, "Key", "Value"].map((title) => h("span", title)),
-          ),
-        h("div.records", { "data-key": "records" }, (newestFirst ? records.toReversed() : records).map(recordRow)),
+        notes.length > 0 && notice("plain", ...notes),
+        response && !records.length && !response.remaining && !heldBack && emptyResult(search, newestFirst),
+        records.length > 0 && recordHeadings(),
+        h("div.records", { "data-key": "records" }, (newestFirst ? rows.toReversed() : rows).map(row)),
         h(
           "div.pager",
           { "data-key": "pager", role: "status" },
-          progress ?? (busy && "Reading…"),
-          response?.remaining > 0 &&
-            h("button", { "aria-disabled": busy && "true", onclick: () => busy || readMore(search) }, "Continue"),
+          response ? progress(search, records.length) : busy && "Reading…",
+          search.before && more("Older", readOlder),
+          response?.remaining > 0 && more("Continue", readNewer),
         ),
       ),
-    );
-  }
-
-  function recordRow(record) {
-    const key = `${record.partition}@${record.offset}`;
-    const ontoggle = (event) => {
-      expanded[event.target.open ? "add" : "delete"](key);
-      render();
-    };
-    const part = (label, payload) =>
-      h(
-        "div",
-        h(
-          "h3",
-          label,
-          payload && h("span.muted", ` ${format.bytes(payload.size)}${payload.truncated ? ", shortened" : ""}`),
-          payload?.schema && h("span.muted", `, ${typeName(payload.schema.type)}, id ${payload.schema.id}`),
-        ),
-        payload?.problem && h("p.muted", `Not decoded: ${payload.problem}`),
-        payloadView(payload),
-      );
-    const omittedHeaders = record.header_count - record.headers.length;
-    return h(
-      "details.record",
-      { "data-key": key, ontoggle },
-      h(
-        "summary",
-        h("span.muted", `${record.partition} @ ${record.offset}`),
-        h("time.muted", format.time(record.timestamp)),
-        h("code.key", preview(record.key)),
-        h("code", preview(record.value)),
-      ),
-      expanded.has(key) &&
-        h(
-          "div.stack",
-          record.key && part("Key", record.key),
-          part("Value", record.value),
-          record.headers.map((header) => part(`Header ${header.name}`, header.value)),
-          omittedHeaders > 0 && h("p.muted", `and ${format.count(omittedHeaders, "more header")}`),
-        ),
     );
   }
 
   function sendRecord() {
+    const newest = search.rows.at(-1);
     const fields = [
       h(
         "div.fields",
@@ -186,11 +174,11 @@ export function recordsTab({ show, signal }, topic) {
         "div.tools",
         checkbox(`Encode JSON with the schema of ${topic}-value`, {
           name: "encode",
-          checked: Boolean(search.records.at(-1)?.value?.schema),
+          checked: Boolean(newest?.value?.schema),
         }),
         checkbox(`Encode JSON with the schema of ${topic}-key`, {
           name: "encode_key",
-          checked: Boolean(search.records.at(-1)?.key?.schema),
+          checked: Boolean(newest?.key?.schema),
         }),
       ),
       field("Headers, one name=value per line", h("textarea", { name: "headers", rows: 2 })),
@@ -203,18 +191,27 @@ export function recordsTab({ show, signal }, topic) {
   }
 }
 
-function preview(payload) {
-  if (!payload) return h("i.muted", "null");
-  return payload.text?.slice(0, PREVIEW_LENGTH) ?? `0x${payload.hex.slice(0, PREVIEW_LENGTH)}`;
+const isRecord = (row) => !row.gap;
+
+const isFiltered = ({ key, header, text, field }) => Boolean(key || header || text || field);
+
+function progress({ values, olderMatches, scanned, response }, shown) {
+  return [
+    isFiltered(values) && olderMatches
+      ? `${format.number(shown)} of ${format.number(shown + olderMatches)} matches shown`
+      : `${format.count(shown, "record")} shown`,
+    isFiltered(values) && `${format.number(scanned)} read`,
+    response.remaining && `${format.count(response.remaining, "offset")} not read yet`,
+  ]
+    .filter(Boolean)
+    .join(", ");
 }
 
-function payloadView(payload) {
-  if (!payload) return h("pre.muted", "null");
-  if (payload.hex != null) return h("pre.hex", { tabindex: 0 }, format.hexDump(payload.hex));
-  const tokens = format.jsonTokens(payload.text);
-  return h(
-    "pre",
-    { tabindex: 0 },
-    tokens?.map(([kind, text]) => (kind ? h("span", { class: kind }, text) : text)) ?? payload.text,
+function emptyResult({ scanned, before, response }, newestFirst) {
+  if (scanned) return empty("No record matches", `Change the filters${before ? ", or search on with Older" : ""}.`);
+  if (!before) return empty("No records", "Tick Follow to wait for some.");
+  return empty(
+    newestFirst ? "No records among the newest offsets" : "No records from there on",
+    `The highest end offset is ${format.number(response.end_offset)}. Older shows the records before.`,
   );
 }

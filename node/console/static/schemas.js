@@ -3,7 +3,7 @@
 import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { card, dialog, empty, field, heading, link, notice, pill, search, table } from "./widgets.js";
+import { card, dialog, empty, field, heading, link, notice, pill, search, sorting, table } from "./widgets.js";
 
 const TYPES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
 const LEVELS = {
@@ -16,6 +16,15 @@ export const typeName = (type) => TYPES[type] ?? type;
 
 export function subjectsPage({ show, guard, signal }) {
   let filter = "";
+  const order = sorting(
+    {
+      Subject: (each) => each.name,
+      Format: (each) => each.type,
+      "Latest version": (each) => each.version,
+      Id: (each) => each.id,
+    },
+    () => refresh(),
+  );
   const refresh = poll(signal, 5000, () => guard(async () => render(await get("subjects", { filter }))));
 
   function render({ has_registry: hasRegistry, subjects, total }) {
@@ -34,7 +43,7 @@ export function subjectsPage({ show, guard, signal }) {
         "Subjects",
         search("Filter subjects", onFilter),
         subjects.length > 0
-          ? table(["Subject", "Format", "#Latest version", "#Id"], subjects.map(row))
+          ? table(["Subject", "Format", "#Latest version", "#Id"], order.sorted(subjects).map(row), order)
           : filter
             ? empty("No subject matches", "Change the filter.")
             : empty("No subjects yet", "Add one: ", h("code", "blumfeld schema register TOPIC-value FILE")),

@@ -3,32 +3,54 @@
 import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
+import { groupsCard } from "./groups.js";
 import { recordsTab } from "./records.js";
 import {
   card,
+  changeButton,
   checkbox,
+  confirmByName,
   dialog,
   empty,
   field,
+  glossary,
   heading,
   link,
   notice,
   pager,
   pairs,
+  partitionSorting,
   partitionTable,
   pill,
   replicaLegend,
   search,
+  sorting,
   table,
   timeline,
   toast,
 } from "./widgets.js";
 
 const PAGE_SIZE = 50;
-const TABS = { records: recordsTab, partitions: partitionsTab, configuration: configurationTab, history: historyTab };
+const TABS = {
+  records: recordsTab,
+  partitions: partitionsTab,
+  groups: groupsCard,
+  configuration: configurationTab,
+  history: historyTab,
+};
 
 export function topicsPage({ show, guard, signal }) {
   const query = { filter: "", internal: false, page: 0 };
+  const order = sorting(
+    {
+      Name: (topic) => topic.name,
+      Partitions: (topic) => topic.partitions,
+      Replicas: (topic) => topic.replicas,
+      "Size of one copy": (topic) => topic.size_bytes,
+      State: (topic) => Number(topic.state === "ok"),
+    },
+    () => render({ page: 0 }),
+  );
   let topics = [];
   poll(signal, 2000, () =>
     guard(async () => {
@@ -50,19 +72,22 @@ export function topicsPage({ show, guard, signal }) {
       format.bytes(topic.size_bytes),
       pill(topic.state),
     ];
-    const rows = matches.slice(query.page * PAGE_SIZE, (query.page + 1) * PAGE_SIZE).map(row);
+    const rows = order
+      .sorted(matches)
+      .slice(query.page * PAGE_SIZE, (query.page + 1) * PAGE_SIZE)
+      .map(row);
     const tools = [
       search("Filter by name", (filter) => render({ filter, page: 0 })),
       checkbox("Internal", { onchange: (event) => render({ internal: event.target.checked, page: 0 }) }),
     ];
     show(
-      heading("Topics", h("button.primary", { onclick: createTopic }, "Create topic")),
+      heading("Topics", changeButton("Create topic", createTopic, "primary")),
       card(
         "All topics",
         tools,
         rows.length
-          ? table(["Name", "#Partitions", "#Replicas", "#Size of one copy", "State"], rows)
-          : empty("No topics", query.filter ? "Change the filter." : "Create one with the button above."),
+          ? table(["Name", "~#Partitions", "~#Replicas", "#Size of one copy", "State"], rows, order)
+          : empty("No topics", query.filter ? "Change the filter." : "The cluster has none yet."),
         pager({ page: query.page, page_size: PAGE_SIZE, total: matches.length }, (page) => render({ page })),
       ),
     );
@@ -85,7 +110,7 @@ async function createTopic() {
     ),
   ];
   dialog("Create a topic", "Create", fields, async (values) => {
-    await post("topic/create", { ...values, configs: pairs(values.configs) });
+    await post("topic/create", { ...values, configs: Object.fromEntries(pairs(values.configs)) });
     location.hash = `#/topics/${encodeURIComponent(values.name)}`;
   });
 }
@@ -94,7 +119,7 @@ export function topicPage(page, name, tab = "records") {
   const tabLink = (each) =>
     h("a", { href: `#/topics/${encodeURIComponent(name)}/${each}`, "aria-current": each === tab && "page" }, each);
   const frame = () => [
-    heading([h("a", { href: "#/topics" }, "Topics"), h("span.muted", " / "), name]),
+    heading([h("a", { href: "#/topics" }, "Topics"), h("span.muted", " / "), name], topicChanges(name)),
     h("nav.tabs", { "aria-label": "Topic" }, Object.keys(TABS).map(tabLink)),
   ];
   const show = (...content) => page.show(frame(), content);
@@ -102,11 +127,42 @@ export function topicPage(page, name, tab = "records") {
   (Object.hasOwn(TABS, tab) ? TABS[tab] : recordsTab)({ ...page, show }, name);
 }
 
+function topicChanges(name) {
+  const grow = () => {
+    const fields = [
+      h("p", "Records with a key may go to another partition than before. Partitions cannot be removed."),
+      field("Partitions in all", h("input", { name: "partitions", type: "number", min: 2, required: true })),
+    ];
+    dialog(`Add partitions to ${name}`, "Add", fields, async ({ partitions }) => {
+      await post("topic/grow", { name, partitions });
+      toast(`The topic ${name} has ${format.count(Number(partitions), "partition")}`);
+    });
+  };
+  const clear = () =>
+    confirmByName("Empty", name, "All records are deleted. The topic and its configuration stay.", async () => {
+      await post("topic/empty", { name });
+      toast(`Emptied ${name}`);
+      dispatchEvent(new HashChangeEvent("hashchange"));
+    });
+  const remove = () =>
+    confirmByName("Delete", name, "The topic is deleted with all its records.", async () => {
+      await post("topic/delete", { name });
+      toast(`Deleted ${name}`);
+      location.hash = "#/topics";
+    });
+  return [
+    changeButton("Add partitions", grow),
+    changeButton("Empty topic", clear, "danger"),
+    changeButton("Delete topic", remove, "danger"),
+  ];
+}
+
 function partitionsTab({ show, guard, signal }, name) {
   let page = 0;
+  const order = partitionSorting(() => refresh());
   const refresh = poll(signal, 1000, () =>
     guard(async () => {
-      const view = await get("topic/partitions", { name, page });
+      const view = await get("topic/partitions", { name, page, sort: order.title, descending: order.descending });
       const goTo = (number) => {
         page = number;
         refresh();
@@ -116,7 +172,14 @@ function partitionsTab({ show, guard, signal }, name) {
           "Partitions",
           replicaLegend(),
           view?.total
-            ? [partitionTable(view.rows), pager(view, goTo)]
+            ? [
+                h(
+                  "p.muted",
+                  `Offsets held: ${format.sum(view.offsets, view.is_partial)}. Compaction and transactions leave some without a record.`,
+                ),
+                partitionTable(view.rows, order),
+                pager(view, goTo),
+              ]
             : empty("No partitions", "The topic does not exist, or this user may not describe it."),
         ),
       );
@@ -132,8 +195,8 @@ function configurationTab({ show, guard, signal }, name) {
       const row = (entry) => [
         entry.name,
         [h("code", entry.name), " ", entry.overridden && h("span.pill.accent", "set for this topic")],
-        h("code", entry.value ?? "–"),
-        h("button", { "aria-label": `Edit ${entry.name}`, onclick: () => edit(entry) }, "Edit"),
+        [h("code", entry.value ?? "–"), " ", h("span.muted", format.inLargerUnit(entry.name, entry.value))],
+        h("button.changes", { "aria-label": `Edit ${entry.name}`, onclick: () => edit(entry) }, "Edit"),
       ];
       show(
         card(
@@ -189,6 +252,7 @@ function historyTab({ show, guard, signal }, name) {
           "Decisions of the controller",
           h("code.muted", `blumfeld explain ${name}`),
           error ? notice("warn", error) : content,
+          glossary(),
         ),
       );
     }),

@@ -75,28 +75,59 @@ export function outageNotice({ verdict, problems, advice }) {
 export const stat = (label, value, tone) =>
   h("div.stat", { class: tone, "data-key": label }, h("dt", label), h("dd", value));
 
-/** `columns` are titles; one that begins with "#" is right-aligned. Each row is [key, ...cells]. */
-export function table(columns, rows) {
-  const align = (index) => (columns[index].startsWith("#") ? "numeric" : "");
+/**
+ * The order of a table, which a click on a heading changes. `keys` maps titles to the functions that `sorted` compares.
+ * Numbers begin with the largest.
+ */
+export function sorting(keys, onchange) {
+  const order = {
+    keys,
+    title: "",
+    descending: false,
+    choose(title, isNumeric) {
+      Object.assign(order, { title, descending: title === order.title ? !order.descending : isNumeric });
+      onchange();
+    },
+    sorted(items) {
+      const key = keys[order.title];
+      const compare = (a, b) => (typeof a === "string" ? a.localeCompare(b, "en", { numeric: true }) : a - b);
+      const sign = order.descending ? -1 : 1;
+      return key ? items.toSorted((a, b) => sign * compare(key(a) ?? -1, key(b) ?? -1)) : items;
+    },
+  };
+  return order;
+}
+
+/**
+ * `columns` are titles. One with "#" is right-aligned, and one with "~" is left out on a phone. Each row is
+ * [key, ...cells]. `order` comes from `sorting`.
+ */
+export function table(columns, rows, order) {
+  const classes = (index) =>
+    ({ "#": "numeric", "~": "secondary", "~#": "secondary numeric" })[/^[~#]*/.exec(columns[index])[0]];
+  const head = (column, index) => {
+    const title = column.replace(/^[~#]+/, "");
+    const direction = order?.title === title && (order.descending ? "descending" : "ascending");
+    const onclick = () => order.choose(title, column.includes("#"));
+    return h(
+      "th",
+      { class: classes(index), scope: "col", "aria-sort": direction },
+      order && title in order.keys ? h("button", { onclick }, title) : title,
+    );
+  };
   return h(
     "div.scroll",
     { tabindex: 0 },
     h(
       "table",
-      h(
-        "thead",
-        h(
-          "tr",
-          columns.map((title, index) => h("th", { class: align(index), scope: "col" }, title.replace("#", ""))),
-        ),
-      ),
+      h("thead", h("tr", columns.map(head))),
       h(
         "tbody",
         rows.map(([key, ...cells]) =>
           h(
             "tr",
             { "data-key": `row ${key}` },
-            cells.map((cell, index) => h("td", { class: align(index) }, cell)),
+            cells.map((cell, index) => h("td", { class: classes(index) }, cell)),
           ),
         ),
       ),
@@ -117,6 +148,9 @@ export function pager({ page, page_size: size, total }, goTo) {
     )
   );
 }
+
+/** A button that changes the cluster. A read-only console hides it. */
+export const changeButton = (label, onclick, kind) => h("button.changes", { onclick, class: kind }, label);
 
 export const field = (label, input) => h("label.field", h("span", label), input);
 
@@ -139,14 +173,12 @@ export function valuesOf(form) {
   return Object.fromEntries(entries);
 }
 
-/** Parse lines of `key=value`. */
+/** Parse lines of `key=value` into [key, value]. */
 export function pairs(text) {
   const lines = text.split("\n").filter((line) => line.trim());
   const invalid = lines.find((line) => !line.includes("="));
   if (invalid) throw new Error(`"${invalid}" is not key=value`);
-  return Object.fromEntries(
-    lines.map((line) => [line.slice(0, line.indexOf("=")).trim(), line.slice(line.indexOf("=") + 1)]),
-  );
+  return lines.map((line) => [line.slice(0, line.indexOf("=")).trim(), line.slice(line.indexOf("=") + 1)]);
 }
 
 /** Open a modal form. It closes when `submit` succeeds without returning content, and shows its error or content. */
@@ -172,6 +204,19 @@ export function dialog(title, action, fields, submit) {
   element.showModal();
 }
 
+/** Ask for `name` to be typed, and then run a change that cannot be undone. */
+export function confirmByName(action, name, consequence, run) {
+  const fields = [
+    h("p", `${consequence} This cannot be undone.`),
+    field("Type the name to confirm", h("input", { name: "name", required: true, autocomplete: "off" })),
+  ];
+  dialog(`${action} ${name}`, action, fields, async (values) => {
+    // An input cannot hold a line break, which a group's name may have.
+    if (values.name !== name.replace(/[\r\n]/g, "")) throw new Error(`The name is "${name}"`);
+    await run();
+  });
+}
+
 let toastTimer;
 
 export function toast(text) {
@@ -181,7 +226,12 @@ export function toast(text) {
   toastTimer = setTimeout(() => element.replaceChildren(), 6000);
 }
 
-export function partitionTable(rows) {
+/** The server sorts partitions, as the page has only some of them. */
+export const partitionSorting = (onchange) =>
+  sorting({ Partition: null, Leader: null, Epoch: null, "High watermark": null, Size: null, State: null }, onchange);
+
+export function partitionTable(rows, order) {
+  const hasStarts = rows.some((row) => "log_start_offset" in row);
   const replica = (row, { id, in_sync: inSync, lag }) => {
     const role = id === row.leader ? "leader" : inSync ? "in sync" : "out of sync";
     const title = `Node ${id}: ${role}${lag ? `, ${format.count(lag, "offset")} behind` : ""}`;
@@ -193,7 +243,16 @@ export function partitionTable(rows) {
     );
   };
   return table(
-    ["Partition", "Replicas", "#Leader", "#Epoch", "#High watermark", "#Size", "State"],
+    [
+      "Partition",
+      "Replicas",
+      "~#Leader",
+      "~#Epoch",
+      ...(hasStarts ? ["~#First offset"] : []),
+      "~#High watermark",
+      "~#Size",
+      "State",
+    ],
     rows.map((row) => [
       `${row.topic}/${row.partition}`,
       [link("topics", row.topic), h("span.muted", `/${row.partition}`)],
@@ -203,10 +262,12 @@ export function partitionTable(rows) {
       ),
       row.leader < 0 ? "none" : row.leader,
       row.epoch,
+      ...(hasStarts ? [format.number(row.log_start_offset)] : []),
       format.number(row.high_watermark),
       format.bytes(row.size_bytes),
       pill(row.state),
     ]),
+    order,
   );
 }
 
@@ -217,6 +278,27 @@ export const replicaLegend = () =>
       h("span", h("i.replica", { class: role.replaceAll(" ", "-") }), role),
     ),
     h("span", "−n: offsets behind"),
+  );
+
+const TERMS = {
+  Fenced: "The controller has taken the broker out of service: it leads nothing until it is back and has caught up.",
+  ISR: "The in-sync replicas of a partition. Each has every record that was acknowledged with acks=all.",
+  "Eligible leader (ELR)": "A replica that left the ISR, but has all those records and so may still become the leader.",
+  Epoch: "Counts the elections of a partition's leader, or the registrations of a broker. Older epochs are refused.",
+  Term: "Counts the elections of the active controller, which makes these decisions.",
+  "High watermark": "The offset below which the whole ISR has the records. Consumers read up to it.",
+  "Not 1: …": "Why broker 1 was passed over when a leader was chosen.",
+};
+
+export const glossary = () =>
+  h(
+    "details.glossary",
+    { "data-key": "glossary" },
+    h("summary", "What the terms mean"),
+    h(
+      "dl",
+      Object.entries(TERMS).map(([term, meaning]) => [h("dt", term), h("dd", meaning)]),
+    ),
   );
 
 /** Render events of the form { time_ms, source, title, changes: [{ text, reason }], omitted }. */

@@ -1,7 +1,12 @@
 """Tests the rows of a snapshot, and the events that a timeline derives from decisions and snapshots."""
 
+import asyncio
+
+import pytest
+
 from client.admin.health import Health, PartitionState
 from client.admin.history import Decision
+from client.monitor.monitor import Monitor
 from client.monitor.snapshot import Snapshot
 from client.monitor.timeline import CHANGES_MAX, EVENTS_MAX, Source, Timeline
 from client.network.metadata import Broker, ClusterDescription, PartitionMetadata, TopicMetadata
@@ -73,3 +78,51 @@ def test_a_timeline_is_bounded_and_ordered_by_time():
     assert len(timeline.events) == EVENTS_MAX
     assert timeline.events[-2].title == "late"
     assert (len(timeline.events[-1].changes), timeline.events[-1].omitted) == (CHANGES_MAX, 25 - CHANGES_MAX)
+
+
+def departure(time_ms, change, *leaders):
+    """Return an entry in which broker 1 leaves the service, and its partitions get these leaders."""
+    entry = {"offset": time_ms, "timestamp_ms": time_ms, "cause": "broker 1 was fenced: no heartbeat"}
+    moves = [Decision(kind="partition", text="t", previous_leader=1, leader=each, **entry) for each in leaders]
+    return [Decision(kind="broker", node_id=1, text=f"broker 1 {change}", **entry), *moves]
+
+
+def test_a_fenced_broker_is_an_incident_whose_cause_may_be_a_fault_of_the_user():
+    timeline = Timeline()
+    timeline.add_decisions(departure(1000, "is fenced", 3, 2, 3, None) + departure(9000, "is fenced"))
+    timeline.add_fault(900, 1, "you killed node 1")
+    timeline.add_fault(8000, 2, "you paused node 2")
+    assert [(each.cause, each.successors, each.moved, each.leaderless) for each in timeline.incidents] == [
+        ("you killed node 1", (2, 3), 3, 1),
+        ("node 1 failed", (), 0, 0),
+    ]
+    assert timeline.events[1].changes == ()
+
+
+def test_a_shutdown_and_its_fencing_are_one_incident():
+    timeline = Timeline()
+    timeline.add_decisions(departure(1000, "is shutting down", 2) + departure(1200, "is fenced", None))
+    assert [(each.cause, each.moved, each.leaderless) for each in timeline.incidents] == [("node 1 shut down", 1, 1)]
+
+
+def test_without_a_history_an_incident_comes_from_differences():
+    timeline = Timeline()
+    timeline.add_differences(snapshot(1, (1, 2, 3)), snapshot(2, (2, 3)))
+    assert [(each.cause, each.successors) for each in timeline.incidents] == [("node 1 went down", (2,))]
+
+
+@pytest.mark.parametrize(("changes", "first"), [(1100, "cause 1"), (6000, "some decisions up to here are not shown")])
+def test_a_large_failover_is_read_whole_or_marked_as_a_gap(changes, first):
+    history = [decision(1, None, "election"), *[decision(2, "orders", "move")] * changes]
+
+    async def describe_history(limit, **_):
+        return history[-limit:]
+
+    async def read():
+        monitor = Monitor({"bootstrap.servers": "127.0.0.1:1"})
+        monitor._admin.describe_history = describe_history
+        await monitor._read_history()
+        await monitor.close()
+        return monitor.timeline.events
+
+    assert asyncio.run(read())[0].title == first

@@ -1,0 +1,147 @@
+// One record: its row, its parts, and the ways to take it out of the page.
+
+import { get, post } from "./api.js";
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import { typeName } from "./schemas.js";
+import { changeButton, dialog, field, toast } from "./widgets.js";
+
+const PREVIEW_LENGTH = 240;
+
+export const recordHeadings = () =>
+  h(
+    "div.record-headings",
+    { "data-key": "headings" },
+    ["Partition @ offset", `Time (${format.ZONE})`, "Key", "Value", "Size"].map((title) => h("span", title)),
+  );
+
+/** The row keeps its state in `record`, and calls `render` when that changes. */
+export function recordRow(topic, record, render) {
+  const { partition, offset } = record;
+  const ontoggle = (event) => {
+    record.isOpen = event.target.open;
+    render();
+  };
+  const action = (label, run) => h("button", { onclick: () => run().catch((error) => toast(error.message)) }, label);
+  const line = async (options) => (await fetchLines(topic, [record], options)).text;
+
+  async function copyValue() {
+    const { value, value_base64: base64 } = JSON.parse(await line());
+    await copy(value ?? base64, value == null ? "the value as base64" : "the value");
+  }
+
+  async function downloadValue() {
+    const { value, value_base64: base64 } = JSON.parse(await line({ raw: true }));
+    save(`${topic}-${partition}-${offset}`, value ?? Uint8Array.from(atob(base64), (each) => each.charCodeAt(0)));
+  }
+
+  async function showMore() {
+    Object.assign(record, await get("record/value", { topic, partition, offset }), { isLong: true });
+    render();
+  }
+
+  function resend() {
+    const fields = [
+      h("p.muted", "The key, the value and the headers stay as they are. The record gets the current time."),
+      field("Topic", h("input", { name: "to", value: topic, required: true })),
+    ];
+    dialog(`Send ${topic}/${partition} @ ${offset} again`, "Send", fields, async ({ to }) => {
+      const written = await post("record/resend", { topic, partition, offset, to });
+      toast(`Written to ${to}, partition ${written.partition}, at offset ${written.offset}`);
+    });
+  }
+
+  const omittedHeaders = record.header_count - record.headers.length;
+  return h(
+    "details.record",
+    { "data-key": `${partition}@${offset}`, ontoggle },
+    h(
+      "summary",
+      h("span.muted", `${partition} @ ${offset}`),
+      h("time.muted", format.time(record.timestamp)),
+      h("code.key", preview(record.key)),
+      h("code", preview(record.value)),
+      h("span.muted", format.bytes((record.key?.size ?? 0) + (record.value?.size ?? 0))),
+    ),
+    record.isOpen &&
+      h(
+        "div.stack",
+        h(
+          "div.tools",
+          record.value?.truncated && !record.isLong && action("Show more", showMore),
+          record.value && [action("Copy value", copyValue), action("Download value", downloadValue)],
+          action("Copy record", async () => copy(await line(), "the record")),
+          changeButton("Send again", resend),
+        ),
+        record.key && part("Key", record.key),
+        part("Value", record.value),
+        record.headers.map((header) => part(`Header ${header.name}`, header.value)),
+        omittedHeaders > 0 && h("p.muted", `and ${format.count(omittedHeaders, "more header")}`),
+      ),
+  );
+}
+
+/** Save the whole of each record as a line of JSON. */
+export async function exportRecords(topic, records) {
+  toast(`Reading ${format.count(records.length, "record")}…`);
+  const { text, missing } = await fetchLines(topic, records);
+  save(`${topic}.jsonl`, text);
+  const gone = missing ? `; the log no longer has ${format.number(missing)}` : "";
+  toast(`Exported ${format.count(records.length - missing, "record")}${gone}`);
+}
+
+const fetchLines = (topic, records, options) =>
+  post("records/export", { topic, records: records.map((each) => [each.partition, each.offset]), ...options });
+
+async function copy(text, name) {
+  if (!navigator.clipboard) throw new Error("Browsers copy only on pages with HTTPS or on localhost; download instead");
+  await navigator.clipboard.writeText(text);
+  toast(`Copied ${name}`);
+}
+
+function save(name, content) {
+  const href = URL.createObjectURL(new Blob([content], { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+function part(label, payload) {
+  const notes = payload && [
+    format.bytes(payload.size),
+    payload.truncated && "shortened",
+    payload.escaped && "control characters are escaped",
+    payload.schema && `${typeName(payload.schema.type)}, id ${payload.schema.id}`,
+  ];
+  return h(
+    "div",
+    h("h3", label, notes && h("span.muted", ` ${notes.filter(Boolean).join(", ")}`)),
+    payload?.problem && h("p.muted", `Not decoded: ${payload.problem}`),
+    payloadView(payload),
+  );
+}
+
+function preview(payload) {
+  if (!payload) return h("i.muted", "null");
+  if (payload.size === 0) return h("i.muted", "empty");
+  return payload.text?.slice(0, PREVIEW_LENGTH) ?? `0x${payload.hex.slice(0, PREVIEW_LENGTH)}`;
+}
+
+/** Formatted payloads, as Follow renders the page every second. */
+const formatted = new WeakMap();
+/** Longer JSON is indented, but has no colours. */
+const COLORED_TOKENS_MAX = 10_000;
+
+function payloadView(payload) {
+  if (!payload) return h("pre.muted", "null");
+  if (!formatted.has(payload)) formatted.set(payload, tokensOf(payload));
+  return h(
+    "pre",
+    { tabindex: 0, class: payload.hex != null && "hex" },
+    formatted.get(payload).map(([kind, text]) => (kind ? h("span", { class: kind }, text) : text)),
+  );
+}
+
+function tokensOf({ hex, text }) {
+  const tokens = hex != null ? [["", format.hexDump(hex)]] : (format.jsonTokens(text) ?? [["", text]]);
+  return tokens.length > COLORED_TOKENS_MAX ? [["", tokens.map((token) => token[1]).join("")]] : tokens;
+}
