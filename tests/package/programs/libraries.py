@@ -6,6 +6,7 @@ import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from blumfeld.broker.security.tokens import SignedTokens, read_key_set
+from blumfeld.client.schemas.records.avro_codec import AvroCodec
 from blumfeld.cluster.config.sasl import TokenSettings
 from blumfeld.cluster.records.compression import CompressionType, compress
 
@@ -32,3 +33,9 @@ text = b" ".join(b"%d" % (number * number % 4999) for number in range(10_000))
 assert len(compress(CompressionType.LZ4, text, 12)) < len(compress(CompressionType.LZ4, text, 9)), (
     "the level is ignored"
 )
+
+# A recursive schema is read by fastavro's private module `_read_py`, any other by its compiled reader.
+for following, value in (("long", 7), ("Link", {"next": None})):
+    link = {"type": "record", "name": "Link", "fields": [{"name": "next", "type": ["null", following]}]}
+    codec = AvroCodec(json.dumps(link), {})
+    assert codec.decode(codec.encode({"next": value})) == {"next": value}
