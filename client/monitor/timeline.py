@@ -19,7 +19,7 @@ EVENTS_MAX: Final = 300
 #: One event lists at most this many changes.
 CHANGES_MAX: Final = 20
 _INCIDENTS_MAX: Final = 20
-#: A broker leaves the service at most this long after a fault, or after it began to shut down.
+#: A broker leaves the service at most this long after a fault.
 _CONSEQUENCE_MS: Final = 15_000
 _SHUT_DOWN: Final = "shut down"
 #: The decisions with which a broker leaves the service, and their words in an incident.
@@ -77,6 +77,8 @@ class Timeline:
     def __init__(self) -> None:
         self.events: list[Event] = []
         self._incidents: deque[Incident] = deque(maxlen=_INCIDENTS_MAX)
+        #: By broker, the shutdowns that have begun. The fencing that ends one is no incident of its own.
+        self._shutdowns: dict[int, Incident] = {}
         #: The time, node and title of each fault that the user caused.
         self._faults: deque[tuple[int, int, str]] = deque(maxlen=_INCIDENTS_MAX)
 
@@ -137,17 +139,14 @@ class Timeline:
             if verb is None or decision.node_id is None:
                 continue
             leaders = [each.leader for each in entry if each.previous_leader == decision.node_id]
-            earlier = next((each for each in reversed(self._incidents) if each.node_id == decision.node_id), None)
-            # A broker that shuts down first hands over its partitions, and is fenced afterwards.
-            if (
-                earlier
-                and earlier.cause.endswith(_SHUT_DOWN)
-                and decision.timestamp_ms - earlier.time_ms < _CONSEQUENCE_MS
-            ):
-                self._incidents.remove(earlier)
-                self._incidents.append(replace(earlier, leaderless=earlier.leaderless + leaders.count(None)))
-            else:
-                self._add_incident(decision.timestamp_ms, decision.node_id, verb, leaders)
+            earlier = self._shutdowns.pop(decision.node_id, None)
+            if verb != _SHUT_DOWN and earlier is not None and earlier in self._incidents:
+                leaderless = earlier.leaderless + leaders.count(None)
+                self._incidents[self._incidents.index(earlier)] = replace(earlier, leaderless=leaderless)
+                continue
+            self._add_incident(decision.timestamp_ms, decision.node_id, verb, leaders)
+            if verb == _SHUT_DOWN:
+                self._shutdowns[decision.node_id] = self._incidents[-1]
 
     def _add_incident(self, time_ms: int, node_id: int, verb: str, leaders: Sequence[int | None]) -> None:
         """`leaders` has the next leader of each partition that the broker led."""

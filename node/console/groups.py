@@ -14,7 +14,7 @@ from client.config import CONSUMER_KEYS
 from client.consumer.consumer import Consumer
 from client.offset_search import offsets_at
 from client.positions import Position, PositionError, Since, parse_position
-from client.reports.groups import LagView, group_json, is_partial, lag_json, share_group_json, totals
+from client.reports.groups import LagView, format_partitions, group_json, is_partial, lag_json, share_group_json, totals
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
@@ -69,7 +69,12 @@ async def describe_group(session: Session, arguments: Arguments) -> dict[str, An
         progress = await admin.list_share_group_offsets(name)
         return share_group_json(group, progress) | {"config": await _group_config(admin, name)}
     lags = await admin.group_lag(name)
-    return group_json(group, lags) | {"partitions": lag_json(LagView(group, tuple(lags), {}))["partitions"]}
+    view = group_json(group, lags) | {"partitions": lag_json(LagView(group, tuple(lags), {}))["partitions"]}
+    counted, topics = {each.partition for each in lags}, {each.partition.topic for each in lags}
+    rows = session.monitor.snapshot.partitions if session.monitor.snapshot else ()
+    if others := {TopicPartition(row.topic, row.partition) for row in rows if row.topic in topics} - counted:
+        view["in_words"].append(f"the lag leaves out {format_partitions(others)}, where the group has no offset")
+    return view
 
 
 async def _group_config(admin: Admin, name: str) -> dict[str, str | None] | None:

@@ -29,7 +29,7 @@ _ORDERS: Final[dict[str, Callable[[PartitionRow], Any]]] = {
     "State": lambda row: list(PartitionState).index(row.state),
 }
 _EVENTS_SHOWN: Final = 60
-_INCIDENTS_SHOWN: Final = 3
+_INCIDENTS_SHOWN: Final = 10
 _FAULTS: Final = ("kill", "stop", "pause", "cut")
 
 

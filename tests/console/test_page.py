@@ -76,7 +76,7 @@ def test_killing_a_leader_shows_the_new_leader_the_cause_the_stall_and_no_loss(l
     expect(page.locator("#throughput .values")).to_contain_text(re.compile(r"written: [\d,.]+ records/s"))
     page.mouse.move(0, 0)
     expect(timeline).to_contain_text("Writes resumed after")
-    incident = page.locator(".incidents li").first
+    incident = page.locator(".incidents p", has_text="You killed")
     expect(incident).to_contain_text(re.compile(f"You killed node {leader}; nodes? .* took over .* paused for .* ms;"))
     if picture := os.environ.get("CONSOLE_PICTURE"):
         page.wait_for_timeout(6000)
@@ -87,7 +87,7 @@ def test_killing_a_leader_shows_the_new_leader_the_cause_the_stall_and_no_loss(l
     button(page, "Stop and check").click()
     expect(page.get_by_text("Everything was read again: 0 lost, 0 duplicated, 0 out of order.")).to_be_visible()
     expect(stat(page, "Lost")).to_have_text("0")
-    expect(page.locator(".incidents")).to_contain_text("it lost nothing.")
+    expect(incident).to_contain_text("it lost nothing.")
     expect(stat(page, "Longest stall")).to_have_text(re.compile(r"^[1-9][\d,]* m?s$"))
 
 
@@ -345,6 +345,7 @@ def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, pag
         page.goto(f"{console.url}#/groups/singles")
         expect(stat(page, "Lag")).to_have_text("at least 1")
         expect(page.get_by_text("The end offset of single/1 is unknown")).to_be_visible()
+        expect(page.get_by_text("The lag leaves out single/2")).to_be_visible()
     finally:
         cluster.start(leader)
 

@@ -125,6 +125,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
         },
         label,
       );
+    const unlessCutOff = (text, instead) => (text === "down" && node.process === "cut off" ? instead : text);
     const role = (name, text, tone) =>
       h("div", h("dt", name), h("dd", { class: isStale ? "" : tone }, isStale ? "unknown" : text));
     return h(
@@ -137,7 +138,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
         node.controller &&
           role(
             "Controller",
-            node.controller === "active" ? "★ active" : node.controller,
+            node.controller === "active" ? "★ active" : unlessCutOff(node.controller, "cut off"),
             node.controller === "active" ? "accent" : toneOf(node.controller),
           ),
         node.broker &&
@@ -145,9 +146,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
             "Broker",
             node.broker === "in service"
               ? `leads ${format.number(node.leads)} of ${format.number(node.holds)}`
-              : node.broker === "down" && node.process === "cut off"
-                ? "fenced; clients reach it"
-                : node.broker,
+              : unlessCutOff(node.broker, "fenced; clients reach it"),
             node.broker === "in service" ? "" : toneOf(node.broker),
           ),
         node.broker &&
@@ -325,6 +324,8 @@ export function clusterPage({ show, showStatus, guard, signal }) {
   }
 
   function timelineCard() {
+    const [latest, ...earlier] = view.incidents;
+    const incident = (each) => h("p", h("time.muted", format.time(each.time_ms)), format.sentence(each.text));
     const note =
       !view.has_causes &&
       h("p.muted", "This cluster does not report causes. These are the changes seen while the console was open.");
@@ -332,11 +333,13 @@ export function clusterPage({ show, showStatus, guard, signal }) {
       "Timeline",
       null,
       note,
-      view.incidents.length > 0 &&
+      latest &&
         h(
-          "ul.incidents",
-          { "data-key": "incidents", "aria-label": "Incidents, newest first" },
-          view.incidents.map((each) => h("li", h("time.muted", format.time(each.time_ms)), format.sentence(each.text))),
+          "div.incidents",
+          { "data-key": "incidents" },
+          incident(latest),
+          earlier.length > 0 &&
+            h("details", h("summary", format.count(earlier.length, "earlier incident")), earlier.map(incident)),
         ),
       view.events.length
         ? timeline(view.events)

@@ -102,7 +102,9 @@ def test_a_fenced_broker_is_an_incident_whose_cause_may_be_a_fault_of_the_user()
 def test_a_shutdown_and_its_fencing_are_one_incident():
     timeline = Timeline()
     timeline.add_decisions(departure(1000, "is shutting down", 2) + departure(1200, "is fenced", None))
-    assert [(each.cause, each.moved, each.leaderless) for each in timeline.incidents] == [("node 1 shut down", 1, 1)]
+    timeline.add_decisions(departure(3000, "is fenced", 3))
+    found = [(each.cause, each.moved, each.leaderless) for each in timeline.incidents]
+    assert found == [("node 1 shut down", 1, 1), ("node 1 failed", 1, 0)]
 
 
 def test_without_a_history_an_incident_comes_from_differences():
