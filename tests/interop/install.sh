@@ -44,7 +44,7 @@ other_kafka() {
 }
 
 go_clients() {
-  cd "$SOURCES/go" && go build -o "$TOOLS/go/" ./franz ./sarama ./franzmember ./franzshare ./saramamember
+  cd "$SOURCES/go" && go build -o "$TOOLS/go/" ./franz ./sarama ./franzmember ./franzschemas ./franzshare ./saramamember
 }
 
 js_client() {
