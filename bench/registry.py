@@ -4,14 +4,30 @@
 """
 
 import json
+import os
+import statistics
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from functools import partial
 from http.client import HTTPConnection
+
+import psutil
 
 from blumfeld.testing import local_cluster
 
-LOOKUPS = 2_000
+#: The last registrations are timed one at a time. The others only fill the registry, from several clients.
+TIMED = 200
+CLIENTS = 8
+PROGRESS_EVERY = 500
+LOOKUP_S = 3.0
+FIELDS = [{"name": f"field_{number}", "type": ["null", "string"], "default": None} for number in range(15)]
+
+
+def connect(url: str) -> HTTPConnection:
+    return HTTPConnection(url.rpartition("/")[2], timeout=60)
 
 
 def request(connection: HTTPConnection, path: str, body: dict[str, str] | None = None) -> None:
@@ -21,30 +37,63 @@ def request(connection: HTTPConnection, path: str, body: dict[str, str] | None =
     assert response.status == 200, content
 
 
-def main(count: int) -> None:
-    fields = [{"name": f"field_{number}", "type": ["null", "string"], "default": None} for number in range(15)]
-    with local_cluster() as cluster:
-        connection = HTTPConnection(cluster.schema_registry_url.removeprefix("http://"))
-        request(connection, "/subjects")
-        started_at = time.monotonic()
-        for number in range(count):
-            schema = json.dumps({"type": "record", "name": f"R{number}", "fields": fields})
+def register(url: str, numbers: range) -> list[float]:
+    """Register a schema for each number, and return how many seconds each took."""
+    durations_s = []
+    with closing(connect(url)) as connection:
+        for number in numbers:
+            schema = json.dumps({"type": "record", "name": f"R{number}", "fields": FIELDS})
+            started_s = time.monotonic()
             request(connection, f"/subjects/s{number}/versions", {"schema": schema})
-        print(f"a registration: {(time.monotonic() - started_at) / count * 1000:.1f} ms")
-        started_at = time.monotonic()
-        command = [sys.executable, "-m", "blumfeld", "registry", "-b", cluster.bootstrap_servers, "--port", "0"]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-            try:
-                connection = HTTPConnection(process.stdout.readline().strip().rpartition("/")[2])
-                request(connection, f"/schemas/ids/{count}")
-                print(f"the start with {count} schemas: {time.monotonic() - started_at:.1f} s")
-                for path in ("/schemas/ids/1", "/subjects/s0/versions/latest"):
-                    started_at = time.monotonic()
-                    for _ in range(LOOKUPS):
-                        request(connection, path)
-                    print(f"{path}: {LOOKUPS / (time.monotonic() - started_at):.0f} lookups a second")
-            finally:
-                process.terminate()
+            durations_s.append(time.monotonic() - started_s)
+    return durations_s
+
+
+def fill(url: str, count: int) -> None:
+    started_s = time.monotonic()
+    with ThreadPoolExecutor(CLIENTS) as pool:
+        for first in range(0, count, PROGRESS_EVERY):
+            end = min(count, first + PROGRESS_EVERY)
+            list(pool.map(partial(register, url), (range(first + each, end, CLIENTS) for each in range(CLIENTS))))
+            print(f"{end:,} of {count:,} registered after {time.monotonic() - started_s:.0f} s", file=sys.stderr)
+
+
+def report(text: str) -> None:
+    print(f"{text} (load {os.getloadavg()[0]:.1f} on {os.cpu_count()} cores)", flush=True)
+
+
+def measure_instance(servers: str, count: int) -> None:
+    started_s = time.monotonic()
+    command = [sys.executable, "-m", "blumfeld", "registry", "-b", servers, "--port", "0"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+
+        def processor_s() -> float:
+            return sum(psutil.Process(process.pid).cpu_times()[:2])
+
+        try:
+            connection = connect(process.stdout.readline().strip())
+            request(connection, f"/subjects/s{count - 1}/versions/latest")
+            elapsed_s = time.monotonic() - started_s
+            report(f"the start with {count:,} schemas: {elapsed_s:.1f} s, {processor_s():.1f} s of processor time")
+            for path in ("/schemas/ids/1", "/subjects/s0/versions/latest"):
+                lookups, started_s, used_s = 0, time.monotonic(), processor_s()
+                while (elapsed_s := time.monotonic() - started_s) < LOOKUP_S:
+                    request(connection, path)
+                    lookups += 1
+                cost_ms = 1000 * (processor_s() - used_s) / lookups
+                report(f"{path}: {lookups / elapsed_s:,.0f} lookups a second, {cost_ms:.2f} ms of processor time each")
+        finally:
+            process.terminate()
+
+
+def main(count: int) -> None:
+    with local_cluster() as cluster:
+        filled = max(0, count - TIMED)
+        fill(cluster.schema_registry_url, filled)
+        durations_s = register(cluster.schema_registry_url, range(filled, count))
+        median_ms, slowest_ms = 1000 * statistics.median(durations_s), 1000 * max(durations_s)
+        report(f"a registration: median {median_ms:.1f} ms, slowest {slowest_ms:.1f} ms")
+        measure_instance(cluster.bootstrap_servers, count)
 
 
 if __name__ == "__main__":
