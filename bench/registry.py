@@ -9,19 +9,18 @@ import statistics
 import subprocess
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from functools import partial
 from http.client import HTTPConnection
 
 import psutil
+from confluent_kafka import Producer
 
 from blumfeld.testing import local_cluster
+from node.registry.records import schema_key
 
-#: The last registrations are timed one at a time. The others only fill the registry, from several clients.
-TIMED = 200
-CLIENTS = 8
-PROGRESS_EVERY = 500
+#: The last schemas are registered and timed. The others are written to the registry's topic, which is much faster.
+TIMED = 100
+PROGRESS_S = 5.0
 LOOKUP_S = 3.0
 FIELDS = [{"name": f"field_{number}", "type": ["null", "string"], "default": None} for number in range(15)]
 
@@ -37,25 +36,32 @@ def request(connection: HTTPConnection, path: str, body: dict[str, str] | None =
     assert response.status == 200, content
 
 
+def schema_text(number: int) -> str:
+    return json.dumps({"type": "record", "name": f"R{number}", "fields": FIELDS}, separators=(",", ":"))
+
+
 def register(url: str, numbers: range) -> list[float]:
     """Register a schema for each number, and return how many seconds each took."""
     durations_s = []
     with closing(connect(url)) as connection:
         for number in numbers:
-            schema = json.dumps({"type": "record", "name": f"R{number}", "fields": FIELDS})
+            schema = schema_text(number)
             started_s = time.monotonic()
             request(connection, f"/subjects/s{number}/versions", {"schema": schema})
             durations_s.append(time.monotonic() - started_s)
     return durations_s
 
 
-def fill(url: str, count: int) -> None:
+def fill(servers: str, numbers: range) -> None:
+    """Write the records that registering these numbers would write, each in a batch of its own."""
     started_s = time.monotonic()
-    with ThreadPoolExecutor(CLIENTS) as pool:
-        for first in range(0, count, PROGRESS_EVERY):
-            end = min(count, first + PROGRESS_EVERY)
-            list(pool.map(partial(register, url), (range(first + each, end, CLIENTS) for each in range(CLIENTS))))
-            print(f"{end:,} of {count:,} registered after {time.monotonic() - started_s:.0f} s", file=sys.stderr)
+    producer = Producer({"bootstrap.servers": servers, "batch.num.messages": 1, "linger.ms": 0, "acks": "all"})
+    for number in numbers:
+        place = {"subject": f"s{number}", "version": 1}
+        value = place | {"id": number + 1, "schema": schema_text(number), "deleted": False}
+        producer.produce("_schemas", json.dumps(value), schema_key(**place))
+    while waiting := producer.flush(PROGRESS_S):
+        print(f"{waiting:,} schemas are left to write after {time.monotonic() - started_s:.0f} s", file=sys.stderr)
 
 
 def report(text: str) -> None:
@@ -88,9 +94,13 @@ def measure_instance(servers: str, count: int) -> None:
 
 def main(count: int) -> None:
     with local_cluster() as cluster:
-        filled = max(0, count - TIMED)
-        fill(cluster.schema_registry_url, filled)
-        durations_s = register(cluster.schema_registry_url, range(filled, count))
+        url, filled = cluster.schema_registry_url, max(1, count - TIMED)
+        # The first registration creates the topic, and the lookup waits until the registry has read all of it.
+        register(url, range(1))
+        fill(cluster.bootstrap_servers, range(1, filled))
+        with closing(connect(url)) as connection:
+            request(connection, f"/subjects/s{filled - 1}/versions/latest")
+        durations_s = register(url, range(filled, count))
         median_ms, slowest_ms = 1000 * statistics.median(durations_s), 1000 * max(durations_s)
         report(f"a registration: median {median_ms:.1f} ms, slowest {slowest_ms:.1f} ms")
         measure_instance(cluster.bootstrap_servers, count)
