@@ -9,7 +9,7 @@ import statistics
 import subprocess
 import sys
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 from http.client import HTTPConnection
 
 import psutil
@@ -21,6 +21,7 @@ from node.registry.records import schema_key
 #: The last schemas are registered and timed. The others are written to the registry's topic, which is much faster.
 TIMED = 100
 PROGRESS_S = 5.0
+ATTEMPTS = 6
 LOOKUP_S = 3.0
 FIELDS = [{"name": f"field_{number}", "type": ["null", "string"], "default": None} for number in range(15)]
 
@@ -34,6 +35,15 @@ def request(connection: HTTPConnection, path: str, body: dict[str, str] | None =
     response = connection.getresponse()
     content = response.read()
     assert response.status == 200, content
+
+
+def wait_for_schema(connection: HTTPConnection, number: int) -> None:
+    """Wait until the instance has read this schema. On a busy machine that can take longer than one request may."""
+    for _ in range(ATTEMPTS - 1):
+        with suppress(AssertionError):
+            request(connection, f"/subjects/s{number}/versions/latest")
+            return
+    request(connection, f"/subjects/s{number}/versions/latest")
 
 
 def schema_text(number: int) -> str:
@@ -78,7 +88,7 @@ def measure_instance(servers: str, count: int) -> None:
 
         try:
             connection = connect(process.stdout.readline().strip())
-            request(connection, f"/subjects/s{count - 1}/versions/latest")
+            wait_for_schema(connection, count - 1)
             elapsed_s = time.monotonic() - started_s
             report(f"the start with {count:,} schemas: {elapsed_s:.1f} s, {processor_s():.1f} s of processor time")
             for path in ("/schemas/ids/1", "/subjects/s0/versions/latest"):
@@ -99,7 +109,7 @@ def main(count: int) -> None:
         register(url, range(1))
         fill(cluster.bootstrap_servers, range(1, filled))
         with closing(connect(url)) as connection:
-            request(connection, f"/subjects/s{filled - 1}/versions/latest")
+            wait_for_schema(connection, filled - 1)
         durations_s = register(url, range(filled, count))
         median_ms, slowest_ms = 1000 * statistics.median(durations_s), 1000 * max(durations_s)
         report(f"a registration: median {median_ms:.1f} ms, slowest {slowest_ms:.1f} ms")
