@@ -61,7 +61,7 @@ def _check_records(batches: bytearray, header: BatchHeader, position: int) -> No
         parse_end_txn_marker(decode_records(batches, header, position))
     payload = records_payload(batches, header, position)
     if header.record_count == header.last_offset_delta + 1:
-        # This check is fast, but refuses overlong varints, which earlier releases have stored.
+        # This check is fast, but refuses overlong varints, which releases before 0.4.0 have stored.
         with suppress(KafkaError):
             survey_records(payload, header.record_count)
             return

@@ -44,7 +44,9 @@ class LostRanges:
         if ranges.get(damage.first_offset) != found:
             ranges[damage.first_offset] = found
             advice = f"waiting for brokers {silent}" if silent else "see `blumfeld topic give-up --help`"
-            log.error("%s: no sound copy of %s was found: %s", name, offsets_text(offset, found.next_offset), advice)
+            log.error(
+                "%s: no intact replica of %s was found: %s", name, offsets_text(offset, found.next_offset), advice
+            )
 
     def on_repaired(self, name: TopicPartition, damage: Damage) -> None:
         self._ranges.get(name, {}).pop(damage.first_offset, None)

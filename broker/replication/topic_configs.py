@@ -31,7 +31,7 @@ _TIMESTAMPS = {"CreateTime": TimestampType.CREATE_TIME, "LogAppendTime": Timesta
 #: Larger batches are rejected whatever is configured, because a batch and its frame must fit in one message between
 #: nodes. It is the default request size limit. Differs from Kafka, where a larger `socket.request.max.bytes` raises it.
 BATCH_BYTES_MAX = 100 * 2**20
-#: The limit while any broker runs an earlier release, which cannot replicate larger batches.
+#: The limit while any broker runs a release before 0.3.0, which cannot replicate larger batches.
 LEGACY_BATCH_BYTES_MAX = 32 * 2**20
 #: The number of distinct configs that are cached.
 CACHE_SIZE_MAX = 1000

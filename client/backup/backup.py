@@ -251,7 +251,7 @@ async def _copy_to(
 
 
 def _damage_error(damage: DamagedOffsets) -> BackupError:
-    state = "no replica has a sound copy" if damage.is_lost else "they are not repaired yet"
+    state = "no replica has them intact" if damage.is_lost else "they are not repaired yet"
     return BackupError(
         f"{damage} are damaged, and {state} -> see blumfeld cluster status, or save all other partitions: "
         "--skip-offline"

@@ -117,7 +117,7 @@ def remove_unfinished(disk: Disk, directory: str) -> None:
 def _finish(files: FileCache, directory: str, base_offset: int, extra_suffix: str, end_offset: int | None) -> None:
     """Replace the segments from `base_offset` to `end_offset` (exclusive) with the files that have `extra_suffix`.
 
-    `end_offset` is None for a swap by an earlier release, whose new segments ended where the old ones did.
+    `end_offset` is None for a swap by a release before 0.3.0, whose new segments ended where the old ones did.
     """
     file = files.get(f"{directory}/{names.segment_file(base_offset, names.LOG_SUFFIX)}{extra_suffix}")
     found_end = base_offset
