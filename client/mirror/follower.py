@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from typing import Final
 
 from client.backup.calls import BackupAdmin
@@ -119,8 +120,7 @@ class Mirror:
 
     @property
     def is_switched(self) -> bool:
-        plan = self.plan
-        return bool(plan.switched) and not (plan.missing or plan.mirrored or plan.problems)
+        return self.plan.is_switched
 
     async def follow(self) -> None:
         """Copy until every selected topic has been switched. Failures of either cluster are reported and retried."""
@@ -132,12 +132,23 @@ class Mirror:
                 self._metadata_failures = []
             except KafkaError as error:
                 self._metadata_failures = [describe_failure(error)]
+                await self._notice_forced_switch()
             self._report_problems()
+            if self.is_switched:
+                return
             if self._metadata_failures:
                 # The topics may have been switched, so the groups are left alone.
                 await self.copy_records()
-            elif not self.is_switched:
+            else:
                 await self._copy_groups_and_records()
+
+    async def _notice_forced_switch(self) -> None:
+        """Compare the destination with the last known metadata of the source, which may be gone."""
+        with suppress(KafkaError):
+            _, destination = await self.destination.export_metadata()
+            plan = plan_topics(self.image, destination, self.options)
+            if plan.is_switched:
+                self.plan = plan
 
     async def refresh(self) -> None:
         """Copy ACLs, quotas, topics and configs."""

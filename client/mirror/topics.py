@@ -43,6 +43,10 @@ class TopicPlan:
     #: Why a copy cannot follow its source, by topic.
     problems: dict[str, str] = field(default_factory=dict)
 
+    @property
+    def is_switched(self) -> bool:
+        return bool(self.switched) and not (self.missing or self.mirrored or self.problems)
+
 
 def plan_topics(source: MetadataImage, destination: MetadataImage, options: MirrorOptions) -> TopicPlan:
     plan = TopicPlan()

@@ -128,7 +128,10 @@ def test_the_commands_of_the_manual_move_a_cluster_and_promote_a_standby(tmp_pat
         source = Side(first, admin)
         source.commit("audit", source.fill("orders"), 7)
         assert "would copy 1 topic, 1 group" in blumfeld(*arguments(dry_run, second)).stdout
-        with following(*arguments(follow, second)) as follower, following(*arguments(follow, standby)):
+        with (
+            following(*arguments(follow, second)) as follower,
+            following(*arguments(follow, standby)) as standby_follower,
+        ):
             wait_for(lambda: "a read-only copy" in lag(second) or None, "a copy", 120)
             output = blumfeld(*arguments(switch, second)).stdout
             assert "the end offsets of 1 partition, and the last batch of 1 of them" in output
@@ -137,6 +140,7 @@ def test_the_commands_of_the_manual_move_a_cluster_and_promote_a_standby(tmp_pat
             expected = batches(source.config, {"orders": 1})
             first.kill(1)
             assert "switched 1 topic" in blumfeld(*arguments(force, standby)).stdout
+            assert standby_follower.wait(120) == 0, "a mirror ends after a switch although its source is gone"
         for cluster in (second, standby):
             config = {"bootstrap.servers": cluster.bootstrap}
             assert batches(config, {"orders": 1}) == expected
@@ -151,6 +155,7 @@ def test_a_wrong_argument_is_named_with_its_side(old, new):
     nowhere = f"127.0.0.1:{free_ports(1)}"
     for arguments, expected in (
         (("--from", nowhere, "-b", new.servers), "the source: NETWORK_EXCEPTION"),
+        (("--from", "127.0.0.1", "-b", new.servers), "'--from': '127.0.0.1' is not HOST:PORT"),
         (("--from", old.servers, "-b", nowhere), "the destination: NETWORK_EXCEPTION"),
         (("--from", old.servers, "-b", old.servers), "the source and the destination are the same cluster"),
         (("--from", old.servers, "-b", new.servers, "--from-config", "missing"), "'--from-config': missing"),

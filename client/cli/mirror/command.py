@@ -9,13 +9,21 @@ from client.cli.options import HELP_OPTIONS, Target, parse_assignments, read_cli
 from client.security.settings import canonical_name
 
 
-def _parse_address(ctx: click.Context, param: click.Parameter, value: str | None) -> tuple[str, int] | None:
+def _parse_address(
+    ctx: click.Context, param: click.Parameter, value: str | None, example: str = "127.0.0.1:9405"
+) -> tuple[str, int] | None:
     if value is None:
         return None
     host, _, port = value.rpartition(":")
     if not host or not (port.isascii() and port.isdigit() and len(port) < 6 and 0 < int(port) < 2**16):
-        raise click.BadParameter(f"{value!r} is not HOST:PORT, such as 127.0.0.1:9405")
+        raise click.BadParameter(f"{value!r} is not HOST:PORT, such as {example}")
     return host.strip("[]"), int(port)
+
+
+def _check_servers(ctx: click.Context, param: click.Parameter, value: str) -> str:
+    for server in filter(None, value.replace(" ", "").split(",")):
+        _parse_address(ctx, param, server, example="kafka-1:9092")
+    return value
 
 
 def _read_source_settings(ctx: click.Context, param: click.Parameter, path: Path | None) -> dict[str, str]:
@@ -27,7 +35,14 @@ def _read_source_settings(ctx: click.Context, param: click.Parameter, path: Path
 
 
 @click.command(context_settings=HELP_OPTIONS)
-@click.option("--from", "servers", required=True, metavar="HOST:PORT", help="Brokers of the source, as a comma list.")
+@click.option(
+    "--from",
+    "servers",
+    required=True,
+    callback=_check_servers,
+    metavar="HOST:PORT",
+    help="Brokers of the source, as a comma list.",
+)
 @click.option(
     "--from-config",
     type=click.Path(path_type=Path),
