@@ -46,7 +46,7 @@ export function topicsPage({ show, guard, signal }) {
       Name: (topic) => topic.name,
       Partitions: (topic) => topic.partitions,
       Replicas: (topic) => topic.replicas,
-      "Size of one copy": (topic) => topic.size_bytes,
+      "Size of one replica": (topic) => topic.size_bytes,
       State: (topic) => Number(topic.state === "ok"),
     },
     () => render({ page: 0 }),
@@ -86,7 +86,7 @@ export function topicsPage({ show, guard, signal }) {
         "All topics",
         tools,
         rows.length
-          ? table(["Name", "~#Partitions", "~#Replicas", "#Size of one copy", "State"], rows, order)
+          ? table(["Name", "~#Partitions", "~#Replicas", "#Size of one replica", "State"], rows, order)
           : empty("No topics", query.filter ? "Change the filter." : "The cluster has none yet."),
         pager({ page: query.page, page_size: PAGE_SIZE, total: matches.length }, (page) => render({ page })),
       ),
