@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
@@ -20,6 +21,8 @@ class DecodedRecord(NamedTuple):
 
 
 NOT_DECODED: Final = DecodedRecord()
+#: Schemas are kept this long, because a registry whose topic was deleted gives their ids to other schemas.
+_KEPT_S: Final = 30.0
 
 
 def readable(data: bytes | None, outcome: Outcome) -> bytes | None:
@@ -34,6 +37,7 @@ class RecordDecoding:
         self._registry = registry
         self._address: str | None = None
         self._decoders: dict[str, JsonDecoder] = {}
+        self._expires_s = 0.0
         self._lock = threading.Lock()
 
     async def decode(self, records: Sequence[ConsumerRecord]) -> list[DecodedRecord]:
@@ -46,10 +50,10 @@ class RecordDecoding:
             address = self._registry.address()
             if address is None:
                 return [NOT_DECODED] * len(records)
-            if address != self._address:
+            if address != self._address or time.monotonic() > self._expires_s:
                 client = self._registry.open()
                 self._decoders = {field: JsonDecoder(client, field) for field in DecodedRecord._fields}
-                self._address = address
+                self._address, self._expires_s = address, time.monotonic() + _KEPT_S
             return [
                 DecodedRecord(
                     self._decode("key", each.key, each.headers), self._decode("value", each.value, each.headers)

@@ -39,6 +39,11 @@ class RecordFilter:
             and (not self.field or self._has_field(value))
         )
 
+    def decoding_problem(self, decoded: DecodedRecord) -> str | None:
+        """Return why the key or value that this filter searches could not be decoded."""
+        searched = (decoded.value if self.text or self.field else None, decoded.key if self.key else None)
+        return next((each for each in searched if isinstance(each, str)), None)
+
     def _contains(self, data: bytes, part: bytes) -> bool:
         if part in data:
             return True

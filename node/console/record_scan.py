@@ -48,6 +48,9 @@ class Page:
     scanned: Counter[TopicPartition] = field(default_factory=Counter)
     #: The matches that were dropped for newer ones. They are below `starts`.
     omitted: int = 0
+    #: The records that the filter rejected although it could not read them, and the reason for the last one.
+    undecoded: int = 0
+    decoding_problem: str = ""
 
     @property
     def remaining(self) -> int:
@@ -118,6 +121,8 @@ class Scanner:
                     page.add(times_ms[partition], record, decoded)
                     if not keep_newest and len(page.matches) == RESULTS_MAX:
                         return page
+                elif problem := self.wanted.decoding_problem(decoded):
+                    page.undecoded, page.decoding_problem = page.undecoded + 1, problem
             # The position also moves past transaction markers and aborted records.
             for partition in list(unfinished):
                 page.cursor[partition] = min(await consumer.position(partition), ends[partition])

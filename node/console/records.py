@@ -77,6 +77,9 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         stable = await consumer.end_offsets(keys) if has_gap else ends
     warnings = [_describe_offline(topic, offline)] if offline else []
     warnings += [describe_unconfirmed(unconfirmed)] if unconfirmed else []
+    if page.undecoded:
+        records = f"{page.undecoded:,} record{'s' * (page.undecoded > 1)}"
+        warnings.append(f"the filters saw only the stored bytes of {records}: {page.decoding_problem}")
     cursor, has_older = arguments.offsets("cursor"), any(page.starts[key] > beginnings[key] for key in keys)
     return {
         "records": [match.view for match in sorted(page.matches)],
@@ -147,7 +150,7 @@ async def long_value(session: Session, arguments: Arguments) -> dict[str, Any]:
 async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return whole records as the JSON lines of `blumfeld consume`, decoded unless `raw` is set."""
     positions = arguments.positions("records")
-    records = await _records_at(session, arguments.text("topic"), positions)
+    records = await _records_at(session, arguments, positions)
     if not arguments.flag("raw"):
         records = [
             record._replace(key=readable(record.key, decoded.key), value=readable(record.value, decoded.value))
@@ -158,11 +161,17 @@ async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def _record_at(session: Session, arguments: Arguments) -> ConsumerRecord:
     position = arguments.number("partition", high=INT32_MAX), arguments.number("offset")
-    return (await _records_at(session, arguments.text("topic"), [position]))[0]
+    return (await _records_at(session, arguments, [position]))[0]
 
 
-async def _records_at(session: Session, topic: str, positions: Sequence[tuple[int, int]]) -> list[ConsumerRecord]:
-    """Return the records that exist at these partitions and offsets, in their order. Raises BadRequest if none does."""
+async def _records_at(
+    session: Session, arguments: Arguments, positions: Sequence[tuple[int, int]]
+) -> list[ConsumerRecord]:
+    """Return the records that exist at these partitions and offsets, in their order.
+
+    Raises BadRequest if none does, or if `topic` no longer has the `topic_id` that a search returned.
+    """
+    topic = arguments.text("topic")
     found: dict[tuple[int, int], ConsumerRecord] = {}
     size_bytes = 0
     config = _consumer_settings(session, uncommitted=True)
@@ -186,6 +195,9 @@ async def _records_at(session: Session, topic: str, positions: Sequence[tuple[in
                     raise BadRequest(
                         f"the records have more than {_EXPORT_BYTES_MAX >> 20} MiB -> use blumfeld consume"
                     )
+        topic_id = format_uuid((await consumer.partitions_for(topic)).topic_id)
+    if arguments.text("topic_id", topic_id) != topic_id:
+        raise BadRequest(f"{topic} was deleted and created again -> search again")
     if records := [found[position] for position in dict.fromkeys(positions) if position in found]:
         return records
     raise BadRequest(f"{topic} no longer has a record there -> search again")

@@ -105,6 +105,27 @@ def test_records_are_exported_and_sent_again_with_all_their_bytes(lab):
     assert console.post("records/search", topic="exact", cursor={0: 1})["deleted"] == 3
 
 
+def test_a_record_of_a_topic_that_was_created_again_is_not_sent_again(lab):
+    cluster, console = lab
+    cluster.create_topic("again")
+    fill(cluster, "again", [b"old"])
+    place = {"topic": "again", "partition": 0, "offset": 0, "to": "again"}
+    place["topic_id"] = console.post("records/search", topic="again")["topic_id"]
+    assert console.post("record/resend", **place)["offset"] == 1
+    console.post("topic/delete", name="again")
+    cluster.create_topic("again")
+    fill(cluster, "again", [b"new"])
+    assert "created again" in console.post("record/resend", 400, **place)["error"]
+
+
+def test_a_filter_says_that_it_could_not_decode_a_record(lab):
+    cluster, console = lab
+    cluster.create_topic("undecodable")
+    fill(cluster, "undecodable", [b"\0\0\0\7\7unknown"])
+    assert "stored bytes of 1 record" in console.post("records/search", topic="undecodable", field="id=7")["warning"]
+    assert console.post("records/search", topic="undecodable", header="h")["warning"] is None
+
+
 def test_a_record_of_30_mb_is_shortened(lab):
     cluster, console = lab
     cluster.create_topic("large", replicas=1, max_message_bytes="40000000")

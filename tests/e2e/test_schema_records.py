@@ -23,6 +23,7 @@ from blumfeld.testing import local_cluster
 from client.schemas.format import parse
 from client.schemas.records.as_json import JsonDecoder
 from node.main import main
+from tests.e2e.harness import free_ports
 
 AVRO = json.dumps(
     {
@@ -133,6 +134,18 @@ def test_lines_of_json_are_encoded_and_decoded_with_references(run):
     assert run("consume lines --from beginning -n 1 --raw").stdout_bytes.startswith(b"\0\0\0\0")
 
 
+def test_with_decode_a_group_commits_nothing_while_the_registry_is_unreachable(cluster, run):
+    Path("long.avsc").write_text('"long"')
+    run("topic create outage -p 1")
+    run("schema register outage-value long.avsc")
+    run("produce outage --encode", "7\n")
+    line = "consume outage -g outage --from beginning -e --decode"
+    nowhere = ["-b", cluster.bootstrap_servers, "--registry", f"http://127.0.0.1:{free_ports(1)}"]
+    failed = CliRunner().invoke(main, [*line.split(), *nowhere], catch_exceptions=False)
+    assert (failed.exit_code, failed.stdout, "records cannot be decoded" in failed.stderr) == (1, "", True)
+    assert run(line).stdout == "7\n"
+
+
 def test_a_subject_is_checked_compared_and_deleted(run):
     def write(*fields):
         Path("a.avsc").write_text(json.dumps({"type": "record", "name": "A", "fields": fields}))
@@ -147,6 +160,7 @@ def test_a_subject_is_checked_compared_and_deleted(run):
     write({"name": "price", "type": "int", "default": 0})
     assert "BACKWARD" in run("schema check a/b a.avsc").stdout
     run("schema register a/b a.avsc")
+    assert "already has this schema, as version 2" in run("schema check a/b a.avsc").stdout
     assert '+      "name": "price",' in run("schema diff a/b").stdout
     assert re.search(r"a/b +2 +\d+ +AVRO", run("schema list").stdout)
     assert json.loads(run("schema show a/b --version 1").stdout)["fields"] == []

@@ -101,6 +101,7 @@ def consume(
         raise click.UsageError("--from and --tail cannot be combined")
     if tail is not None and group is not None:
         raise click.UsageError("--group resumes at its committed offsets: it does not take --tail")
+    needs_registry = decode is True
     if decode is None:
         # The variable may be meant for the program that reads the pipe, and that program expects the stored bytes.
         decode = registry.address() is not None and (sys.stdout.isatty() or not registry.is_from_environment)
@@ -118,6 +119,7 @@ def consume(
         committed=committed,
         quiet=quiet,
         registry=registry if decode else None,
+        needs_registry=needs_registry,
     )
 
 
@@ -138,6 +140,7 @@ def start(
     like_kcat: bool = False,
     shows_nulls: bool = False,
     registry: RegistryTarget | None = None,
+    needs_registry: bool = False,
 ) -> None:
     """Validate the options and run the consume command. Raises click exceptions.
 
@@ -174,7 +177,7 @@ def start(
     if registry is not None:
         from client.cli.records.schemas import decoding
 
-        render = decoding(render, registry)
+        render = decoding(render, registry, needs_registry=needs_registry)
     if share is not None:
         from client.cli.records import run_share
 

@@ -8,11 +8,14 @@ from client.cli.schema.run import connected
 from client.cli.terminal import echo
 from client.consumer.record_reader import ConsumerRecord
 from client.registry_target import RegistryTarget
-from client.schemas.records.as_json import JsonDecoder, json_encoder
+from client.schemas.records.as_json import JsonDecoder, RegistryUnavailable, json_encoder
 
 
-def decoding(render: Render, registry: RegistryTarget) -> Render:
-    """Return `render` for keys and values as JSON. What cannot be decoded stays as it is, with one warning."""
+def decoding(render: Render, registry: RegistryTarget, *, needs_registry: bool) -> Render:
+    """Return `render` for keys and values as JSON. What cannot be decoded stays as it is, with one warning.
+
+    With `needs_registry`, a failure of the registry ends the command instead.
+    """
     with connected(registry) as client:
         decoders = {field: JsonDecoder(client, field) for field in ("key", "value")}
     warned: set[str] = set()
@@ -21,6 +24,8 @@ def decoding(render: Render, registry: RegistryTarget) -> Render:
         try:
             result = decoders[field].decode(data, record.headers)
         except ValueError as error:
+            if needs_registry and isinstance(error, RegistryUnavailable):
+                raise CommandFailed(f"records cannot be decoded: {error}; --raw prints them as stored") from None
             if field not in warned:
                 warned.add(field)
                 place = f"{record.topic}/{record.partition} at offset {record.offset}"

@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, Any, Final
 
@@ -122,6 +122,10 @@ def register(client: SchemaRegistry, subject: str, schema: SchemaText) -> None:
 
 
 def check(client: SchemaRegistry, subject: str, schema: SchemaText) -> None:
+    with suppress(SchemaRegistryError):
+        # Registering an existing version succeeds, even if the current level would refuse it.
+        echo(f"{subject} already has this schema, as version {client.look_up(subject, schema).version}")
+        return
     try:
         _fail_if_refused(client, subject, schema)
         client.versions(subject)

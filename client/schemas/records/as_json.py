@@ -17,6 +17,10 @@ _UNKNOWN_IDS_MAX: Final = 20
 _CODECS_MAX: Final = 1_000
 
 
+class RegistryUnavailable(ValueError):
+    """The registry has failed or refused the login, so the data may well be valid."""
+
+
 class Decoded(NamedTuple):
     text: str
     schema_id: int | str
@@ -50,7 +54,7 @@ class JsonDecoder:
             self._failures.popleft()
         for _, failed_id, reason in self._failures:
             if failed_id in (schema_id, None):
-                raise ValueError(reason)
+                raise (RegistryUnavailable if failed_id is None else ValueError)(reason)
         if len(self._failures) >= _UNKNOWN_IDS_MAX:
             raise ValueError(f"schema {schema_id} was not looked up, because many other ids are unknown")
         try:
@@ -60,7 +64,7 @@ class JsonDecoder:
             is_general = isinstance(error, SchemaRegistryError) and error.status != 404
             reason = str(error) if is_general else f"schema {schema_id}: {error}"
             self._failures.append((time.monotonic(), None if is_general else schema_id, reason))
-            raise ValueError(reason) from None
+            raise (RegistryUnavailable if is_general else ValueError)(reason) from None
         if len(self._codecs) == _CODECS_MAX:
             del self._codecs[next(iter(self._codecs))]
         self._codecs[schema_id] = found

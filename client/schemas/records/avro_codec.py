@@ -13,6 +13,7 @@ from client.schemas.avro.parser import Parser
 from client.schemas.avro.types import Type
 from client.schemas.format import InvalidSchema, parse
 from client.schemas.records.avro_json import from_json, to_json
+from client.schemas.records.avro_values import check_value
 from client.schemas.records.codec import dump_json, load_json
 
 #: The values that a record without any bytes may contain.
@@ -36,6 +37,7 @@ class AvroCodec:
     def encode(self, value: Any) -> bytes:
         out = BytesIO()
         try:
+            check_value(self._root, value)
             fastavro.schemaless_writer(out, self._schema, value)
         except Exception as error:
             # fastavro has no exception class of its own for a value that does not fit.

@@ -13,9 +13,9 @@ from uuid import UUID
 
 from client.schemas.avro.types import NO_DEFAULT, Type
 from client.schemas.json_text import shown
+from client.schemas.records.avro_values import INTEGER_BITS
 
 _NOT_FINITE: Final = {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}
-_INTEGER_BITS: Final = {"int": 32, "long": 64}
 _EXPONENT_MAX: Final = 1_000
 
 
@@ -94,10 +94,10 @@ def _scalar(type: Type, logical: str, value: Any) -> Any:
     elif kind in ("bytes", "fixed"):
         if is_text and (kind == "bytes" or len(value) == type.size):
             return value.encode("latin-1")
-    elif kind in _INTEGER_BITS:
+    elif kind in INTEGER_BITS:
         if is_text:
             return _time(logical, value)
-        limit = 1 << _INTEGER_BITS[kind] - 1
+        limit = 1 << INTEGER_BITS[kind] - 1
         if is_number and isinstance(value, int) and -limit <= value < limit:
             return value
     elif kind in ("float", "double"):

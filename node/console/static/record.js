@@ -17,7 +17,7 @@ export const recordHeadings = () =>
 
 /** The row keeps its state in `record`, and calls `render` when that changes. */
 export function recordRow(topic, record, render) {
-  const { partition, offset } = record;
+  const { partition, offset, topic_id } = record;
   const ontoggle = (event) => {
     record.isOpen = event.target.open;
     render();
@@ -36,7 +36,7 @@ export function recordRow(topic, record, render) {
   }
 
   async function showMore() {
-    Object.assign(record, await get("record/value", { topic, partition, offset }), { isLong: true });
+    Object.assign(record, await get("record/value", { topic, topic_id, partition, offset }), { isLong: true });
     render();
   }
 
@@ -46,7 +46,7 @@ export function recordRow(topic, record, render) {
       field("Topic", h("input", { name: "to", value: topic, required: true })),
     ];
     dialog(`Send ${topic}/${partition} @ ${offset} again`, "Send", fields, async ({ to }) => {
-      const written = await post("record/resend", { topic, partition, offset, to });
+      const written = await post("record/resend", { topic, topic_id, partition, offset, to });
       toast(`Written to ${to}, partition ${written.partition}, at offset ${written.offset}`);
     });
   }
@@ -91,7 +91,12 @@ export async function exportRecords(topic, records) {
 }
 
 const fetchLines = (topic, records, options) =>
-  post("records/export", { topic, records: records.map((each) => [each.partition, each.offset]), ...options });
+  post("records/export", {
+    topic,
+    topic_id: records[0].topic_id,
+    records: records.map((each) => [each.partition, each.offset]),
+    ...options,
+  });
 
 async function copy(text, name) {
   if (!navigator.clipboard) throw new Error("Browsers copy only on pages with HTTPS or on localhost; download instead");

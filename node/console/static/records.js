@@ -46,6 +46,7 @@ export function recordsTab({ show, signal, query }, topic) {
     const from = format.withZone(current.values.from);
     const response = await post("records/search", { ...current.values, topic, from, ...place });
     current.scanned += response.scanned;
+    for (const record of response.records) record.topic_id = response.topic_id;
     if (!current.response || current.response.topic_id === response.topic_id) return response;
     if (current === search) startSearch(current.values, "the topic was deleted and created again; this is the new one");
   }

@@ -138,14 +138,15 @@ function topicChanges(name) {
       toast(`The topic ${name} has ${format.count(Number(partitions), "partition")}`);
     });
   };
+  const risk = name === "_schemas" ? " The registry loses all schemas, and gives their ids to new ones." : "";
   const clear = () =>
-    confirmByName("Empty", name, "All records are deleted. The topic and its configuration stay.", async () => {
+    confirmByName("Empty", name, `All records are deleted. The topic and its configuration stay.${risk}`, async () => {
       await post("topic/empty", { name });
       toast(`Emptied ${name}`);
       dispatchEvent(new HashChangeEvent("hashchange"));
     });
   const remove = () =>
-    confirmByName("Delete", name, "The topic is deleted with all its records.", async () => {
+    confirmByName("Delete", name, `The topic is deleted with all its records.${risk}`, async () => {
       await post("topic/delete", { name });
       toast(`Deleted ${name}`);
       location.hash = "#/topics";

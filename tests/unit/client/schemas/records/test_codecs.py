@@ -54,6 +54,35 @@ def test_avro_names_what_does_not_fit(text, message):
         avro(record("A", id=["null", "int"])).encode_json(text)
 
 
+@pytest.mark.parametrize("wrap", [lambda type: type, lambda type: ["null", type]], ids=["plain", "union"])
+@pytest.mark.parametrize(
+    ("type", "value"),
+    [
+        ("long", 19.99),
+        ("long", True),
+        ("int", 2**31),
+        ("float", 1e300),
+        ("double", True),
+        ("boolean", "false"),
+        ({"type": "array", "items": "int"}, [1, 2.5]),
+        ({"type": "array", "items": "string"}, "text"),
+        ({"type": "map", "values": "long"}, {"a": 0.5}),
+        (record("Inner", id="long"), {"id": 1, "di": 2}),
+    ],
+    ids=str,
+)
+def test_avro_refuses_a_python_value_that_would_be_read_as_another(type, value, wrap):
+    with pytest.raises(ValueError, match="does not fit"):
+        avro(record("A", field=wrap(type))).encode({"field": value})
+
+
+def test_avro_takes_the_python_values_that_fit():
+    codec = avro(record("A", one=["null", record("B", b="int"), record("C", c="float")], many=["long", "double"]))
+    for one, many in ((None, 2**62), ({"b": -(2**31)}, 0.5), ({"c": float("inf")}, 1e300)):
+        assert codec.decode(codec.encode({"one": one, "many": many})) == {"one": one, "many": many}
+    assert codec.decode(codec.encode({"one": ("C", {"c": 1}), "many": 1}))["one"] == {"c": 1.0}
+
+
 @pytest.mark.parametrize(
     ("type", "data"),
     [
