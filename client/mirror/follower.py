@@ -134,7 +134,7 @@ class Mirror:
                 self._metadata_failures = [describe_failure(error)]
                 await self._notice_forced_switch()
             self._report_problems()
-            if self.is_switched:
+            if self.plan.is_switched:
                 return
             if self._metadata_failures:
                 # The topics may have been switched, so the groups are left alone.

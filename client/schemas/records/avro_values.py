@@ -40,11 +40,13 @@ def check_value(type: Type, value: Any, path: str = "$") -> None:
 
 
 def _is_changed(kind: str, value: Any) -> bool:
+    if isinstance(value, bool) and kind in ("int", "long", "float", "double"):
+        return True
     if kind in INTEGER_BITS and isinstance(value, Number):
         limit = 1 << INTEGER_BITS[kind] - 1
-        return isinstance(value, bool) or not isinstance(value, Integral) or not -limit <= int(value) < limit
-    if kind in ("float", "double") and isinstance(value, int | float):
-        return isinstance(value, bool) or (kind == "float" and _FLOAT_LIMIT <= abs(value) < math.inf)
+        return not isinstance(value, Integral) or not -limit <= int(value) < limit
+    if kind == "float" and isinstance(value, int | float):
+        return _FLOAT_LIMIT <= abs(value) < math.inf
     if kind == "array":
         return isinstance(value, str | Mapping)
     return (kind == "boolean" and value not in (True, False)) or (kind == "null" and value is not None)
