@@ -110,7 +110,7 @@ def test_an_explicit_timeout_ends_the_command_with_the_cause(fake: FakeCluster, 
 
 
 def test_deleting_the_topic_ends_the_command(fake: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(deleted_topics, "GONE_MS", 50)
+    monkeypatch.setattr(deleted_topics, "DELETED_AFTER_MS", 50)
     fake.add_topic("orders")
 
     def vanish(broker: FakeBroker, request: ProduceRequest) -> ProduceResponse:
