@@ -15,7 +15,7 @@ from client.positions import AtOffset, Position, Since
 from client.producer.producer import Producer
 from client.reports.records import render_json
 from client.schemas.records.as_json import json_encoder
-from client.wording import join_ids
+from client.wording import count, join_ids
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition, format_uuid
 from cluster.records.record import Headers
@@ -78,7 +78,7 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
     warnings = [_describe_offline(topic, offline)] if offline else []
     warnings += [describe_unconfirmed(unconfirmed)] if unconfirmed else []
     if page.undecoded:
-        records = f"{page.undecoded:,} record{'s' * (page.undecoded > 1)}"
+        records = count(page.undecoded, "record")
         warnings.append(f"the filters saw only the stored bytes of {records}: {page.decoding_problem}")
     cursor, has_older = arguments.offsets("cursor"), any(page.starts[key] > beginnings[key] for key in keys)
     return {
