@@ -199,7 +199,21 @@ class Cluster:
     async def open(self, timeout_ms: int) -> None:
         """Try each bootstrap server once, so that an unreachable cluster is reported quickly. Raises ClientError."""
         deadline = self.deadline(timeout_ms)
-        await self._request_metadata([], deadline, allow_auto_topic_creation=False)
+        untried = self._shuffled(self.config.bootstrap_servers) if self.preferred_broker is None else []
+        connection = await self._metadata_connection()
+        while True:
+            try:
+                await self._metadata_via(connection, [], deadline, allow_auto_topic_creation=False)
+                return
+            except KafkaError as error:
+                untried = [endpoint for endpoint in untried if endpoint != connection.endpoint]
+                if error.code is not ErrorCode.NETWORK_EXCEPTION or not untried or not deadline.remaining_ms():
+                    raise
+                try:
+                    connection = await self._connect_to_any(untried)
+                except KafkaError:
+                    # The error of the server that was reachable says more.
+                    raise error from None
 
     async def connection(self, node_id: int, channel: Channel = Channel.MAIN) -> Connection:
         """Return the connection to a broker, opening it if necessary. Raises ClientError."""
@@ -400,6 +414,18 @@ class Cluster:
         self, names: Collection[str] | None, deadline: Deadline, *, allow_auto_topic_creation: bool
     ) -> MetadataResponse:
         connection = await self._metadata_connection()
+        return await self._metadata_via(
+            connection, names, deadline, allow_auto_topic_creation=allow_auto_topic_creation
+        )
+
+    async def _metadata_via(
+        self,
+        connection: Connection,
+        names: Collection[str] | None,
+        deadline: Deadline,
+        *,
+        allow_auto_topic_creation: bool,
+    ) -> MetadataResponse:
         topics = None if names is None else [MetadataRequestTopic(name=name) for name in names]
         response = await connection.call(
             MetadataRequest(topics=topics, allow_auto_topic_creation=allow_auto_topic_creation),

@@ -192,10 +192,11 @@ class Source:
                 shutil.copytree(self.folder, self.under_load[0])
                 self.acknowledged_before = {number: len(each) for number, each in load.acknowledged.items()}
                 victim = cluster.leader("transfers")
-                running = subprocess.Popen([*BLUMFELD, *command])
+                running = subprocess.Popen([*BLUMFELD, *command], stderr=subprocess.PIPE, text=True)
                 wait_for(lambda: is_connected(running.pid, cluster.node(victim).port) or running.poll(), "a connection")
                 cluster.kill(victim)
-                assert running.wait(90) == 0
+                _, errors = running.communicate(timeout=90)
+                assert running.returncode == 0, errors
                 shutil.copytree(self.folder, self.under_load[1])
             assert not load.failed
             self.loaded = read(config, {"load": 3, "transfers": 3})

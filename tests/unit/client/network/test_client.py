@@ -60,6 +60,28 @@ def test_a_silent_bootstrap_server_does_not_hold_up_the_others() -> None:
     asyncio.run(main())
 
 
+def test_a_bootstrap_server_that_dies_before_its_first_response_is_replaced_by_another() -> None:
+    async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
+        fake.script(METADATA, InjectedFault.CLOSE, InjectedFault.CLOSE)
+        await cluster.open(5000)
+        assert sorted(node_id for node_id, request in fake.requests if request.api is METADATA) == [1, 2, 3]
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(("is_one_preferred", "tried"), [(False, 3), (True, 1)])
+def test_opening_tries_each_permitted_server_once(is_one_preferred: bool, tried: int) -> None:
+    async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
+        if is_one_preferred:
+            cluster.preferred_broker = fake.brokers[2].endpoint
+        fake.script(METADATA, *[InjectedFault.CLOSE] * 4)
+        with pytest.raises(ClientError, match="the broker closed the connection"):
+            await cluster.open(5000)
+        assert len(fake.requests_of(METADATA)) == tried
+
+    run(scenario)
+
+
 def test_the_error_names_every_address_if_none_is_reachable() -> None:
     async def main() -> None:
         async with FakeCluster(2) as fake:
