@@ -114,7 +114,7 @@ def _largest_of_batch(segment: Segment, position: int, header: BatchHeader) -> T
     records = _readable_records(segment, position, header)
     if not records:
         return TimestampOffset(header.last_offset, header.latest_timestamp, header.leader_epoch)
-    # Use the records' timestamps. In logs of earlier releases, the header's value came from the producer unchecked.
+    # Use the records' timestamps. In logs of release 66422b8, the header's value came from the producer unchecked.
     newest = max(records, key=lambda record: record.timestamp)
     return TimestampOffset(newest.offset, newest.timestamp, header.leader_epoch)
 

@@ -1,7 +1,7 @@
 """Summaries of all logs, written at a clean shutdown so that the next start does not have to read each log.
 
-The file is valid only for the start that follows the shutdown that wrote it. The broker epoch checks this, since an
-earlier release can shut down cleanly and leave the file in place. A summary is only a cache: a log without one is
+The file is valid only for the start that follows the shutdown that wrote it. The broker epoch checks this, since
+release 66422b8 can shut down cleanly and leave the file in place. A summary is only a cache: a log without one is
 loaded from its directory.
 """
 

@@ -244,7 +244,7 @@ def write_properties(node: LocalNode, values: Mapping[str, str]) -> None:
 
 
 def _migrate_absolute_paths(node: LocalNode, directory: Path) -> None:
-    """Convert the absolute paths that earlier releases wrote. `directory` is the node's directory as recorded then."""
+    """Convert the absolute paths that release 66422b8 wrote. `directory` is the node's directory as recorded then."""
     if not directory.is_absolute():
         return
     values = parse_properties(node.properties_file.read_bytes(), str(node.properties_file))
@@ -270,7 +270,7 @@ def start_node(node: LocalNode) -> "subprocess.Popen[bytes]":
     with node.log_file.open("ab") as output:
         return subprocess.Popen(
             [*blumfeld, "serve", "--no-environment", "-c", str(node.properties_file)],
-            # A variable instead of the flag, because the upgrade test starts earlier releases in this way too.
+            # A variable instead of the flag, because the upgrade test starts released versions in this way too.
             env={**os.environ, "BLUMFELD_PARTITIONABLE": "1"},
             stdin=subprocess.DEVNULL,
             stdout=output,
