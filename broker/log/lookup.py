@@ -94,7 +94,7 @@ def _check_ended_before(segments: SegmentList, missing: Segment, first_offset: i
 
 def _has_unreliable_max_timestamp(segment: Segment) -> bool:
     """Return whether the segment's newest batch has an unreliable max timestamp in its header."""
-    found = segment.locate(segment.offset_of_max_timestamp) if segment.size else None
+    found = segment.locate(segment.offset_of_max_timestamp, verify=False) if segment.size else None
     return found is not None and found[1].max_timestamp != found[1].latest_timestamp
 
 

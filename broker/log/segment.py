@@ -489,12 +489,12 @@ class Segment:
             self.file, start, self.size, expected_offset=expected_offset, dense=self.dense, verify=verify
         )
 
-    def locate(self, offset: int) -> tuple[int, BatchHeader] | None:
+    def locate(self, offset: int, *, verify: bool = True) -> tuple[int, BatchHeader] | None:
         """(position, header) of the first batch that ends at or above `offset`; None when there is none."""
         if self.is_missing:
             raise FileMissing(self.path(names.LOG_SUFFIX), self.base_offset)
         start, expected_offset = self._start_for(offset)
-        for position, header in self.walk(start, expected_offset):
+        for position, header in self.walk(start, expected_offset, verify=verify):
             if header.last_offset >= offset:
                 return position, header
         return None

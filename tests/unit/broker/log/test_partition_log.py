@@ -363,6 +363,18 @@ def test_a_timestamp_finds_the_first_record_at_or_after_it(broker: Broker) -> No
     assert broker.log.offset_for_timestamp(NOW + 401) is None
 
 
+def test_a_lookup_by_time_needs_only_the_batch_headers_of_older_segments(broker: Broker) -> None:
+    """A long log would otherwise be read and verified, a batch for each segment, in every lookup."""
+    fill(broker, 40)
+    older = broker.files(".log")[:-1]
+    assert len(older) > 2
+    for path in older:
+        path.write_bytes(path.read_bytes().replace(b"value", b"VALUE"))
+    found = broker.log.offset_for_timestamp(NOW + 39)
+    assert found is not None
+    assert found.offset == 39
+
+
 def test_out_of_order_timestamps_are_found_in_offset_order(broker: Broker) -> None:
     stamps = [NOW + delta for delta in (50, 10, 80, 20, 80, 95, 60, 5, 99, 30)] * 4
     for stamp in stamps:
