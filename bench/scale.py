@@ -10,6 +10,7 @@ memory and open files are read from /proc.
 import argparse
 import asyncio
 import gc
+import logging
 import resource
 import signal
 import sys
@@ -376,7 +377,8 @@ def measure_segments(directory: str, count: int, segment_mb: int) -> None:
         )
         log = logs.logs[partition]
         clocked("  read a batch in the middle of it", lambda of=log: of.read(of.log_end_offset // 2, 1))
-        clocked("  find the offset of a time", lambda of=log: of.offset_for_timestamp(header.base_timestamp + 1))
+        for what in ("  find the offset of a time", "  the same again"):
+            clocked(what, lambda of=log: of.offset_for_timestamp(header.base_timestamp + 1))
         clocked("  look for segments to remove", lambda of=log: of.delete_old_segments(header.base_timestamp, 0))
         clocked("  the same again", lambda of=log: of.delete_old_segments(header.base_timestamp, 0))
         clocked("  stop", lambda opened=logs, of=log: opened.close({partition: of.log_end_offset}, 2))
@@ -546,6 +548,8 @@ def main() -> None:
     options = options_from_arguments()
     # Exit cleanly on SIGTERM, so that the nodes are stopped too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended early"))
+    # The clients would warn about each node that is stopped on purpose.
+    logging.getLogger("blumfeld.client").setLevel(logging.ERROR)
     gc.set_threshold(*GC_THRESHOLDS)  # as in a node
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limits[1], limits[1]))
