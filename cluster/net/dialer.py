@@ -39,6 +39,7 @@ class Dialer:
         self._new_connection = new_connection
         #: Attempts in progress, and successful attempts whose connection has not been taken by a stream.
         self._attempts: dict[_Key, asyncio.Task[Http2Connection]] = {}
+        self._idle_timers: dict[asyncio.Task[Http2Connection], asyncio.TimerHandle] = {}
 
     async def shared(
         self, peer: Endpoint, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
@@ -56,6 +57,9 @@ class Dialer:
             connection = await await_shared(attempt)
             if self._attempts.get(key) is attempt:
                 del self._attempts[key]
+                # The timer would keep the connection and its buffer in memory after the stream has ended.
+                if (timer := self._idle_timers.pop(attempt, None)) is not None:
+                    timer.cancel()
                 return connection
 
     def stop(self) -> None:
@@ -83,10 +87,13 @@ class Dialer:
         connection = attempt.result()
         if connection.last_stream_id == last_stream_id and not connection.has_streams:
             self._forget(key, attempt)
+            del self._idle_timers[attempt]
             connection.close("it was idle")
         else:
             call_later = asyncio.get_running_loop().call_later
-            call_later(IDLE_S, self._close_when_idle, key, attempt, connection.last_stream_id)
+            self._idle_timers[attempt] = call_later(
+                IDLE_S, self._close_when_idle, key, attempt, connection.last_stream_id
+            )
 
     def _forget(self, key: _Key, attempt: "asyncio.Task[Http2Connection]") -> None:
         if self._attempts.get(key) is attempt:
