@@ -14,7 +14,7 @@ from functools import partial
 from itertools import count
 from typing import Final
 
-from broker.log import names
+from broker.log import clean_stop, names
 from broker.log.checkpoints import (
     CHECKPOINT_SIZE_MAX,
     MetaProperties,
@@ -29,7 +29,7 @@ from broker.log.config import LogConfig
 from broker.log.damage import StoredLog
 from broker.log.files import FileCache
 from broker.log.manifest import Manifest, parse_manifest, relist, render_manifest
-from broker.log.partition_log import FlushPlan, PartitionLog
+from broker.log.partition_log import PartitionLog
 from broker.log.recovery import (
     LoadContext,
     create_directory,
@@ -44,6 +44,7 @@ from broker.log.scan import FileMissing, LogCorrupt
 from broker.log.segments import SegmentList
 from broker.log.state_file import StateFile, ValueT
 from broker.log.summaries import LogSummary, parse_summaries, render_summaries
+from broker.log.unsynced import FlushPlan
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.seams import Disk, File, Job
 from cluster.storage import (
@@ -417,7 +418,7 @@ class LogDir:
         directory = path.partition("/")[0]
         partition = names.parse_partition_directory(directory)
         if partition is not None and partition in self.logs:
-            self.logs[partition].forget_epoch_checkpoint()
+            self.logs[partition].small_files.forget_epoch_checkpoint()
         checkpoint = f"{directory}/{names.LEADER_EPOCH_CHECKPOINT}"
         self.files.settle_path(checkpoint)
         if self.disk.exists(checkpoint):
@@ -484,7 +485,7 @@ class LogDir:
         stored, directories = self.manifest.stored.logs, []
         for partition in (partition for partition, listed in manifest.logs.items() if stored.get(partition) != listed):
             log, directory = self.logs.get(partition), names.partition_directory(partition)
-            if log is None or directory in log.unsynced_directories or self.files.deferred(directory):
+            if log is None or directory in log.unsynced.directories or self.files.deferred(directory):
                 directories.append(directory)
         return [*directories, names.ROOT]
 
@@ -565,9 +566,9 @@ class LogDir:
         summaries = {}
         for partition, log in self.logs.items():
             with suppress(*VANISHED):
-                if log.finish():
+                if clean_stop.finish(log):
                     self.flush(log, log.flush_plan())
-                summary = log.summarize()
+                summary = clean_stop.summarize(log)
                 if summary is not None:
                     summaries[partition] = summary
             log.close()

@@ -1,12 +1,12 @@
 """Validates batches before a leader appends them, with Kafka's checks, order and errors.
 
 This covers the header, size, checksum and timestamps, and that every client can decode the records. Header fields that
-describe the records are compared with them, and corrected where Kafka does so. Producer state, epochs and offsets are
-checked elsewhere. No I/O, but headers may be modified in the buffer. Source: KIP-32, KIP-280, KIP-467, KIP-937.
+describe the records are compared with them, and corrected where Kafka does so. `append_checks` has the checks that need
+the log. No I/O, but headers may be modified in the buffer. Source: KIP-32, KIP-280, KIP-467, KIP-937.
 """
 
 from enum import Enum
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 from broker.log.config import LONG_MAX, LogConfig
 from cluster.errors import ErrorCode, KafkaError
@@ -24,6 +24,9 @@ _CODECS: Final = tuple(CompressionType)
 _CODEC_MAX: Final = len(_CODECS) - 1
 #: The batch attributes that the producer sets.
 _PRODUCER_ATTRIBUTES: Final = batch.COMPRESSION_MASK | batch.TRANSACTIONAL_BIT | batch.CONTROL_BIT
+
+#: (position in their buffer, header) of batches that are appended together.
+Batches: TypeAlias = list[tuple[int, BatchHeader]]
 
 
 class AppendOrigin(Enum):
@@ -54,8 +57,7 @@ class CheckedBatches(NamedTuple):
     """Validated batches, in the original buffer, or in a new one if they had to be recompressed."""
 
     buffer: bytearray | memoryview
-    #: (position in `buffer`, header) of each batch.
-    batches: list[tuple[int, BatchHeader]]
+    batches: Batches
     #: The append time for the response, or -1 if the topic uses CreateTime.
     log_append_time: int
 
@@ -84,7 +86,7 @@ def check_batches(
             ErrorCode.RECORD_LIST_TOO_LARGE, f"{size} bytes do not fit a segment of {config.segment_bytes}"
         )
     append_time = now_ms if config.message_timestamp_type is TimestampType.LOG_APPEND_TIME else batch.NO_TIMESTAMP
-    checked: list[tuple[int, BatchHeader]] = []
+    checked: Batches = []
     payloads: list[Buffer] = []
     # One limit for all batches, so that a burst takes no more memory than a single batch may.
     remaining_bytes = DECOMPRESSED_SIZE_MAX
@@ -219,16 +221,16 @@ def _correct_header(
     return batch.parse_header(buffer, position)
 
 
-def _needs_recompression(batches: list[tuple[int, BatchHeader]], target: CompressionType) -> bool:
+def _needs_recompression(batches: Batches, target: CompressionType) -> bool:
     return any(header.compression != target and not header.is_control for _, header in batches)
 
 
 def _recompress(
     buffer: bytearray | memoryview,
-    batches: list[tuple[int, BatchHeader]],
+    batches: Batches,
     payloads: list[Buffer],
     config: LogConfig,
-) -> tuple[bytearray, list[tuple[int, BatchHeader]]]:
+) -> tuple[bytearray, Batches]:
     """Return the batches in a new buffer, all except control batches compressed with the topic's codec."""
     target = config.compression_type
     assert target is not None

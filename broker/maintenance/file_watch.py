@@ -99,7 +99,7 @@ class FileWatch:
                 self._mark_missing(partition_log, segment)
         if partition_log.closed:
             return True
-        partition_log.restore_small_files()
+        partition_log.small_files.restore()
         return all(each.txn_index.is_available for each in partition_log.segments)
 
     def _mark_missing(self, partition_log: PartitionLog, segment: Segment) -> None:

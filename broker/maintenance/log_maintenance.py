@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from broker.log import names
+from broker.log import clean_stop, names
 from broker.log.log_dir import VANISHED, LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
@@ -111,7 +111,7 @@ class LogMaintenance:
         changed = []
         for each in logs.logs.values():
             with suppress(*VANISHED):
-                changed += [each] if each.finish() else []
+                changed += [each] if clean_stop.finish(each) else []
         if len(changed) > SHUTDOWN_SYNC_BATCH:
             await disk.write_back()
         for start in range(0, len(changed), SHUTDOWN_SYNC_BATCH):

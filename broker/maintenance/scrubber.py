@@ -67,8 +67,9 @@ class Scrubber:
         await self._restore(self._logs.small_files(), self._logs.restore_small_files)
         for name, partition_log in tuple(self._logs.logs.items()):
             if not partition_log.closed:
-                partition_log.replace_unreadable_epochs()
-                await self._restore(partition_log.small_files(), partial(_restore_small_files, partition_log))
+                partition_log.small_files.replace_unreadable_epochs(partition_log.log_end_offset)
+                contents = partition_log.small_files.contents()
+                await self._restore(contents, partial(_restore_small_files, partition_log))
             transactions: TxnIndexCheck | None = TxnIndexCheck()
             for segment in tuple(partition_log.stored().segments):
                 if not self._bytes_per_second:
@@ -199,7 +200,7 @@ class Scrubber:
 
 
 def _restore_small_files(partition_log: PartitionLog) -> list[str]:
-    return [] if partition_log.closed else partition_log.restore_small_files()
+    return [] if partition_log.closed else partition_log.small_files.restore()
 
 
 def _all_hold(disk: Disk, contents: Mapping[str, bytes]) -> bool:

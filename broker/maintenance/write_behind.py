@@ -65,7 +65,7 @@ class WriteBehind:
 
     def _unwritten(self) -> list[PartitionLog]:
         """Return the logs with a backlog, the largest first."""
-        sizes = [(log.unwritten_bytes, log) for log in self._logs.logs.values() if log.unflushed_records]
+        sizes = [(log.unsynced.unwritten_bytes, log) for log in self._logs.logs.values() if log.unflushed_records]
         self._written_bytes = self._logs.files.appended_bytes - sum(size for size, _ in sizes)
         return [log for size, log in sorted(sizes, key=lambda entry: -entry[0]) if size]
 
@@ -74,10 +74,10 @@ class WriteBehind:
         logs = self._unwritten()
         written_before = self._written_bytes
         for log in logs:
-            await self._write(log, log.unwritten_sealed_bytes)
+            await self._write(log, log.unsynced.unwritten_sealed_bytes)
         if self._written_bytes == written_before:
             for log in logs:
-                size = log.unwritten_bytes
+                size = log.unsynced.unwritten_bytes
                 await self._write(log, size - size % WRITE_BACK_BYTES or size)
         return self._written_bytes != written_before
 

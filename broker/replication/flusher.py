@@ -11,8 +11,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from broker.log.files import FileCache, SyncFailed
-from broker.log.partition_log import FlushPlan, PartitionLog
+from broker.log.partition_log import PartitionLog
 from broker.log.steps import SyncDue
+from broker.log.unsynced import FlushPlan
 from broker.replication.partition import Partition
 from cluster.seams import Disk, Job
 
@@ -52,7 +53,7 @@ class Flusher:
                 # Another task's sync may have covered these records while this one waited.
                 if log.recovery_point < target_offset:
                     async with self._slots:
-                        backlog = log.unwritten_sealed_bytes if sealed_only else log.unwritten_bytes
+                        backlog = log.unsynced.unwritten_sealed_bytes if sealed_only else log.unsynced.unwritten_bytes
                         for _ in range(backlog // WRITE_BACK_BYTES):
                             await self.write_back(log)
                         if not log.closed:
@@ -64,7 +65,7 @@ class Flusher:
 
     async def write_back(self, log: PartitionLog) -> int:
         """Write the oldest piece of a log's backlog to the device, and return its size. Raises SyncFailed."""
-        segment = None if log.closed else log.oldest_unwritten()
+        segment = None if log.closed else log.unsynced.oldest_unwritten()
         if segment is None:
             return 0
         file, start = segment.file, segment.written_back

@@ -35,10 +35,11 @@ from broker.coordinator.transactions.transaction import State, Transaction
 from broker.log import damage, reader
 from broker.log.index import IndexCheck
 from broker.log.log_dir import LogDir
-from broker.log.partition_log import FlushPlan, PartitionLog
+from broker.log.partition_log import PartitionLog
 from broker.log.producer_state import ProducerEntry, ProducerStates
 from broker.log.reader import LogReader
 from broker.log.segment import Segment
+from broker.log.unsynced import FlushPlan, Unsynced
 from broker.maintenance import repair
 from broker.maintenance.scrubber import Scrubber
 from broker.replication.follower_session import FollowerSession
@@ -124,14 +125,14 @@ def the_journal_is_not_synced(patch: Patch) -> None:
 
 
 def a_segment_that_grew_during_a_sync_counts_as_synced(patch: Patch) -> None:
-    def is_covered(_self: PartitionLog, segment: Segment, plan: FlushPlan) -> bool:
+    def is_covered(_self: Unsynced, segment: Segment, plan: FlushPlan, _log_end_offset: int) -> bool:
         return segment.file in plan.files
 
-    patch.setattr(PartitionLog, "_is_covered", is_covered)
+    patch.setattr(Unsynced, "_is_covered", is_covered)
 
 
 def names_of_new_files_are_not_synced(patch: Patch) -> None:
-    patch.setattr(PartitionLog, "_mark_directory_unsynced", lambda _self, _folder: None)
+    patch.setattr(Unsynced, "add_directory", lambda _self, _folder: None)
 
 
 def the_recovery_point_covers_unsynced_data(patch: Patch) -> None:

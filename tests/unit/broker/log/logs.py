@@ -173,7 +173,7 @@ def state_of(log: PartitionLog) -> tuple[object, ...]:
     offsets, times = active._entries_in_memory()
     return (
         (log.topic_id, log.log_start_offset, log.log_end_offset, log.recovery_point, log.may_have_gaps),
-        (log.epochs.entries, log._epochs_on_disk, render_snapshot(log.producers)),
+        (log.epochs.entries, log.small_files.epochs_on_disk, render_snapshot(log.producers)),
         [(each.base_offset, each.size, each.dense, each.txn_index.exists) for each in log._segments],
         (offsets.content, times.content, active.index_bytes, active._bytes_since_entry),
         (active.first_timestamp, active.max_timestamp, active.offset_of_max_timestamp),

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from broker.log import clean_stop
 from broker.log.config import LogConfig
 from broker.log.epochs import EpochEnd
 from broker.log.validator import AppendOrigin
@@ -610,7 +611,7 @@ def test_a_flush_of_the_sealed_segments_leaves_the_active_one_and_its_truncation
     assert (log.durable_end_offset, log.unflushed_records) == (20, 1)
     log.truncate_to(20)
     assert broker.directory.flush(log, log.flush_plan(sealed_only=True))
-    assert log.finish(), "a stop still has to sync the truncation"
+    assert clean_stop.finish(log), "a stop still has to sync the truncation"
 
 
 def test_a_segment_that_grew_and_was_sealed_during_a_sync_is_synced_again(broker: Broker) -> None:

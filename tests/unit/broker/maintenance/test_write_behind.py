@@ -54,7 +54,7 @@ def test_sealed_segments_are_written_before_a_larger_active_one():
         rolled.roll()
         append(busy, 5)
         await write_behind(logs, 6 * MIB)
-        assert (rolled.unwritten_bytes, busy.unwritten_bytes) == (0, busy.size_bytes)
+        assert (rolled.unsynced.unwritten_bytes, busy.unsynced.unwritten_bytes) == (0, busy.size_bytes)
 
     run(scene)
 
@@ -65,7 +65,8 @@ def test_the_end_of_a_busy_segment_is_written_after_the_backlog_of_other_logs():
         append(busy, 10)
         append(quiet, 2)
         await write_behind(logs, 3 * MIB)
-        assert (busy.unwritten_bytes, quiet.unwritten_bytes) == (busy.size_bytes - WRITE_BACK_BYTES, 0)
+        assert busy.unsynced.unwritten_bytes == busy.size_bytes - WRITE_BACK_BYTES
+        assert quiet.unsynced.unwritten_bytes == 0
 
     run(scene)
 
@@ -76,6 +77,6 @@ def test_a_backlog_of_small_logs_is_written():
         for log in small:
             append(log, 1)
         await write_behind(logs, 2 * MIB)
-        assert sum(log.unwritten_bytes > 0 for log in small) == 1
+        assert sum(log.unsynced.unwritten_bytes > 0 for log in small) == 1
 
     run(scene)

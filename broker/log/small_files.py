@@ -1,0 +1,108 @@
+"""Keeps the files of one log that have no checksum equal to the state in memory.
+
+These are the leader epoch checkpoint, partition.metadata and the indexes of aborted transactions. The first two are
+written here, and synced by the log's next flush. All three are restored here if they were changed on disk.
+"""
+
+from functools import partial
+
+from broker.log import names
+from broker.log.checkpoints import render_epochs, render_partition_metadata
+from broker.log.epochs import LeaderEpochs
+from broker.log.files import FileCache
+from broker.log.segments import SegmentList
+from broker.log.unsynced import Unsynced
+from cluster.ids import ZERO_UUID, Uuid
+from cluster.seams import Job
+from cluster.storage import replace_file, restore_file
+
+
+class SmallFiles:
+    """The files without checksums of the log in `directory`. Methods raise OSError."""
+
+    def __init__(
+        self,
+        files: FileCache,
+        directory: str,
+        *,
+        topic_id: Uuid,
+        segments: SegmentList,
+        epochs: LeaderEpochs,
+        unsynced: Unsynced,
+        epochs_on_disk: tuple[tuple[int, int], ...] | None,
+        must_rewrite_metadata: bool,
+    ) -> None:
+        self._files = files
+        self._directory = directory
+        self._topic_id = topic_id
+        self._segments = segments
+        self._epochs = epochs
+        self._unsynced = unsynced
+        #: The contents of the leader epoch checkpoint, or None if they are unreliable.
+        self.epochs_on_disk = epochs_on_disk
+        #: The state of the leader epochs that the checkpoint was last compared with.
+        self._epochs_checked: tuple[int, bool] | None = None
+        #: The latest write of the checkpoint, until its outcome has been seen.
+        self._epochs_job: Job[None] | None = None
+        self._keeps_epoch_checkpoint = True
+        self._must_rewrite_metadata = must_rewrite_metadata
+
+    def write_epochs(self, log_end_offset: int) -> None:
+        """Write the leader epoch checkpoint if it does not cover all records.
+
+        An epoch without records may be left out. This saves a write for each idle log on every leader change.
+        """
+        job, epochs = self._epochs_job, self._epochs
+        if job is not None and job.done():
+            self._epochs_job = None
+            try:
+                job.finish()
+            except OSError:
+                self.epochs_on_disk = self._epochs_checked = None
+        state = (epochs.version, epochs.latest_start < log_end_offset)
+        if state == self._epochs_checked or not self._keeps_epoch_checkpoint:
+            return
+        entries = tuple(entry for entry in epochs.entries if entry[1] < log_end_offset)
+        if entries != self.epochs_on_disk:
+            path = f"{self._directory}/{names.LEADER_EPOCH_CHECKPOINT}"
+            write = partial(replace_file, self._files.disk, path, render_epochs(entries), durable=False)
+            self._epochs_job = self._files.defer(self._directory, (path,), write)
+            self.epochs_on_disk = entries
+            self._unsynced.add_path(path)
+        self._epochs_checked = state
+
+    def replace_unreadable_epochs(self, log_end_offset: int) -> None:
+        """Write the leader epoch checkpoint if it was unreadable at the start. An idle log has no flush for that."""
+        if self.epochs_on_disk is None:
+            self.write_epochs(log_end_offset)
+
+    def forget_epoch_checkpoint(self) -> None:
+        """Never write the leader epoch checkpoint or a summary again, so that the next start reads every batch."""
+        self._keeps_epoch_checkpoint = False
+        self.epochs_on_disk = None
+
+    def write_metadata(self) -> None:
+        """Write partition.metadata again, once, if recovery did not trust that it is on disk."""
+        if self._must_rewrite_metadata and self._topic_id != ZERO_UUID:
+            path = f"{self._directory}/{names.PARTITION_METADATA}"
+            replace_file(self._files.disk, path, render_partition_metadata(self._topic_id), durable=False)
+        self._must_rewrite_metadata = False
+
+    def contents(self) -> dict[str, bytes]:
+        """Return what the files must hold, by path."""
+        contents = {}
+        if self._topic_id != ZERO_UUID and not self._must_rewrite_metadata:
+            contents[f"{self._directory}/{names.PARTITION_METADATA}"] = render_partition_metadata(self._topic_id)
+        if self.epochs_on_disk:
+            contents[f"{self._directory}/{names.LEADER_EPOCH_CHECKPOINT}"] = render_epochs(self.epochs_on_disk)
+        indexes = (segment.txn_index for segment in self._segments)
+        return contents | {index.path: content for index in indexes if (content := index.loaded_content)}
+
+    def restore(self) -> list[str]:
+        """Rewrite the files that differ from `contents`, and return their paths."""
+        files = self._files
+        files.settle(self._directory)
+        restored = [path for path, content in self.contents().items() if restore_file(files.disk, path, content)]
+        for path in restored:
+            files.discard(path)
+        return restored
