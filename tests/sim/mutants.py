@@ -311,7 +311,7 @@ def followers_cut_at_their_high_watermark(patch: Patch) -> None:
 
 
 def producers_are_not_cut_with_their_batches(patch: Patch) -> None:
-    patch.setattr(PartitionLog, "_truncate_producers", lambda _self: None)
+    patch.setattr(PartitionLog, "_producers_at", lambda self, _end_offset: self.producers)
 
 
 def any_leader_epoch_will_do(patch: Patch) -> None:
