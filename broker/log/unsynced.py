@@ -27,6 +27,8 @@ class FlushPlan:
     directories: tuple[str, ...]
     #: The segments of `files`, each with its size when the plan was made.
     sizes: tuple[tuple[Segment, int], ...]
+    #: Whether the plan leaves out the segment that was active when it was made.
+    is_sealed_only: bool
     #: The number of file and directory changes that the plan covers.
     changes: int
     #: The log's generation when the plan was made. A truncation invalidates the plan.
@@ -45,7 +47,7 @@ class Unsynced:
         self.paths: dict[str, int] = {}
         self.directories: dict[str, int] = {}
         self._changes = 0
-        #: Whether the active segment's file was truncated since the last flush.
+        #: Whether the active segment's file was truncated since the last flush that included that segment.
         self.has_truncation = False
         #: Whether a flush plan is being executed. Its files must stay open, even those of removed segments.
         self.is_flushing = False
@@ -107,6 +109,7 @@ class Unsynced:
             paths=tuple(self.paths),
             directories=tuple(self.directories),
             sizes=tuple((segment, segment.size) for segment in (*self.sealed, *active)),
+            is_sealed_only=sealed_only,
             changes=self._changes,
             generation=generation,
         )
@@ -118,7 +121,7 @@ class Unsynced:
 
     def on_flushed(self, plan: FlushPlan, log_end_offset: int) -> None:
         """Forget what `plan` has synced. The log must not have been truncated since the plan was made."""
-        if any(segment.active for segment, _ in plan.sizes):
+        if not plan.is_sealed_only:
             self.has_truncation = False
         for waiting in (self.paths, self.directories):
             for path in [path for path, change in waiting.items() if change <= plan.changes]:

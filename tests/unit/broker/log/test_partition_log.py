@@ -614,6 +614,17 @@ def test_a_flush_of_the_sealed_segments_leaves_the_active_one_and_its_truncation
     assert clean_stop.finish(log), "a stop still has to sync the truncation"
 
 
+def test_a_full_flush_syncs_a_truncation_even_if_the_segment_is_rolled_meanwhile(broker: Broker) -> None:
+    log = broker.log
+    fill(broker, 2)
+    log.truncate_to(1)
+    plan = log.flush_plan()
+    log.roll()
+    assert broker.directory.flush(log, plan)
+    assert broker.directory.flush(log, log.flush_plan(sealed_only=True))
+    assert not clean_stop.finish(log), "a stop has nothing left to sync"
+
+
 def test_a_segment_that_grew_and_was_sealed_during_a_sync_is_synced_again(broker: Broker) -> None:
     """Records appended after the plan was made are in a file that the plan syncs, but may have missed that sync."""
     fill(broker, 1)
