@@ -97,11 +97,11 @@ def _on_short_file(segments: SegmentList, next_offset: int, expected: Expected) 
     try:
         last_batch = segment.last_batch
     except LogCorrupt:
-        segment.is_torn = True
+        segment.is_shortened = True
         return
     end_offset = segment.base_offset if last_batch is None else last_batch.next_offset
     if end_offset >= expected.recovery_point:
-        segment.is_torn = True
+        segment.is_shortened = True
     elif last_batch is None:
         segment.mark_missing(next_offset)
     elif end_offset < next_offset:

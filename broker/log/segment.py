@@ -77,8 +77,8 @@ class Segment:
         self.damage: list[Damage] = []
         #: Whether the log file is lost. All offsets of the segment are then damage of size 0.
         self.is_missing = False
-        #: Whether the sealed file is shorter than it was. The log ends there if those batches were not synced yet.
-        self.is_torn = False
+        #: Whether the sealed file is shorter than the manifest lists, and no missing segment stands for its lost end.
+        self.is_shortened = False
         #: The bytes from the start of the file that are known to have been written to the device.
         self.written_back = size
         #: Incremented when the log file is replaced, which moves its batches.
@@ -158,7 +158,7 @@ class Segment:
         if self.is_missing:
             self.remove_indexes()
             self.create()
-        self._last_batch, self.is_torn = None, False
+        self._last_batch, self.is_shortened = None, False
         file = self.keep_open()
         if file.size() != end:
             self.has_unsynced_truncation = True
@@ -396,7 +396,7 @@ class Segment:
         """Forget what was known about the batches of this sealed segment."""
         assert not self.active
         self.size = self.written_back = size
-        self.damage, self.is_torn = [], False
+        self.damage, self.is_shortened = [], False
         self.file_version += 1
         self._last_batch = self._max_timestamp = self.first_timestamp = None
 

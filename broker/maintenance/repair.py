@@ -103,7 +103,7 @@ class LogRepair:
             self._note_missing(name)
         for name, each in logs.logs.items():
             for segment in each.segments:
-                if segment.is_torn:
+                if segment.is_shortened:
                     self._suspect(name, segment, None)
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
