@@ -14,7 +14,7 @@ def main() -> None:
     queue = os.environ.get("QUEUE", "jobs")
     with ShareConsumer(bootstrap_servers=servers, group_id=queue, value_deserializer=Json(Job)) as consumer:
         consumer.subscribe(queue)
-        consumer.stop_on(signal.SIGTERM)
+        consumer.stop_on(signal.SIGTERM, signal.SIGINT)
         for record in consumer:
             try:
                 # The end of the block accepts the job. An exception releases it for another attempt.

@@ -1,6 +1,8 @@
 """The tutorial and the Python programs in examples/ run as written, except for their ports."""
 
+import os
 import re
+import subprocess
 import sys
 
 from node.local.free_ports import free_ports
@@ -24,20 +26,28 @@ def test_the_tutorial_keeps_four_records_and_loses_one(tmp_path):
 
 
 def test_the_service_passes_its_own_tests():
-    command = (sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-c", "/dev/null", "--rootdir", ".", ".")
+    """A newcomer has no pytest-xdist, which the repository's own settings need."""
+    command = (sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-p", "no:xdist")
     assert "1 passed" in run(EXAMPLES / "service", *command)
 
 
-def test_each_order_is_billed_once(tmp_path):
+def test_each_order_is_billed_once_although_the_program_is_killed(tmp_path):
     program = (EXAMPLES / "exactly_once" / "billing.py").read_text()
     with running_cluster(tmp_path) as cluster:
         servers = {"KAFKA_BOOTSTRAP_SERVERS": cluster.bootstrap}
         for topic in ("orders", "bills"):
             cluster.create_topic(topic, partitions=1)
         run(tmp_path, "sh", "-ec", "echo tea | blumfeld produce orders", **servers)
-        assert run(tmp_path, sys.executable, "-c", program, **servers) == "billed 1 orders\n"
+        command = (sys.executable, "-c", program)
+        with subprocess.Popen(command, env=os.environ | servers, stdout=subprocess.PIPE, text=True) as first:
+            try:
+                assert first.stdout.readline() == "billed 1 orders\n"
+            finally:
+                first.kill()
+        run(tmp_path, "sh", "-ec", "echo cake | blumfeld produce orders", **servers)
+        assert run(tmp_path, *command, **servers) == "billed 1 orders\n"
         (read_bills,) = re.findall(r"`(blumfeld consume .*)`", program)
-        assert run(tmp_path, "sh", "-ec", read_bills, **servers) == "a bill for tea\n"
+        assert run(tmp_path, "sh", "-ec", read_bills, **servers) == "a bill for tea\na bill for cake\n"
 
 
 def test_a_record_of_the_old_schema_is_read_with_the_new_one():
