@@ -283,7 +283,8 @@ def signal_node(node: LocalNode, signal_number: signal.Signals, *, whole_group: 
     """Send a signal to a node's parent process or its whole process group. Raises ClusterError if it is not running."""
     pid = node.pid
     if pid is None:
-        raise ClusterError(f"node {node.node_id} is not running; start it with: blumfeld node start {node.node_id}")
+        start = f"blumfeld node start {node.node_id} --dir {node.directory.parent}"
+        raise ClusterError(f"node {node.node_id} is not running; start it with: {start}")
     if whole_group:
         os.killpg(pid, signal_number)
     else:
