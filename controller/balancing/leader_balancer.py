@@ -9,6 +9,7 @@ interrupts them for seconds. A restarted broker begins afresh. Only the active c
 
 import logging
 
+from cluster.backoff import exponential_ms
 from cluster.metadata.commands import ElectionType, ElectLeaders
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock, NotLeader, UnknownOutcome
@@ -48,7 +49,7 @@ class Rebalancer:
         self._image: MetadataImage | None = None
         self._next_check_ms = 0
         self._quick_passes_left = 0
-        #: For each broker that failed: the time of its last failure, and its backoff, which is 0 after the first one.
+        #: For each broker that failed: the time of its last failure, and the number of its failures.
         self._failures: dict[int, tuple[int, int]] = {}
         #: The time before which a broker gets no leaderships back.
         self._held_until_ms: dict[int, int] = {}
@@ -80,22 +81,19 @@ class Rebalancer:
                 self._on_returned(broker_id)
             elif was_active and broker.fenced:
                 # A controlled shutdown makes a broker inactive before it is fenced, and so does not count.
-                self._on_failed(broker_id)
+                self._failures[broker_id] = self._clock.now_ms(), self._recent_failures(broker_id) + 1
 
-    def _on_failed(self, broker_id: int) -> None:
-        settings, now_ms, backoff_ms = self._settings, self._clock.now_ms(), 0
-        last = self._failures.get(broker_id)
-        if last is not None and now_ms - last[0] < settings.forget_after_ms:
-            backoff_ms = min(2 * last[1] or settings.backoff_ms, settings.backoff_max_ms)
-        self._failures[broker_id] = now_ms, backoff_ms
+    def _recent_failures(self, broker_id: int) -> int:
+        failed_ms, failures = self._failures.get(broker_id, (0, 0))
+        return failures if self._clock.now_ms() - failed_ms < self._settings.forget_after_ms else 0
 
     def _on_returned(self, broker_id: int) -> None:
-        now_ms = self._clock.now_ms()
-        self._quick_passes_left = self._settings.quick_passes
-        failed_ms, backoff_ms = self._failures.get(broker_id, (0, 0))
-        if backoff_ms and now_ms - failed_ms < self._settings.forget_after_ms:
+        settings, failures = self._settings, self._recent_failures(broker_id)
+        self._quick_passes_left = settings.quick_passes
+        if failures >= 2:
+            backoff_ms = exponential_ms(failures - 2, settings.backoff_ms, settings.backoff_max_ms)
             log.info("broker %d failed repeatedly, so its leaderships return in %d s", broker_id, backoff_ms // 1000)
-            self._held_until_ms[broker_id] = now_ms + backoff_ms
+            self._held_until_ms[broker_id] = self._clock.now_ms() + backoff_ms
 
     def _end_backoffs(self) -> None:
         for broker_id, until_ms in list(self._held_until_ms.items()):
