@@ -31,7 +31,7 @@ from broker.metadata.live_properties import LiveProperties
 from broker.metrics.cluster_metrics import cluster_metrics
 from broker.metrics.node_metrics import damage_metrics, network_metrics, replica_metrics
 from broker.metrics.offset_reports import OffsetReports
-from broker.network.connection import ConnectionLimits
+from broker.network.limits import ConnectionLimits
 from broker.network.listener import ClientListener, Connections, ListenerLimits, SecurePort
 from broker.network.sasl_setup import SaslSetup
 from broker.quotas.backpressure import Backpressure

@@ -12,12 +12,14 @@ none. Source: the protocol guide; KIP-511 (unsupported versions).
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from functools import partial
 from typing import Any, Final, Protocol, cast
 
+from broker.network.limits import ConnectionLimits
+from broker.network.login_state import ConnectionLogin, LoginState
 from broker.network.merger import RequestMerger
+from broker.network.quota_pauses import QuotaPauses
 from broker.network.response_queue import ResponseQueue, Slot
 from broker.quotas.client_quotas import ClientBuckets
 from broker.quotas.request_throttle import RequestThrottle
@@ -29,9 +31,7 @@ from broker.requests.responses import (
     DeferredResponse,
     Encoded,
     HandlerResult,
-    RawToken,
     RequestContext,
-    SaslHandler,
 )
 from broker.requests.turns import Timed
 from cluster import steps
@@ -39,12 +39,9 @@ from cluster.net.failures import report_failure
 from cluster.net.receive_buffer import RECEIVE_SIZE, ReceiveBuffer
 from cluster.seams import Clock, Spawner
 from cluster.security.hosts import client_host
-from cluster.security.principals import ANONYMOUS
 from cluster.wire.codec import read_message, read_message_in_steps
 from cluster.wire.frames import SIZE_SIZE, FrameError, NeedMore, find_frame
 from cluster.wire.headers import begin_response
-from cluster.wire.messages.api_versions import API_VERSIONS
-from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
 from cluster.wire.primitives import DecodeError, EncodeError
 from cluster.wire.registry import api_name
 from cluster.wire.requests import decode_request_header
@@ -53,28 +50,12 @@ from cluster.wire.schema import Request, Response
 #: The size of the receive buffer of a new or idle connection. Most of a broker's thousands of connections are idle.
 IDLE_SIZE: Final = 4 * 1024
 _IDLE_MS: Final = 10_000
-#: The most requests that one connection may have in flight, however small they are.
-REQUESTS_IN_FLIGHT_MAX: Final = 4096
 #: The transport pauses writing above the high mark and resumes it below the low mark.
 WRITE_BUFFER_HIGH: Final = 1024 * 1024
 WRITE_BUFFER_LOW: Final = 256 * 1024
-#: The APIs that a client may use before it has authenticated.
-LOGIN_APIS: Final = (SASL_HANDSHAKE.key, API_VERSIONS.key, SASL_AUTHENTICATE.key)
 
 #: Called with each new connection on a secured listener. It admits the connection, requires a login, or closes it.
 Receive = Callable[["ClientConnection", asyncio.Transport], None]
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ConnectionLimits:
-    """The limits of one connection."""
-
-    #: socket.request.max.bytes: the largest request.
-    request_bytes: int
-    #: queued.max.request.bytes: the total size of requests in flight and of unsent responses.
-    queued_bytes: int
-    #: The most requests in flight, however small they are.
-    requests: int = REQUESTS_IN_FLIGHT_MAX
 
 
 class ConnectionOwner(Protocol):
@@ -92,19 +73,6 @@ class ConnectionOwner(Protocol):
 
     def warn(self, text: str) -> None:
         """Log a warning about a client, at a limited rate."""
-        ...
-
-
-class ConnectionLogin(SaslHandler, Protocol):
-    """The SASL session of a connection. It calls the connection's `admit`, `require_login` and `finish`."""
-
-    #: Whether incoming frames are raw SASL tokens without a request header (SaslHandshake version 0).
-    takes_raw_tokens: bool
-
-    def on_raw_token(self, token: bytes) -> RawToken | DeferredResponse[Any]: ...
-
-    def on_close(self) -> None:
-        """Called when the connection has closed."""
         ...
 
 
@@ -127,22 +95,10 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._latencies = latencies
         #: When the current request was dispatched, if latencies are measured.
         self._dispatched_s = 0.0
-        self._request_throttle = throttle
-        self._quotas = throttle.client_quotas
-        self._backpressure = throttle.backpressure
-        #: Whether the client has exceeded a quota, so that no request is read for a while.
-        self._is_throttled = False
+        self._pauses = QuotaPauses(throttle, clock)
         self._listener = listener
-        #: The APIs and limits that apply now, and those that apply once the client has authenticated.
-        self._table: Mapping[int, Route] = table
-        self._limits = limits
-        self._full_table = table
-        self._full_limits = limits
-        #: Why only the login APIs are allowed; empty if all APIs are.
-        self._login_reason = ""
+        self._login = LoginState(table, limits)
         self._receive = receive
-        self._login: ConnectionLogin | None = None
-        self._principal = ANONYMOUS
         self._owner = owner
         self._clock = clock
         self._spawner = spawner
@@ -176,6 +132,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         # uvloop's transports have the methods of asyncio's, but do not inherit from them.
         transport = cast(asyncio.Transport, transport)
         self._transport = transport
+        self._pauses.on_resume = self._serve
         self._loop = asyncio.get_running_loop()
         self._host, self._client_address = _peer(transport.get_extra_info("peername"))
         self.last_active_ms = self._clock.now_ms()
@@ -213,10 +170,9 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._closing = True
         self._delivered.clear()
         self._set_unsent(0)
-        if self._login is not None:
-            self._login.on_close()
-            # Break the reference cycle between the connection and its SASL session.
-            self._login = self._context = None
+        self._login.close()
+        # Break the reference cycles. The context refers to the SASL session, which refers to this connection.
+        self._context = self._pauses.on_resume = None
         self._responses.close()
         while self._close_callbacks:
             self._close_callbacks.popitem()[1]()
@@ -259,17 +215,12 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     def require_login(self, reason: str, login: ConnectionLogin, limits: ConnectionLimits | None = None) -> None:
         """Allow only the login APIs until `admit` is called. `reason` is logged if the client uses another API."""
-        self._login = login
-        self._login_reason = reason
-        self._table = {key: self._full_table[key] for key in LOGIN_APIS if key in self._full_table}
-        self._limits = limits or self._limits
+        self._login.require(reason, login, limits)
         self._context = None
 
     def admit(self, principal: str) -> None:
         """Allow all APIs: the client has authenticated as `principal`."""
-        self._principal = principal
-        self._login_reason = ""
-        self._table, self._limits = self._full_table, self._full_limits
+        self._login.admit(principal)
         self._context = None
 
     def finish(self) -> None:
@@ -293,10 +244,10 @@ class ClientConnection(asyncio.BufferedProtocol):
         return (
             self._closing
             or self._responses.is_paused
-            or self._is_throttled
+            or self._pauses.is_paused
             or self._is_stepping
-            or self._responses.size_bytes > self._limits.queued_bytes
-            or self._responses.requests >= self._limits.requests
+            or self._responses.size_bytes > self._login.limits.queued_bytes
+            or self._responses.requests >= self._login.limits.requests
         )
 
     def _serve(self) -> None:
@@ -314,19 +265,20 @@ class ClientConnection(asyncio.BufferedProtocol):
         """Dispatch the complete frames. Returns True if a limit stopped it, False if it needs more bytes."""
         received = self._received
         position, end, view = 0, received.end, received.view
-        limits = self._limits
+        login, pauses = self._login, self._pauses
+        limits = login.limits
         size_max = limits.request_bytes
-        takes_tokens = self._login is not None and self._login.takes_raw_tokens
+        takes_tokens = login.session is not None and login.session.takes_raw_tokens
         size_min = 0 if takes_tokens else 1
         need = 0
         try:
             # A login changes the limits and the framing, so start over when the limits have changed.
-            while position < end and not self._blocked and self._limits is limits:
+            while position < end and not self._blocked and login.limits is limits:
                 frame = find_frame(view, position, end, size_max, size_min)
                 if isinstance(frame, NeedMore):
                     need = frame.size_bytes
                     break
-                if self._quotas.limits and self._has_to_wait(view[frame.start : frame.end]):
+                if pauses.quotas.limits and pauses.has_to_wait(view[frame.start : frame.end]):
                     break
                 if takes_tokens:
                     self._take_token(view[frame.start : frame.end])
@@ -334,8 +286,8 @@ class ClientConnection(asyncio.BufferedProtocol):
                 else:
                     size = self._dispatch(view[frame.start : frame.end], position)
                     position += size
-                    if self._backpressure.ms_per_byte:
-                        self._apply_backpressure(view[frame.start : frame.end], size)
+                    if pauses.backpressure.ms_per_byte:
+                        pauses.apply_backpressure(view[frame.start : frame.end], size)
         except Exception as error:
             self._on_failure(error)
         if self._closing:
@@ -363,10 +315,10 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._dispatched_s = self._latencies.now_s()
         size = SIZE_SIZE + len(frame)
         api_key, version, correlation_id, client_id, body_offset = decode_request_header(frame)
-        route = self._table.get(api_key)
+        route = self._login.table.get(api_key)
         if route is None or version not in route.versions:
-            if route is None and self._login_reason:
-                raise CloseConnection(f"{api_name(api_key)} is rejected because {self._login_reason}")
+            if route is None and self._login.reason:
+                raise CloseConnection(f"{api_name(api_key)} is rejected because {self._login.reason}")
             if route is None or route.unsupported is None:
                 raise CloseConnection(f"{api_name(api_key)} version {version} is not supported")
             self._fill(self._append_slot(correlation_id, version, len(frame)), route.unsupported)
@@ -378,9 +330,9 @@ class ClientConnection(asyncio.BufferedProtocol):
                 client_id,
                 self._listener,
                 self._client_address,
-                self._principal,
+                self._login.principal,
                 self._host,
-                self._login,
+                self._login.session,
                 self._close_callbacks,
             )
         # An array element has at least one byte, so a request of this size needs no pause.
@@ -393,7 +345,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             decoding = read_message_in_steps(route.request, version, bytearray(frame), body_offset, steps.WORK_PER_STEP)
             self._is_stepping = True
             on_decoded = partial(self._on_decoded, route, context, correlation_id, len(frame))
-            self._step_soon(decoding, on_decoded, self._buckets_of(context))
+            self._step_soon(decoding, on_decoded, self._pauses.buckets_of(context))
             return size
         request = _checked(route, decoded, len(frame))
         is_followed = route.merge is not None and position + size < self._received.end
@@ -413,19 +365,19 @@ class ClientConnection(asyncio.BufferedProtocol):
         self, route: Route, request: Request[Any], context: RequestContext, correlation_id: int, size: int
     ) -> None:
         """Serve one request."""
-        buckets = self._buckets_of(context)
+        buckets = self._pauses.buckets_of(context)
         started_ms = 0
         result: HandlerResult[Any] = None
         if buckets is not None:
             started_ms = self._clock.now_ms()
-            result = self._request_throttle.on_request(request, size, buckets, started_ms)
+            result = self._pauses.charge_request(request, size, buckets, started_ms)
         if result is None and route.split is not None:
             result = route.split(request, context)
             self._is_stepping = result is not None
         if result is None:
             result = route.handle(request, context)
         if buckets is not None:
-            self._charge_request_time(buckets, started_ms)
+            self._pauses.charge_time(buckets, started_ms)
         if result is not None:
             slot = self._append_slot(correlation_id, context.api_version, size, buckets)
             slot.is_sliced = self._is_stepping
@@ -435,7 +387,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self, route: Route, first: Request[Any], context: RequestContext, position: int, body_offset: int
     ) -> int:
         """Serve the burst that starts with `first`. Returns its size, or 0 if `first` must be served alone."""
-        limits, buckets, started_ms = self._limits, self._buckets_of(context), self._clock.now_ms()
+        limits, buckets, started_ms = self._login.limits, self._pauses.buckets_of(context), self._clock.now_ms()
         size_max = limits.queued_bytes - self._responses.size_bytes
         if buckets is not None and buckets.produce is not None:
             # End the burst at the quota. The request that exceeds it is served alone, and throttles later requests.
@@ -444,12 +396,12 @@ class ClientConnection(asyncio.BufferedProtocol):
         requests_max = limits.requests - self._responses.requests
         served = self._merger.serve(route, first, context, received, body_offset, limits.request_bytes, requests_max)
         if buckets is not None:
-            self._charge_request_time(buckets, started_ms)
+            self._pauses.charge_time(buckets, started_ms)
         if served is None:
             return 0
         merged, result = served
         if buckets is not None:
-            self._request_throttle.on_write(merged.size - merged.count * SIZE_SIZE, buckets, started_ms)
+            self._pauses.charge_burst(merged.size - merged.count * SIZE_SIZE, buckets, started_ms)
         if result is not None:
             slot = self._append_slot(0, context.api_version, merged.size, buckets, merged)
             self._fill_when_ready(slot, route, result)
@@ -480,7 +432,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         try:
             result = next(work)
             if buckets is not None:
-                self._charge_request_time(buckets, started_ms)
+                self._pauses.charge_time(buckets, started_ms)
             if result is None:
                 self._step_soon(work, on_done, buckets)
                 return
@@ -490,42 +442,9 @@ class ClientConnection(asyncio.BufferedProtocol):
             return
         self._go_on()
 
-    def _buckets_of(self, context: RequestContext) -> ClientBuckets | None:
-        return self._request_throttle.of(context, self._clock.now_ms()) if self._quotas.limits else None
-
-    def _charge_request_time(self, buckets: ClientBuckets, started_ms: int) -> None:
-        """Charge the time since `started_ms` to the client, and throttle it if it has exceeded a quota."""
-        now_ms = self._clock.now_ms()
-        self._request_throttle.on_request_time(now_ms - started_ms, buckets, now_ms)
-        self._throttle()
-
-    def _has_to_wait(self, frame: memoryview) -> bool:
-        """Return whether a quota delays this request, and throttle the connection if so."""
-        waits = self._request_throttle.has_to_wait(int.from_bytes(frame[:2], "big"), self._clock.now_ms())
-        if waits:
-            self._throttle()
-        return waits
-
-    def _apply_backpressure(self, frame: memoryview, size: int) -> None:
-        self._request_throttle.on_dispatched(int.from_bytes(frame[:2], "big"), size, self._clock.now_ms())
-        self._throttle()
-
-    def _throttle(self) -> None:
-        """Stop dispatching requests for the current throttle time."""
-        throttle_time_ms = self._request_throttle.throttle_time_ms(self._clock.now_ms())
-        if throttle_time_ms > 0 and not self._is_throttled:
-            self._is_throttled = True
-            self._clock.call_later_ms(throttle_time_ms, self._end_throttle)
-
-    def _end_throttle(self) -> None:
-        self._is_throttled = False
-        self._throttle()
-        if not self._is_throttled and self._transport is not None:
-            self._serve()
-
     def _take_token(self, frame: memoryview) -> None:
-        assert self._login is not None, "only SASL listeners take raw tokens"
-        result = self._login.on_raw_token(bytes(frame))
+        assert self._login.session is not None, "only SASL listeners take raw tokens"
+        result = self._login.session.on_raw_token(bytes(frame))
         slot = self._append_slot(0, 0, len(frame))
         if isinstance(result, DeferredResponse):
             slot.deferred = result
@@ -536,7 +455,7 @@ class ClientConnection(asyncio.BufferedProtocol):
     async def _await_response(self, slot: Slot, result: Coroutine[Any, Any, Response | Encoded | None]) -> None:
         work: Awaitable[Response | Encoded | None] = result
         if slot.buckets is not None and slot.buckets.request_time is not None:
-            work = Timed(result, self._clock.now_ms, partial(self._charge_request_time, slot.buckets))
+            work = Timed(result, self._clock.now_ms, partial(self._pauses.charge_time, slot.buckets))
         try:
             response = await work
         except Exception as error:
@@ -565,8 +484,7 @@ class ClientConnection(asyncio.BufferedProtocol):
     def _fill(self, slot: Slot, response: Response | Encoded) -> None:
         assert slot.buffers is None, "a request gets only one response"
         if slot.buckets is not None and not isinstance(response, Encoded):
-            self._request_throttle.on_response(response, slot.buckets, self._clock.now_ms())
-            self._throttle()
+            self._pauses.charge_response(response, slot.buckets)
         if isinstance(response, Encoded):
             self._responses.fill(slot, [response.frame(slot.correlation_id)])
         elif slot.merged is not None:

@@ -9,7 +9,8 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from broker.network.connection import ClientConnection, ConnectionLimits, Receive
+from broker.network.connection import ClientConnection, Receive
+from broker.network.limits import ConnectionLimits
 from broker.network.sasl_session import SaslAuthenticator
 from broker.quotas.backpressure import Backpressure
 from broker.quotas.client_quotas import ClientQuotas

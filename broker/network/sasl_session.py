@@ -6,7 +6,7 @@ Failures are reported after a delay, addresses with many failures back off, a lo
 from collections.abc import Callable, Mapping
 from typing import Any, Final, Protocol
 
-from broker.network.connection import ConnectionLimits
+from broker.network.limits import ConnectionLimits
 from broker.requests.responses import DeferredResponse, HandlerResult, RawToken
 from broker.security.login import Challenge, LoggedIn, Login, LoginFailure, Mechanism, Step, Undecided
 from broker.security.login_backoff import LoginBackoff

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Final
 
 from broker.metadata.cluster_view import Images
-from broker.network.connection import ConnectionLimits
+from broker.network.limits import ConnectionLimits
 from broker.network.sasl_session import SaslAuthenticator
 from broker.security.login import Exchange
 from broker.security.login_backoff import LoginBackoff

@@ -12,7 +12,7 @@ from fnmatch import fnmatch
 import pytest
 
 from broker.api.guards.table import GUARDS
-from broker.network.connection import ConnectionLimits
+from broker.network.limits import ConnectionLimits
 from cluster import steps
 from cluster.errors import KafkaError
 from cluster.metadata.commands import Stamp

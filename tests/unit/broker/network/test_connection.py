@@ -7,7 +7,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from broker.network.connection import IDLE_SIZE, RECEIVE_SIZE, REQUESTS_IN_FLIGHT_MAX, ConnectionLimits
+from broker.network.connection import IDLE_SIZE, RECEIVE_SIZE
+from broker.network.limits import REQUESTS_IN_FLIGHT_MAX, ConnectionLimits
 from cluster.errors import ErrorCode
 from cluster.security.quotas import QuotaEntity, QuotaPart
 from cluster.wire.headers import decode_response

@@ -11,7 +11,8 @@ import pytest
 import uvloop
 
 from broker.api.discovery.api_versions import ApiVersionsApi
-from broker.network.connection import ClientConnection, ConnectionLimits
+from broker.network.connection import ClientConnection
+from broker.network.limits import ConnectionLimits
 from broker.network.listener import ClientListener, Connections, ListenerLimits
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.connection_quotas import ConnectionQuotas

@@ -6,7 +6,8 @@ from typing import TypeVar
 
 import pytest
 
-from broker.network.connection import ClientConnection, ConnectionLimits
+from broker.network.connection import ClientConnection
+from broker.network.limits import ConnectionLimits
 from broker.network.sasl_session import LOGIN_MS_MAX, SaslAuthenticator
 from broker.security.login import Mechanism
 from broker.security.login_backoff import DELAY_INTERVALS_MAX, FREE_FAILURES, LoginBackoff

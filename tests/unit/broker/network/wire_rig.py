@@ -7,7 +7,8 @@ from typing import Any, ParamSpec, cast
 
 from broker.api.discovery.api_versions import ApiVersionsApi
 from broker.api.security.sasl import SaslApi
-from broker.network.connection import ClientConnection, ConnectionLimits, ConnectionOwner, Receive
+from broker.network.connection import ClientConnection, ConnectionOwner, Receive
+from broker.network.limits import ConnectionLimits
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable, serves

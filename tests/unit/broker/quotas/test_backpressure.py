@@ -50,7 +50,7 @@ def test_writers_that_the_disk_keeps_up_with_never_pause():
 @on_loop
 async def test_a_connection_pauses_after_a_write_while_the_disk_is_behind_and_not_after_other_requests():
     client = Client()
-    client.connection._backpressure.ms_per_byte = 1.0
+    client.connection._pauses.backpressure.ms_per_byte = 1.0
     client.send(heartbeat(1) + produce(2, b"x" * 100) + heartbeat(3))
     assert client.handlers.seen[-1] == "produce"
     client.clock.advance(1000)

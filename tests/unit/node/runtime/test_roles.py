@@ -71,7 +71,7 @@ async def fail_later(*_):
 
 def client_with(api_key, handle):
     client = Client()
-    table = client.connection._table
+    table = client.connection._login.table
     table[api_key] = dataclasses.replace(table[api_key], handle=handle)
     return client
 
