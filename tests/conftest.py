@@ -4,14 +4,30 @@
 """
 
 import faulthandler
+import gc
 
 import pytest
 from _pytest.faulthandler import fault_handler_stderr_fd_key, get_timeout_config_value
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 settings.register_profile("fuzz", deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
 settings.register_profile("blumfeld", settings.get_profile("fuzz"), derandomize=True)
 settings.load_profile("blumfeld")
+
+
+def pytest_sessionstart():
+    """Hypothesis mixes the constants of all imported source modules into its examples. Fixed examples would then
+    depend on the selected tests and on unrelated changes. Hypothesis has no setting for this; its version is pinned.
+    """
+    if settings.default.derandomize:
+        assert callable(providers.is_local_module_file)
+        providers.is_local_module_file = lambda path: False
+
+
+def pytest_collection_finish():
+    """The modules and the collected tests live until the end, so the garbage collector need not examine them."""
+    gc.freeze()
 
 
 @pytest.hookimpl(tryfirst=True)

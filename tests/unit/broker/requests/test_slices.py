@@ -1,6 +1,7 @@
 """What a client sees of requests that are decoded, served and encoded in steps."""
 
 import asyncio
+import gc
 from dataclasses import replace
 
 import pytest
@@ -78,6 +79,9 @@ async def test_the_work_ends_with_its_connection(tmp_path, turns):
     await settle()
     assert [each.log.log_end_offset for each in partitions] == written
     assert all(task.done() for task in client.spawner.tasks)
+    # A task that was cancelled before its first turn leaves an unstarted coroutine. Free it while the filter applies.
+    del client
+    gc.collect()
 
 
 @on_loop
