@@ -467,7 +467,7 @@ def measure_metadata(brokers: int, topics: int, partitions: int) -> None:
     before = controller.machine.image
     fence = FenceBroker(broker_id=1, broker_epoch=epochs[1], reason="measured")
     clocked("a broker dies: decide and apply, on each controller", lambda: controller.run(fence))
-    found = controller.log.update_after(before.offset)
+    found = finished(controller.log.update_after(before.offset))
     assert found is not None
     update = clocked("  encode the news", lambda: codec(WatchUpdate).encode(found[1]))
     image = clocked("  take them in, on each broker", lambda: image_after(before, update))
@@ -475,7 +475,7 @@ def measure_metadata(brokers: int, topics: int, partitions: int) -> None:
     snapshot = clocked("snapshot of a controller", controller.machine.snapshot)
     tell("  its size", f"{len(snapshot) / 2**20:8.1f} MB")
     clocked("  start from it", lambda: ControllerMachine(MetadataLog(SystemClock())).restore(snapshot))
-    found = controller.log.update_after(-1)
+    found = finished(controller.log.update_after(-1))
     assert found is not None
     update = codec(WatchUpdate).encode(found[1])
     clocked("a new broker takes in all metadata", lambda: image_after(MetadataImage(), update))

@@ -24,8 +24,10 @@ from cluster.metadata.records import (
     MetadataEntry,
 )
 from cluster.metadata.serde import codec
-from cluster.metadata.snapshot import MetadataSnapshot, snapshot_of
+from cluster.metadata.snapshot import encode_image
 from cluster.seams import Clock, Stream, StreamBroken
+from cluster.steps import SharedSteps, Steps
+from cluster.turns import finish
 
 log = logging.getLogger(__name__)
 
@@ -75,7 +77,7 @@ class MetadataLog:
         self._record_count = 0
         self._base_offset = -1
         self._change_future: asyncio.Future[None] | None = None
-        self._snapshot: tuple[int, bytes] | None = None
+        self._snapshot: tuple[int, SharedSteps[bytes]] | None = None
         self._watchers = 0
 
     @property
@@ -100,7 +102,7 @@ class MetadataLog:
         self._image = image
         self._wake()
 
-    def update_after(self, offset: int) -> tuple[int, WatchUpdate] | None:
+    def update_after(self, offset: int) -> Steps[tuple[int, WatchUpdate] | None]:
         """Return the next update for a watcher at `offset`, and the watcher's offset after that update.
 
         Return None if the watcher is up to date, or is ahead of this controller.
@@ -108,7 +110,10 @@ class MetadataLog:
         if offset >= self._image.offset:
             return None
         if offset < self._base_offset:
-            return self._image.offset, WatchUpdate(snapshot=self._encoded_snapshot())
+            if self._snapshot is None or self._snapshot[0] != self._image.offset:
+                self._snapshot = (self._image.offset, SharedSteps(encode_image(self._image)))
+            offset, encoding = self._snapshot
+            return offset, WatchUpdate(snapshot=(yield from encoding.result()))
         missing = 0
         for cached in reversed(self._history):
             if cached.entry.offset <= offset:
@@ -150,7 +155,7 @@ class MetadataLog:
 
     async def _push(self, stream: Stream, offset: int, end: "asyncio.Future[bytes]") -> None:
         while not end.done():
-            next_update = self.update_after(offset)
+            next_update = await finish(self.update_after(offset))
             if next_update is None:
                 awaited: list[asyncio.Future[Any]] = [end, self._next_change()]
                 await asyncio.wait(awaited, return_when=asyncio.FIRST_COMPLETED)
@@ -176,8 +181,3 @@ class MetadataLog:
         if self._change_future is not None:
             self._change_future.set_result(None)
             self._change_future = None
-
-    def _encoded_snapshot(self) -> bytes:
-        if self._snapshot is None or self._snapshot[0] != self._image.offset:
-            self._snapshot = (self._image.offset, codec(MetadataSnapshot).encode(snapshot_of(self._image)))
-        return self._snapshot[1]

@@ -12,10 +12,11 @@ from typing import Any, Final
 
 from broker.requests.registry import Handle
 from broker.requests.responses import RequestContext
-from broker.requests.turns import as_future, finish
+from broker.requests.turns import as_future
 from cluster import steps
 from cluster.seams import Clock
 from cluster.steps import Budget, Steps
+from cluster.turns import finish
 from cluster.value_class import value_class
 
 #: The next slice starts when the previous one has its response, or after this time. Otherwise the timeouts of all

@@ -6,6 +6,7 @@ from typing import Any, Generic, TypeVar
 
 from broker.requests.responses import DeferredResponse, HandlerResult
 from cluster.steps import Steps
+from cluster.turns import finish
 
 T = TypeVar("T")
 
@@ -33,17 +34,6 @@ def respond_in_turns(steps: Steps[HandlerResult[Any]]) -> HandlerResult[Any]:
         result: HandlerResult[Any] = end.value
         return result
     return resume()
-
-
-async def finish(steps: Steps[T]) -> T:
-    """Run all steps, the first one at once."""
-    try:
-        while True:
-            next(steps)
-            await asyncio.sleep(0)
-    except StopIteration as end:
-        result: T = end.value
-        return result
 
 
 async def _resume(steps: Steps[T]) -> T:

@@ -4,12 +4,16 @@ Also defines the snapshot of the controller's replicated state: the image, the c
 history of decisions.
 """
 
+from dataclasses import replace
+
 from cluster.ids import Uuid
 from cluster.metadata.history import HistoryBlock
 from cluster.metadata.image import BrokerImage, ConfigKey, MetadataImage, TopicImage
 from cluster.metadata.records import ClientQuotaRecord, ConfigRecord, FeatureLevelRecord, ScramCredentialRecord
+from cluster.metadata.serde import codec
 from cluster.security.acls import Acl
 from cluster.security.quotas import QuotaEntity
+from cluster.steps import Budget, Steps
 from cluster.value_class import value_class
 
 
@@ -96,6 +100,23 @@ def snapshot_of(image: MetadataImage) -> MetadataSnapshot:
             for key in sorted(limits)
         ),
     )
+
+
+def encode_image(image: MetadataImage) -> Steps[bytes]:
+    """Encode the snapshot of `image` in steps.
+
+    The pieces are snapshots that hold only some of the topics. Protobuf decodes their concatenation as one message.
+    """
+    encode, empty = codec(MetadataSnapshot).encode, snapshot_of(MetadataImage(offset=0))
+    whole = snapshot_of(image)
+    pieces: list[bytes] = []
+    budget, start = Budget(), 0
+    for end, topic in enumerate(whole.topics, 1):
+        if budget.spend(1 + len(topic.partitions)):
+            pieces.append(encode(replace(empty, topics=whole.topics[start:end])))
+            start = end
+            yield
+    return b"".join([*pieces, encode(replace(whole, topics=whole.topics[start:]))])
 
 
 def image_of(snapshot: MetadataSnapshot) -> MetadataImage:

@@ -16,9 +16,9 @@ TEMPORARY_SUFFIX: Final = ".tmp"
 
 
 class FileJob:
-    """A job that makes a change to `path` durable. It is synced like a file. Its generator reports any failure."""
+    """A job that prepares or makes a change to `path`. It is synced like a file. Its generator reports any failure."""
 
-    def __init__(self, path: str, job: Job[None]) -> None:
+    def __init__(self, path: str, job: Job[object]) -> None:
         self.path = path
         self.job = job
 

@@ -3,6 +3,7 @@
 This module recovers them at the start, and replaces them if they are damaged. It knows nothing of peers or messages.
 """
 
+from collections.abc import Generator
 from typing import Final
 
 from cluster.seams import Disk, StateMachine
@@ -12,6 +13,7 @@ from controller.raft.barrier import (
     JOIN_ADVICE,
     SALVAGE_ADVICE,
     Barrier,
+    FileJob,
     StorageCorrupt,
     StorageDamaged,
     recovery_advice,
@@ -161,6 +163,12 @@ class VoterStorage:
             self.founding_id = founding_id
 
     # Snapshots and the journal
+
+    def serialize_state(self) -> Generator[FileJob, None, bytes]:
+        """Serialize the state machine beside the event loop, which a large state would block for seconds."""
+        job = self._disk.start(self._machine.capture())
+        yield FileJob(f"{self._settings.directory}/snapshot", job)
+        return job.finish()
 
     def restore(self, snapshot: Snapshot) -> None:
         """Replace the state of the state machine. Raises StorageCorrupt."""

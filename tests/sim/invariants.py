@@ -106,8 +106,8 @@ class ObservedMachine:
         self._observer.on_applied(self._node, index, (term, zlib.crc32(command), zlib.crc32(result)), image)
         return result
 
-    def snapshot(self) -> bytes:
-        return self._inner.snapshot()
+    def capture(self) -> Callable[[], bytes]:
+        return self._inner.capture()
 
     @property
     def founding_id(self) -> bytes:

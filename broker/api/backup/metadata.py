@@ -9,13 +9,15 @@ from dataclasses import replace
 
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
+from broker.requests.turns import in_turns
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import AlterScramCredentials, ReserveProducerIds
 from cluster.metadata.records import ResourceType
 from cluster.metadata.results import CommandFailed
 from cluster.metadata.serde import codec
-from cluster.metadata.snapshot import MetadataSnapshot, snapshot_of
+from cluster.metadata.snapshot import encode_image
+from cluster.steps import Steps
 from cluster.wire.messages.backup import (
     EXPORT_METADATA,
     RESTORE_METADATA,
@@ -31,7 +33,12 @@ class BackupMetadataApi:
         self._controller = controller
 
     @serves(EXPORT_METADATA, "0")
-    def export_metadata(self, request: ExportMetadataRequest, context: RequestContext) -> ExportMetadataResponse:
+    def export_metadata(
+        self, request: ExportMetadataRequest, context: RequestContext
+    ) -> HandlerResult[ExportMetadataResponse]:
+        return in_turns(self._export())
+
+    def _export(self) -> Steps[ExportMetadataResponse]:
         image = self._controller.image
         identity = b"backup" + image.cluster_id.encode() + (image.founding_id or b"")
         configs = {
@@ -44,7 +51,7 @@ class BackupMetadataApi:
         )
         return ExportMetadataResponse(
             fingerprint=hashlib.sha256(identity).hexdigest(),
-            snapshot=codec(MetadataSnapshot).encode(snapshot_of(exported)),
+            snapshot=(yield from encode_image(exported)),
         )
 
     @serves(RESTORE_METADATA, "0")

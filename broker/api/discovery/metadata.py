@@ -25,13 +25,14 @@ from broker.metadata.failover import DETECTION_MS, NEW_CLIENT_DETECTION_MS, Fail
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.registry import serves
 from broker.requests.responses import Encoded, HandlerResult, RequestContext, encoded_in_steps
-from broker.requests.turns import finish, respond_in_turns
+from broker.requests.turns import respond_in_turns
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import NO_LEADER
 from cluster.steps import Budget, SharedSteps, Steps, collect
 from cluster.topic_names import INTERNAL_TOPICS, is_legal_name
+from cluster.turns import finish
 from cluster.wire.messages.metadata import (
     METADATA,
     MetadataRequest,

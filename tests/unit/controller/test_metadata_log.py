@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from cluster import steps
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import WatchChunk, WatchRequest, WatchUpdate
 from cluster.metadata.records import MetadataEntry
@@ -13,6 +14,7 @@ from cluster.seams import StreamBroken
 from controller import metadata_log
 from controller.metadata_log import MetadataLog
 from tests.fakes.clocks import LoopClock
+from tests.fakes.steps import result_of
 from tests.fakes.virtual_loop import run
 from tests.unit.controller.fakes import Pipe
 from tests.unit.controller.world import World
@@ -28,9 +30,13 @@ def _filled(world: World) -> MetadataLog:
     return log
 
 
+def _update_after(log, offset):
+    return result_of(log.update_after(offset))
+
+
 def _follow(log: MetadataLog, image: MetadataImage) -> MetadataImage:
     """Return `image` after applying all newer updates, as a watcher does."""
-    while (found := log.update_after(image.offset)) is not None:
+    while (found := _update_after(log, image.offset)) is not None:
         offset, update = found
         image = image_after(image, codec(WatchUpdate).encode(update))
         assert image.offset == offset
@@ -64,27 +70,44 @@ def test_entries_rebuild_the_image_from_any_offset() -> None:
 def test_a_watcher_at_or_beyond_the_end_gets_no_update() -> None:
     world = _world()
     log = _filled(world)
-    assert log.update_after(world.image.offset) is None
-    assert log.update_after(world.image.offset + 5) is None
+    assert _update_after(log, world.image.offset) is None
+    assert _update_after(log, world.image.offset + 5) is None
 
 
 def test_a_watcher_behind_the_retained_history_gets_a_snapshot() -> None:
     world = _world()
     log = _filled(world)
     log.on_snapshot(world.image)
-    found = log.update_after(3)
+    found = _update_after(log, 3)
     assert found is not None
     assert found[1].snapshot is not None
     assert _follow(log, MetadataImage()) == world.image
     world.fence(2)
     log.on_entry(world.last_entry, world.image)
     assert _follow(log, MetadataImage()) == world.image
-    found = log.update_after(world.last_entry.offset - 1)
+    found = _update_after(log, world.last_entry.offset - 1)
     assert found is not None
     assert found[0] == world.last_entry.offset
     (entry,) = [codec(MetadataEntry).decode(encoded) for encoded in found[1].entries]
     assert [item.record for item in entry.records] == [item.record for item in world.last_entry.records]
     assert {item.cause.event for item in entry.records} == {""}, "watchers are told no causes"
+
+
+def test_a_large_snapshot_is_encoded_in_steps_and_is_the_state_at_its_start(monkeypatch):
+    monkeypatch.setattr(steps, "WORK_PER_STEP", 10)
+    world = _world()
+    for number in range(12):
+        world.create(f"topic-{number}", *[(2, 3)] * 4)
+    log, before = _filled(world), world.image
+    log.on_snapshot(before)
+    first, second = log.update_after(0), log.update_after(0)
+    for watcher in (first, second, first, second):
+        next(watcher)
+    world.fence(2)
+    log.on_entry(world.last_entry, world.image)
+    for offset, update in (result_of(first), result_of(second)):
+        assert offset == before.offset
+        assert image_after(MetadataImage(), codec(WatchUpdate).encode(update)) == before
 
 
 def test_the_history_is_bounded_and_a_snapshot_replaces_dropped_entries(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -96,7 +119,7 @@ def test_the_history_is_bounded_and_a_snapshot_replaces_dropped_entries(monkeypa
     for number in range(40):
         (world.fence if number % 2 == 0 else world.unfence)(1)
         log.on_entry(world.last_entry, world.image)
-    first = log.update_after(0)
+    first = _update_after(log, 0)
     assert first is not None
     assert first[1].snapshot is not None
     assert _follow(log, MetadataImage()) == world.image
@@ -109,7 +132,7 @@ def test_an_update_is_close_to_the_size_limit(monkeypatch: pytest.MonkeyPatch) -
     world.create("t", *[(1,)] * 10)
     for number in range(40):
         (world.fence if number % 2 == 0 else world.unfence)(1)
-    found = _filled(world).update_after(3)
+    found = _update_after(_filled(world), 3)
     assert found is not None
     assert 5_000 < sum(map(len, found[1].entries)) <= metadata_log.UPDATE_BYTES
     assert found[0] < world.image.offset

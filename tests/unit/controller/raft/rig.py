@@ -73,8 +73,9 @@ class ListMachine:
         self.commands.append(command)
         return b"%d" % len(self.commands)
 
-    def snapshot(self) -> bytes:
-        return b"\n".join([b"list", *self.commands])
+    def capture(self):
+        lines = [b"list", *self.commands]
+        return lambda: b"\n".join(lines)
 
     @property
     def founding_id(self) -> bytes:

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from broker.log.cleaner.offset_map import IS_COMPILED, CompiledOffsetMap, OffsetMap
 from cluster.records.batch import HEADER_SIZE, parse_header
 from cluster.records.record import NewRecord, build_batch
+from tests.fakes.steps import result_of
 
 pytestmark = pytest.mark.skipif(not IS_COMPILED, reason="the module in C is not compiled")
 
@@ -24,14 +25,6 @@ def batches(draw):
     if draw(st.integers(0, 9)) == 0:
         header = header._replace(record_count=draw(st.integers(-1, 9)))
     return header, bytes(payload)
-
-
-def result_of(steps):
-    try:
-        while True:
-            next(steps)
-    except StopIteration as end:
-        return end.value
 
 
 @settings(max_examples=300)
