@@ -17,6 +17,8 @@ SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.
 MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
 E2E      := $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder tests/e2e
+# The unit tests that `make test` leaves to `make test-long`. Hypothesis marks the property tests.
+LONG     := long or hypothesis
 
 .DEFAULT_GOAL := help
 .PHONY: help demo check test test-long console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs site coverage lock format clean
@@ -79,14 +81,14 @@ check: $(VENV)/development     ## lint, type checks, structure checks and the qu
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
-	$(BIN)/pytest -n auto --dist worksteal -m 'not long' tests/test_tidy.py tests/unit
+	$(BIN)/pytest -n auto --dist worksteal -m 'not ($(LONG))' tests/test_tidy.py tests/unit
 
 test: check                    ## check, and an end-to-end test of each promise; needs only Python
 	$(E2E) -m promise
 
 test-long: $(VENV)/development ## the unit tests and end-to-end tests that `make test` leaves out
 	$(E2E) -m 'not promise'
-	$(BIN)/pytest -n auto --dist worksteal -m long tests/unit
+	$(BIN)/pytest -n auto --dist worksteal -m '$(LONG)' tests/unit
 
 e2e: $(VENV)/development       ## all end-to-end tests, with real processes, real clients and killed nodes
 	$(E2E)

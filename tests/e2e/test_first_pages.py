@@ -5,8 +5,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 from node.local.free_ports import free_ports
 from tests.e2e.test_testing_page import run
 
@@ -24,7 +22,6 @@ def run_page(page, directory, port):
     return output
 
 
-@pytest.mark.promise
 def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
     port = free_ports(3)
     try:

@@ -223,6 +223,7 @@ def test_every_api_is_covered_and_every_exception_exists():
     assert [pattern for pattern in NOT_SLICED if not any(fnmatch(name, pattern) for name in CASES)] == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("who", ["admin", pytest.param("half", marks=pytest.mark.long)])
 @pytest.mark.parametrize("name", SLICED)
 def test_the_longest_turn_does_not_grow_and_slices_do_not_change_the_response(tmp_path, monkeypatch, name, who):
@@ -236,6 +237,7 @@ def test_the_longest_turn_does_not_grow_and_slices_do_not_change_the_response(tm
     assert contents(sliced) == contents(whole) or name == "AlterReplicaLogDirs.dirs"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("who", ["admin", pytest.param("half", marks=pytest.mark.long)])
 @pytest.mark.parametrize("name", [name for name in CASES if name not in SLICED])
 def test_work_that_is_not_sliced_is_proportional_to_its_elements(tmp_path, name, who):

@@ -31,6 +31,7 @@ def mutate(struct, version, rng):
                     mutate(item, version, rng)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 def test_no_mutated_request_fails_an_assertion(tmp_path, seed):
     async def scenario():

@@ -52,6 +52,7 @@ def test_a_directory_of_a_release_without_a_manifest_shows_a_missing_segment_by_
     assert (log.log_start_offset, [each.base_offset for each in log.segments.missing()]) == (0, [0])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("first_seed", range(0, 150, 50))
 def test_no_crash_makes_a_segment_that_was_removed_on_purpose_look_missing(first_seed):
     def start(medium):

@@ -64,6 +64,7 @@ def test_reads_stay_right_after_a_truncation(tmp_path: Path, first_cut: int, rol
     assert read_values(broker.log) == [b"0", b"1", b"2"][:kept] + [b"longer than before: %d" % n for n in range(6)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(12))
 def test_reads_stay_right_whatever_happens_to_the_log(tmp_path: Path, seed: int) -> None:
     rng = random.Random(seed)

@@ -76,6 +76,7 @@ def is_prefix(records: list[Record], all_records: list[Record]) -> bool:
     return records == all_records[: len(records)]
 
 
+@pytest.mark.long
 def test_a_log_torn_above_the_recovery_point_recovers_the_longest_valid_prefix(tmp_path: Path) -> None:
     broker = three_segments(tmp_path / "log")
     whole = read_bytes(broker.log)
@@ -133,6 +134,7 @@ def flip(name: str, position: int, mask: int) -> Callable[[Path], None]:
     return damage
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("stop", ["clean", "killed"])
 def test_every_flipped_byte_below_the_recovery_point_is_refused_at_start_or_when_read(
     tmp_path: Path, stop: str
@@ -164,6 +166,7 @@ def served_or_none(damaged: Damaged, damage: Callable[[Path], None]) -> bytes | 
         copy.kill()
 
 
+@pytest.mark.long
 def test_a_flipped_byte_above_the_recovery_point_leaves_a_good_prefix(tmp_path: Path) -> None:
     """Only the leader epoch may be wrong: no checksum covers it, and it is not yet stored anywhere else."""
     broker = three_segments(tmp_path / "log")
@@ -177,6 +180,7 @@ def test_a_flipped_byte_above_the_recovery_point_leaves_a_good_prefix(tmp_path: 
             copy.kill()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("suffix", [".index", ".timeindex", ".snapshot"])
 def test_a_flipped_byte_in_a_derived_file_does_not_affect_reads(tmp_path: Path, suffix: str) -> None:
     broker = three_segments(tmp_path / "log")

@@ -129,6 +129,7 @@ def test_a_missing_segment_of_a_compacted_log_is_never_served_as_a_gap(place, ho
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 @pytest.mark.parametrize("seed", range(12))
 def test_logs_end_whole_although_every_segment_is_missing_on_two_of_three_replicas(seed, policy, monkeypatch):
@@ -374,6 +375,7 @@ def test_the_only_copy_of_a_deleted_segment_is_saved_from_the_open_file(what):
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("what", ["middle segment", "last segment", "folder"])
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 def test_a_power_cut_at_any_moment_of_a_restoration_loses_nothing(what, policy, monkeypatch):

@@ -21,6 +21,7 @@ from tests.unit.broker.log.logs import NOW, idempotent, marker, plain, read_byte
 from tests.unit.broker.maintenance.rig import BATCHES, NAME, assert_whole, settle, stamped, three_replicas
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 @pytest.mark.parametrize("offset", [0, 8, 14, 2 * BATCHES - 2])
 def test_a_flipped_bit_in_any_byte_of_a_batch_is_never_served_and_a_read_gets_it_repaired(policy, offset):
@@ -40,6 +41,7 @@ def test_a_flipped_bit_in_any_byte_of_a_batch_is_never_served_and_a_read_gets_it
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 @pytest.mark.parametrize("is_killed", [False, True])
 @pytest.mark.parametrize("seed", range(6))

@@ -200,6 +200,7 @@ def test_the_copy_of_a_compacted_log_is_extended_while_it_is_recent_and_has_not_
     assert not any(can_extend_compacted(copy(size), age_ms, 1000) for size, age_ms in ((201, 0), (1, 500), (1, -1)))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(12))
 def test_the_backup_follows_random_changes_between_and_during_runs(tmp_path, seed):
     rng, source = random.Random(seed), Rig(tmp_path)

@@ -46,6 +46,7 @@ def damaged(data, rng):
         yield data + data[low:high]
 
 
+@pytest.mark.long
 def test_any_damage_in_any_file_is_refused_with_the_name_of_the_file(path):
     rng = random.Random(1)
     for file in (path / "manifest", *path.glob("batches/*")):

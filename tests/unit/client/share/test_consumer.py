@@ -57,6 +57,7 @@ async def test_commit_raises_if_the_session_of_a_record_is_lost(caplog):
     assert "the share session with broker 0 is lost" in caplog.text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("limit", [2, 5])
 @pytest.mark.parametrize("seed", range(10))
 @in_virtual_time

@@ -9,6 +9,8 @@ import pytest
 from cluster.wire.messages.produce import PRODUCE
 from tests.unit.client.fake_cluster import InjectedFault
 
+pytestmark = pytest.mark.long
+
 PRELUDE = """
 import asyncio, multiprocessing, os, sys
 import blumfeld

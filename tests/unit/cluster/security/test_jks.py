@@ -39,6 +39,7 @@ def folder(tmp_path_factory):
     return folder
 
 
+@pytest.mark.long
 @needs_keytool
 def test_the_client_uses_jks_key_and_trust_stores(folder):
     settings = {

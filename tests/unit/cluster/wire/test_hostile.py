@@ -54,6 +54,7 @@ def test_a_message_truncated_at_any_byte_is_rejected() -> None:
                     decode_message(cls, version, prefix + data[:cut])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cls", MESSAGES, ids=lambda cls: cls.__name__)
 def test_a_mutated_message_is_decoded_or_rejected(cls: type[Message]) -> None:
     rng = random.Random(cls.__name__)

@@ -108,6 +108,7 @@ def _assert_same_value(ours: Any, theirs: Any, column: Column, version: int) -> 
         assert _plain(theirs) == (ours & 0xFFFFFFFF if bits else ours), column
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cls", _TABLES, ids=lambda cls: cls.__name__)
 def test_kio_reads_and_writes_the_same_bytes(cls: type[Request[Any]] | type[Response]) -> None:
     load: Any = kio.index.load_request_schema if issubclass(cls, Request) else kio.index.load_response_schema
@@ -131,6 +132,7 @@ def test_kio_reads_and_writes_the_same_bytes(cls: type[Request[Any]] | type[Resp
     assert known > 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "cls", [cls for cls in _TABLES if cls.api.key not in _UNKNOWN_TO_KAFKA_PYTHON], ids=lambda cls: cls.__name__
 )

@@ -676,6 +676,7 @@ def slow_down(cluster, node_ids, sync_s):
         cluster.disks[node_id].sync_s = sync_s
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("slow", ["leader", "followers", "all"])
 def test_syncs_that_take_seconds_delay_commands_but_change_no_role(slow):
     async def story(cluster):

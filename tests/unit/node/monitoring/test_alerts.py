@@ -53,6 +53,7 @@ def scenario(fault):
     }
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not shutil.which("promtool"), reason="Prometheus is not installed: apt-get install prometheus")
 def test_each_alert_fires_for_its_fault_alone(tmp_path):
     faults = [*NODE_FAULTS, *CLUSTER_FAULTS]

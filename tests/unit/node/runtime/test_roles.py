@@ -112,6 +112,7 @@ sys.exit(roles._run("broker", node_config(BrokerProperties.of({})), lambda _: Ro
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("place", "error", "code"),
     [

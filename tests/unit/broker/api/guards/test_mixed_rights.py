@@ -142,6 +142,7 @@ async def through_the_guards(broker, request, version):
     return seen, REFUSALS.intersection(codes(over_the_wire(response, version)))
 
 
+@pytest.mark.long
 @on_loop
 async def test_the_handler_gets_the_allowed_part_of_a_request_and_the_rest_is_denied(tmp_path):
     broker = GuardedBroker(tmp_path, (TOPIC, SECRET, "unknown"))

@@ -133,6 +133,7 @@ def test_a_crash_at_any_change_leaves_every_segment_old_or_new(seed: int, power_
     assert len(seen) > len(bases)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("changes", range(1, 12))
 def test_a_crash_during_recovery_is_recovered_by_the_next_start(changes: int) -> None:
     finished = 0
