@@ -131,4 +131,4 @@ def _ended_transaction(batches: bytes, position: int, header: BatchHeader) -> tu
 
 
 def _corrupt_batch(header: BatchHeader, reason: str) -> KafkaError:
-    return KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {header.base_offset}: {reason}")
+    return KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {header.base_offset} is corrupt: {reason}")

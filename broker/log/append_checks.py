@@ -52,7 +52,7 @@ def check_follower_batches(
         header = batch.parse_header(batches, position)
         base_offset, delta = header.base_offset, header.last_offset_delta
         if not batch.checksum_matches(batches, header, position) or delta < 0:
-            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {base_offset} is damaged")
+            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {base_offset} is corrupt")
         if base_offset < expected or header.leader_epoch < epoch:
             raise KafkaError(
                 ErrorCode.OFFSET_OUT_OF_RANGE,

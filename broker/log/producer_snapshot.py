@@ -45,7 +45,7 @@ def parse_snapshot(content: bytes) -> ProducerStates:
     """The inverse of `render_snapshot`, for the fields that the format has. Raises ValueError."""
     fixed = _PREFIX.size + _COUNT.size
     if len(content) < fixed:
-        raise ValueError(f"{len(content)} bytes are too few for a producer snapshot")
+        raise ValueError(f"the producer snapshot is truncated to {len(content)} bytes")
     version, checksum = _PREFIX.unpack_from(content)
     if version != _VERSION:
         raise ValueError(f"unknown producer snapshot version {version}")

@@ -260,7 +260,7 @@ class LogReader:
         left = segment.sound_until(start) - start
         data = segment.file.pread(min(max(max_bytes, HEADER_SIZE), left), start)
         if len(data) < HEADER_SIZE:
-            raise LogCorrupt(segment.file.path, start, expected_offset, "the batch is damaged or missing")
+            raise LogCorrupt(segment.file.path, start, expected_offset, "the batch is corrupt or missing")
         first_offset, first_length = _HEADER_PREFIX.unpack_from(data)[:2]
         if max_bytes < first_length + LOG_OVERHEAD <= left:
             if not min_one_batch:
@@ -308,7 +308,7 @@ class LogReader:
         if end and segment.overlaps(start + end, offset):
             end, offset = previous_end, previous_offset
         if end == 0:
-            raise LogCorrupt(segment.file.path, start, first_offset, "the batch is damaged")
+            raise LogCorrupt(segment.file.path, start, first_offset, "the batch is corrupt")
         return end, offset
 
     def _add_hint(self, offset: int, segment: Segment, position: int) -> None:

@@ -38,7 +38,7 @@ def check_restored(
     end_offset = previous_end_offset
     for position, header in checked:
         if not batch.checksum_matches(batches, header, position):
-            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {header.base_offset} is damaged")
+            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {header.base_offset} is corrupt")
         if not (
             end_offset <= header.base_offset < header.next_offset <= _OFFSET_MAX
             and 0 <= header.record_count <= header.last_offset_delta + 1

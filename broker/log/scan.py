@@ -101,7 +101,7 @@ def scan_batches(
             chunk = _read(file, min(chunk_size, end - position), position, expected_offset)
             if len(chunk) < HEADER_SIZE:
                 raise LogCorrupt(
-                    file.path, position, expected_offset, f"{len(chunk)} bytes are too few for a batch header"
+                    file.path, position, expected_offset, f"the batch header is truncated to {len(chunk)} bytes"
                 )
         header = BatchHeader._make(HEADER.unpack_from(chunk, at))
         fault = batch_error(header, end - position, expected_offset, dense, epoch)
@@ -145,7 +145,7 @@ def _read(file: File, length: int, position: int, expected_offset: int) -> bytes
             return file.pread(length, position)
         except Unreadable as error:
             if length <= HEADER_SIZE:
-                raise LogCorrupt(file.path, position, expected_offset, "the disk cannot read it") from error
+                raise LogCorrupt(file.path, position, expected_offset, "the disk cannot read the batch") from error
             length = max(length // 2, HEADER_SIZE)
 
 

@@ -663,7 +663,7 @@ class Segment:
             if damage.next_offset <= offset:
                 earliest = (damage.end, damage.next_offset)
             elif damage.first_offset <= offset:
-                raise LogCorrupt(self.path(names.LOG_SUFFIX), damage.start, damage.first_offset, "the batch is damaged")
+                raise LogCorrupt(self.path(names.LOG_SUFFIX), damage.start, damage.first_offset, "the batch is corrupt")
         for _ in range(2):
             entries = self._offset_entries
             number = floor_by_first(entries, offset - self.base_offset)

@@ -82,9 +82,7 @@ def check_batches(
     for position, header in batches:
         _check_offset_size_and_crc(buffer, position, header, config, origin)
     if size > config.segment_bytes:
-        raise KafkaError(
-            ErrorCode.RECORD_LIST_TOO_LARGE, f"{size} bytes do not fit a segment of {config.segment_bytes}"
-        )
+        raise KafkaError(ErrorCode.RECORD_LIST_TOO_LARGE, f"{size} bytes exceed segment.bytes={config.segment_bytes}")
     append_time = now_ms if config.message_timestamp_type is TimestampType.LOG_APPEND_TIME else batch.NO_TIMESTAMP
     checked: Batches = []
     payloads: list[Buffer] = []

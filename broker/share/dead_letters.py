@@ -71,7 +71,7 @@ class DeadLetterWriter:
             letters = self._build(group_id, source, settings, pending)
             return await self._produce_some(topic, source.partition % len(topic.partitions), letters)
         except KafkaError as error:
-            outcome = "it will be retried" if error.code.retriable else "they are archived without it"
+            outcome = "will retry" if error.code.retriable else "archives them without a dead letter"
             self._warnings.warn(
                 f"share group {group_id!r} cannot write given-up records of {source.topic}-{source.partition} to its "
                 f"dead-letter topic {settings.dead_letter_topic!r}, and {outcome}: {error}"

@@ -412,7 +412,7 @@ class SharePartition:
                 # The changes stay in effect and are written again. Only the members stop waiting for them.
                 self._complete_store_waiters(code)
             else:
-                log.info("%s: dropping its state, because the share coordinator responded %s", self, code.name)
+                log.info("%s: dropping its state, because the share coordinator responded with %s", self, code.name)
                 self._close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         self._is_storing = False
         self.close_if_unused()

@@ -253,7 +253,7 @@ async def _copy_to(
 def _damage_error(damage: DamagedOffsets) -> BackupError:
     state = "no replica has them intact" if damage.is_lost else "they are not repaired yet"
     return BackupError(
-        f"{damage} are damaged, and {state} -> see blumfeld cluster status, or save all other partitions: "
+        f"{damage} are corrupt, and {state} -> see blumfeld cluster status, or save all other partitions: "
         "--skip-offline"
     )
 

@@ -49,7 +49,7 @@ def checked_batches(
             return
         is_in_order = header.base_offset >= offset or (may_begin_earlier and position == 0)
         if not (checksum_matches(records, header, position) and is_in_order and header.last_offset >= offset):
-            detail = f"the batch at offset {header.base_offset} is damaged"
+            detail = f"the batch at offset {header.base_offset} is corrupt"
             raise failure(ErrorCode.CORRUPT_MESSAGE, f"{key.topic}/{key.partition}", detail)
         yield header, header.base_offset > offset or header.record_count <= header.last_offset_delta
         offset = header.next_offset

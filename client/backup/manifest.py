@@ -164,7 +164,7 @@ def parse_manifest(file: BufferedIOBase) -> Manifest:
     """Raises ValueError, with the reason, unless `file` holds a whole and consistent manifest."""
     first_line = _FIRST_LINE.match(file.readline(_FIRST_LINE_BYTES_MAX))
     if first_line is None:
-        raise ValueError("it does not begin like a manifest")
+        raise ValueError("it has no manifest header")
     if int(first_line[1]) not in (FORMAT, PARTIAL_FORMAT):
         raise ValueError(f"it has format {int(first_line[1])}, and this release reads up to format {PARTIAL_FORMAT}")
     digest = hashlib.sha256()
@@ -178,7 +178,7 @@ def parse_manifest(file: BufferedIOBase) -> Manifest:
     except (KeyError, TypeError, RecursionError) as error:
         raise ValueError(f"it is malformed ({type(error).__name__}: {error})") from None
     if manifest.partitions.keys() != {key for key, _ in user_partitions(manifest.metadata)}:
-        raise ValueError("its partitions are not those of its topics")
+        raise ValueError("its partitions do not match its topics")
     return manifest
 
 

@@ -89,7 +89,7 @@ class Consumer(Generic[KeyT, ValueT]):
         cluster: Cluster | None = None,
         **settings: Setting,
     ) -> None:
-        decoder = RecordDecoder(key_deserializer, value_deserializer, "to go on, call consumer.skip(error.record)")
+        decoder = RecordDecoder(key_deserializer, value_deserializer, "to continue, call consumer.skip(error.record)")
         self._config = consumer_config(merge_settings(config, settings))
         self._cluster = cluster or Cluster(self._config, auto_create=self._config.allow_auto_create_topics)
         self._clock = self._cluster.clock

@@ -118,7 +118,7 @@ class Timeline:
 
     def add_gap(self, time_ms: int) -> None:
         """Note that decisions up to this time are missing."""
-        advice = Change(text="There were too many at once. blumfeld explain TOPIC lists those of one topic.")
+        advice = Change(text="There were too many decisions at once. blumfeld explain TOPIC lists those of one topic.")
         self.add(time_ms, Source.OBSERVATION, "some decisions up to here are not shown", [advice])
 
     def add_differences(self, before: Snapshot, after: Snapshot) -> None:

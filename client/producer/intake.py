@@ -89,7 +89,7 @@ class Intake:
         deadline, size_max = self._cluster.deadline(self._config.max_block_ms), self._config.max_request_size
         try:
             if size_bytes > size_max:
-                detail = f"the record takes up to {size_bytes} bytes, max.request.size is {size_max}"
+                detail = f"the record takes up to {size_bytes} bytes, but max.request.size is {size_max}"
                 raise failure(ErrorCode.MESSAGE_TOO_LARGE, topic, detail)
             routes = self._update_routes(await self.topic(topic))
             number = self._choose(routes, key, size_bytes) if partition is None else partition

@@ -181,11 +181,11 @@ class SchemaRegistry:
             with connection.getresponse() as response:
                 status, data = response.status, response.read(_RESPONSE_BYTES_MAX)
         except ssl.SSLCertVerificationError as error:
-            cause = f"the certificate of the schema registry {address} is refused: {error.verify_message}"
+            cause = f"the certificate of the schema registry {address} was rejected: {error.verify_message}"
             raise SchemaRegistryError(f"{cause} -> name the authority that issued the certificate") from None
         except (OSError, HTTPException, UnicodeError) as error:
             cause = f"the schema registry {address} does not respond: {getattr(error, 'strerror', None) or error}"
-            raise SchemaRegistryError(f"{cause} -> check the address, and whether the registry runs") from None
+            raise SchemaRegistryError(f"{cause} -> check the address, and that the registry is running") from None
         finally:
             connection.close()
         return _content(address, status, data, expected)

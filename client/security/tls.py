@@ -183,7 +183,7 @@ def tls_port_error(endpoint: Endpoint) -> AuthenticationError:
 def _explain_verification(error: ssl.SSLCertVerificationError, endpoint: Endpoint) -> tuple[str, str]:
     if error.verify_code in _HOST_MISMATCH:
         return (
-            f"the broker's certificate is not for {endpoint.host}",
+            f"the broker's certificate is not valid for {endpoint.host}",
             "use a name that is in the certificate, in bootstrap.servers and in advertised.listeners of the "
             "brokers; ssl.endpoint.identification.algorithm=none skips the check, but allows impersonation",
         )

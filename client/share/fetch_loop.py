@@ -396,7 +396,8 @@ class ShareFetchLoop:
     def _on_acknowledge_error(self, error: KafkaError) -> None:
         self.acknowledge_error = self.acknowledge_error or error
         self._cluster.problems.warn(
-            ("acknowledgement", error.code), f"an acknowledgement has failed, so its record may be run again: {error}"
+            ("acknowledgement", error.code),
+            f"an acknowledgement has failed, so its record may be redelivered: {error}",
         )
 
     def _on_fetch_error(self, error: KafkaError) -> None:

@@ -117,7 +117,7 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
 
     def _start_reading(self, start: Callable[[], None]) -> None:
         self._thread.call(start)
-        self._fork_obstacle = "the parent reads with it: create the consumer in the child"
+        self._fork_obstacle = "the parent process uses it: create the consumer in the child"
 
     def unsubscribe(self, *, timeout_ms: int | None = None) -> None:
         """See `blumfeld.Consumer.unsubscribe`."""

@@ -52,7 +52,7 @@ class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, 
         """See `blumfeld.ShareConsumer.subscribe`."""
         subscribe = partial(self._inner.subscribe, topics)
         self._thread.call(subscribe)
-        self._fork_obstacle = "the parent takes records with it: create the consumer in the child"
+        self._fork_obstacle = "the parent process uses it: create the consumer in the child"
 
     def stop(self) -> None:
         """See `blumfeld.ShareConsumer.stop`."""

@@ -215,7 +215,10 @@ def _check_end_offsets(operations: Iterable[Operation]) -> Iterator[Anomaly]:
         for partition, end in operation.latest:
             before = ends.get((operation.process, partition), 0)
             if end < before:
-                yield Anomaly("stale-hw", f"{operation.process} saw {partition} end at {before}, then {end}")
+                yield Anomaly(
+                    "stale-hw",
+                    f"{operation.process} saw the end offset of partition {partition} fall from {before} to {end}",
+                )
             ends[operation.process, partition] = end
 
 
@@ -234,7 +237,7 @@ def _check_final_read(operations: Iterable[Operation], index: _Index, *, dense: 
                 final[partition][offset] = value
     for partition, log in final.items():
         if dense and (missing := sorted(set(range(max(log) + 1)) - log.keys())):
-            yield Anomaly("gap", f"{partition} has nothing at {missing[:EXAMPLES_MAX]}")
+            yield Anomaly("gap", f"partition {partition} has no records at offsets {missing[:EXAMPLES_MAX]}")
     for (partition, value), offsets in index.offsets.items():
         writer = index.writers.get((partition, value))
         was_read = writer is not None and writer.kind is Kind.OK and (partition, value) in index.read

@@ -141,8 +141,8 @@ def _explain(dropped: Sequence[Write]) -> str:
     brokers = sorted({write.leader.node_id for write in dropped if write.leader is not None})
     return (
         f"{'Brokers' if len(brokers) > 1 else 'Broker'} {join_ids(brokers)} acknowledged "
-        f"{count(len(dropped), 'record')} with acks=1, and lost the leadership before the next leader had a copy. "
-        "acks=all prevents this."
+        f"{count(len(dropped), 'record')} with acks=1, and lost the leadership before the next leader had "
+        "replicated them. acks=all prevents this."
     )
 
 

@@ -214,12 +214,16 @@ class ShareStateShard:
 
 def _check_leader_epoch(snapshot: ShareSnapshotValue, leader_epoch: int) -> None:
     if leader_epoch != _NO_EPOCH and leader_epoch < snapshot.leader_epoch:
-        raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH, f"the leader epoch is {snapshot.leader_epoch}")
+        raise KafkaError(
+            ErrorCode.FENCED_LEADER_EPOCH, f"leader epoch {leader_epoch} is older than {snapshot.leader_epoch}"
+        )
 
 
 def _check_state_epoch(snapshot: ShareSnapshotValue, state_epoch: int) -> None:
     if state_epoch != _NO_EPOCH and state_epoch < snapshot.state_epoch:
-        raise KafkaError(ErrorCode.FENCED_STATE_EPOCH, f"the state epoch is {snapshot.state_epoch}")
+        raise KafkaError(
+            ErrorCode.FENCED_STATE_EPOCH, f"state epoch {state_epoch} is older than {snapshot.state_epoch}"
+        )
 
 
 def _next_snapshot_epoch(snapshot: ShareSnapshotValue) -> int:

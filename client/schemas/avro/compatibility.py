@@ -103,7 +103,7 @@ class _Comparison:
                 error_type="MISSING_ENUM_SYMBOLS",
                 description=f"The enum {reader.name} of the {{reader}} schema lacks symbols of the {{writer}} schema: "
                 f"{', '.join(missing[:20])}",
-                cure="keep the symbols alike, or the enum needs a default in the {reader} schema",
+                cure="keep the same symbols, or give the enum a default in the {reader} schema",
             )
         yield from self._fields(reader, writer)
 

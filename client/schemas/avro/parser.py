@@ -157,7 +157,9 @@ class Parser:
 
     def _check_name(self, name: str, place: str) -> None:
         if self._is_strict and not _NAME.fullmatch(name):
-            raise InvalidSchema(f"{shown(name)} is not allowed as {place}: use letters, _ and, later on, digits")
+            raise InvalidSchema(
+                f"{shown(name)} is not allowed as {place}: use letters, digits and _, and do not start with a digit"
+            )
 
     def _is_value_of(self, expected: Type, value: Any) -> bool:
         self._default_steps += 1

@@ -54,4 +54,4 @@ def _limited_depth() -> Iterator[None]:
     try:
         yield
     except RecursionError:
-        raise InvalidSchema("the types or their defaults contain each other too deeply: flatten them") from None
+        raise InvalidSchema("the types or their defaults are nested too deeply: flatten them") from None

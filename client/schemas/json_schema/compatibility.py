@@ -134,7 +134,7 @@ class _Comparison:
                     yield from self._compare(new, cover, path)
                 if is_required:
                     error_type = "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL"
-                    yield error_type, path, "requires a further property", "make it optional, or give it a default"
+                    yield error_type, path, "requires an additional property", "make it optional, or give it a default"
             elif new is not None and new.kind != "any":
                 if noun == "PROPERTY" and name not in reader.required:
                     added = "OPTIONAL_PROPERTY"
@@ -160,7 +160,7 @@ class _Comparison:
                 continue
             if old is None or old.kind == "any" or new.kind == "nothing":
                 error_type = f"{keyword}_{noun}_{'removed' if new.kind == 'nothing' else 'narrowed'}".upper()
-                yield error_type, f"/{keyword}{noun}", f"allows fewer further {noun.lower()}", _RELAX
+                yield error_type, f"/{keyword}{noun}", f"allows fewer additional {noun.lower()}", _RELAX
             else:
                 yield from self._compare(new, old, f"/{keyword}{noun}")
 
@@ -171,9 +171,9 @@ class _Comparison:
                 if isinstance(old, Constraint):
                     yield from self._compare(new, old, path)
                 else:
-                    yield "DEPENDENCY_SCHEMA_ADDED", path, "has a further dependency", _RELAX
+                    yield "DEPENDENCY_SCHEMA_ADDED", path, "adds a dependency", _RELAX
             elif not isinstance(old, frozenset):
-                yield "DEPENDENCY_ARRAY_ADDED", path, "has a further dependency", _RELAX
+                yield "DEPENDENCY_ARRAY_ADDED", path, "adds a dependency", _RELAX
             elif not new <= old:
                 yield f"DEPENDENCY_ARRAY_{'EXTENDED' if new > old else 'CHANGED'}", path, "requires more", _RELAX
 
@@ -186,9 +186,14 @@ def _bounds(reader: Constraint, writer: Constraint) -> Iterator[_Finding]:
             continue
         name, is_upper = re.sub("(?=[A-Z])", "_", keyword).upper(), "max" in keyword.lower()
         if old is None or isinstance(old, bool):
-            yield f"{name}_ADDED", f"/{keyword}", f"has the further bound {new}", _RELAX
+            yield f"{name}_ADDED", f"/{keyword}", f"adds the bound {new}", _RELAX
         elif new < old if is_upper else new > old:
-            yield f"{name}_{'DECREASED' if is_upper else 'INCREASED'}", f"/{keyword}", f"has {new} for {old}", _RELAX
+            yield (
+                f"{name}_{'DECREASED' if is_upper else 'INCREASED'}",
+                f"/{keyword}",
+                f"has {new} in place of {old}",
+                _RELAX,
+            )
 
 
 def _values(reader: Constraint, writer: Constraint) -> Iterator[_Finding]:

@@ -121,7 +121,7 @@ class Loader:
             target = target.get(token.replace("~1", "/").replace("~0", "~")) if isinstance(target, dict) else None
         if target is None and self._is_strict:
             raise InvalidSchema(
-                f"the $ref {shown(reference)} names nothing in the schema or its references, and nothing is "
+                f"the $ref {shown(reference)} is not defined in the schema or its references, and nothing is "
                 "downloaded: register the other schema, and add a reference with this name"
             )
         return self._schema(True if target is None else target, reference)

@@ -8,7 +8,7 @@ from client.schemas.json_schema.compatibility import incompatibilities
 from client.schemas.json_schema.constraints import Constraint, Loader
 from client.schemas.json_text import read_json, write_json
 
-_TOO_DEEP = "the schemas contain each other too deeply: flatten them"
+_TOO_DEEP = "the schemas are nested too deeply: flatten them"
 
 
 class JsonSchema:

@@ -52,7 +52,7 @@ class AvroCodec:
         except Exception as error:
             raise ValueError(f"the bytes do not fit the Avro schema: {str(error) or 'they end too early'}") from None
         if source.tell() < len(data):
-            raise ValueError("the bytes do not fit the Avro schema: they continue after the value")
+            raise ValueError("the bytes do not fit the Avro schema: extra bytes follow the value")
         return value
 
     def encode_json(self, text: bytes) -> bytes:

@@ -184,7 +184,10 @@ class ClassicMembers:
             )
         members, consumer = self._state.members, self._rebalance.context.consumer
         if len(members) >= consumer.size_max and request.member_id not in members:
-            raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, f"group {group_id} has {len(members)} members")
+            raise KafkaError(
+                ErrorCode.GROUP_MAX_SIZE_REACHED,
+                f"group {group_id} has reached its maximum size of {consumer.size_max} members",
+            )
         if consumer.migration_policy == "disabled":
             raise KafkaError(
                 ErrorCode.INCONSISTENT_GROUP_PROTOCOL,

@@ -74,7 +74,7 @@ class Rebalance:
         self.revocations: Final = self.timeouts.add("did not revoke partitions within its rebalance timeout")
         #: Only members of the classic protocol rejoin and sync.
         self.joins: Final = self.timeouts.add("did not rejoin within its rebalance timeout")
-        self.syncs: Final = self.timeouts.add("joined, and did not sync within its rebalance timeout")
+        self.syncs: Final = self.timeouts.add("did not send SyncGroup within its rebalance timeout")
         #: The reasons for recent rebalances.
         self.history: Final = RebalanceHistory()
         #: The compiled patterns that are in use.

@@ -339,7 +339,7 @@ def test_a_lost_range_is_named_and_its_partition_is_skipped_on_request(tmp_path)
     with pytest.raises(KafkaError, match="the disk"):
         source.back_up(skip_offline=True)
     damage = DamagedOffsets(partition=TopicPartition("t", 0), first_offset=5, last_offset=6, is_lost=True)
-    with pytest.raises(BackupError, match="offsets 5 to 6 of t/0 are damaged, and no replica has them intact"):
+    with pytest.raises(BackupError, match="offsets 5 to 6 of t/0 are corrupt, and no replica has them intact"):
         source.back_up()
     assert source.back_up(skip_offline=True).manifest.skipped == {damage.partition}
     assert source.restored().visible() == earlier

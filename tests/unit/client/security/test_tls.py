@@ -67,7 +67,7 @@ REFUSALS: list[tuple[Any, dict[str, Any], str]] = [
     (
         lambda: server(AUTHORITY.issue("broker", hosts=["kafka.example.com"])),
         BELIEVING,
-        r"certificate is not for 127\.0\.0\.1 -> use a name that is in the certificate",
+        r"certificate is not valid for 127\.0\.0\.1 -> use a name that is in the certificate",
     ),
     (lambda: server(AUTHORITY.issue("broker", days=(-9, -1))), BELIEVING, "certificate has expired"),
     (lambda: server(AUTHORITY.issue("broker", days=(1, 2))), BELIEVING, "certificate is not valid yet"),
