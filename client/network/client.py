@@ -484,7 +484,9 @@ class Cluster:
     async def _open(self, key: tuple[Endpoint, Channel]) -> Connection:
         try:
             async with asyncio.timeout(None) as self._open_timeouts[key]:
-                connection = await Connection.open(key[0], self._settings, self.clock)
+                connection = await Connection.open(
+                    key[0], self._settings, self.clock, settings_work=bool(self.metadata.brokers)
+                )
         except TimeoutError:
             raise disconnected(f"broker {key[0]}", _FENCED_REASON) from None
         except AuthenticationError as error:

@@ -161,6 +161,7 @@ class Connection:
         self.endpoint = endpoint
         self._subject = f"broker {endpoint}"
         self._settings = settings
+        self._settings_work = False
         self._clock = clock
         self._versions: dict[int, range] = {}
         #: Finalized feature levels from this broker's ApiVersions response. A higher epoch means newer levels.
@@ -185,14 +186,19 @@ class Connection:
         self._all_responses_received: asyncio.Future[None] | None = None
 
     @classmethod
-    async def open(cls, endpoint: Endpoint, settings: ConnectionSettings, clock: Clock) -> "Connection":
+    async def open(
+        cls, endpoint: Endpoint, settings: ConnectionSettings, clock: Clock, *, settings_work: bool = False
+    ) -> "Connection":
         """Connect, negotiate API versions and authenticate.
+
+        `settings_work` says that the cluster has served a request with these settings, so errors do not suspect them.
 
         Raises ClientError(NETWORK_EXCEPTION) if the peer is unreachable, unresponsive or not a broker. The caller's
         request has not been sent then, so it can go to another broker. Raises AuthenticationError if TLS or SASL
         authentication fails.
         """
         connection = cls(endpoint, settings, clock)
+        connection._settings_work = settings_work
         try:
             async with asyncio.timeout(settings.connect_timeout_ms / 1000):
                 await connection._connect()
@@ -524,6 +530,8 @@ class Connection:
 
     def _diagnose_close(self) -> tuple[str, str]:
         """Return (likely cause, advice) for a broker closing a newly opened connection."""
+        if self._settings_work:
+            return "", BROKER_UNREACHABLE_ADVICE
         if not self._versions and self._settings.tls is None:
             return "; this port may require TLS", "set security.protocol=SSL, or SASL_SSL to log in as well"
         if not self._versions:

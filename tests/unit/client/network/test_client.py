@@ -82,6 +82,16 @@ def test_opening_tries_each_permitted_server_once(is_one_preferred: bool, tried:
     run(scenario)
 
 
+def test_a_broker_that_dies_during_the_setup_of_a_later_connection_is_not_said_to_require_tls() -> None:
+    async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
+        await cluster.refresh(cluster.deadline())
+        fake.script(API_VERSIONS, InjectedFault.CLOSE)
+        with pytest.raises(ClientError, match=r"ApiVersions v\d+ got no response -> check that the broker is running"):
+            await cluster.connection(1, Channel.FETCH)
+
+    run(scenario)
+
+
 def test_the_error_names_every_address_if_none_is_reachable() -> None:
     async def main() -> None:
         async with FakeCluster(2) as fake:
