@@ -158,6 +158,16 @@ def create(directory: Path, nodes: int, port: int, cluster_id: str, settings: Ma
     return cluster
 
 
+def discard(cluster: LocalCluster) -> None:
+    """Undo `create` for a cluster that has not started. A node directory that holds data stays."""
+    (cluster.directory / CLUSTER_FILE).unlink()
+    for node in cluster.nodes:
+        with suppress(OSError):
+            (node.directory / "data").rmdir()
+            node.properties_file.unlink()
+            node.directory.rmdir()
+
+
 def load(directory: Path) -> LocalCluster:
     """Load the cluster in `directory`. Raises ClusterError if there is none."""
     path = directory / CLUSTER_FILE
@@ -171,7 +181,8 @@ def load(directory: Path) -> LocalCluster:
             _migrate_absolute_paths(node, Path(entry["dir"]))
         return LocalCluster(directory, content["cluster_id"], nodes, content.get("schema_registry_url"))
     except FileNotFoundError:
-        raise ClusterError(f"{directory} holds no cluster; create one with: blumfeld up --dir {directory}") from None
+        advice = f"check --dir, or create one with: blumfeld up --dir {directory}"
+        raise ClusterError(f"{directory.absolute()} holds no cluster; {advice}") from None
     except (ValueError, KeyError, TypeError) as error:
         raise ClusterError(f"{path} is not a valid cluster file: {error!r}") from None
 

@@ -1,5 +1,6 @@
 """`blumfeld up`: creates or loads a local cluster, forks its nodes, waits until it is ready and then monitors it."""
 
+import errno
 import os
 import shutil
 import signal
@@ -26,6 +27,7 @@ from node.local.cluster import (
     LocalCluster,
     LocalNode,
     create,
+    discard,
     load,
     reconfigure,
     secure,
@@ -90,7 +92,7 @@ def run_up(
             if metrics_port is not None:
                 set_metrics_ports(cluster, metrics_port)
             for node in cluster.nodes:
-                check_ports(node.config())
+                _check_node_ports(node, is_new=is_new)
                 node.partition_marker_file.unlink(missing_ok=True)
             # These outlive nodes that were killed, and still hold their ports.
             stop_console(cluster)
@@ -100,8 +102,8 @@ def run_up(
             )
         except (OSError, ClusterError):
             if is_new:
-                # Remove the cluster file, so that the cluster can be created again on other ports.
-                (directory / CLUSTER_FILE).unlink()
+                # The cluster can then be created again on other ports.
+                discard(cluster)
             raise
         if tls:
             secure(cluster)
@@ -141,6 +143,15 @@ def run_up(
         click.echo("Ctrl-C stops them")
         _monitor(cluster, pids, signals)
         return 0
+
+
+def _check_node_ports(node: LocalNode, *, is_new: bool) -> None:
+    try:
+        check_ports(node.config())
+    except OSError as error:
+        if is_new and error.errno == errno.EADDRINUSE:
+            raise OSError(error.errno, f"{error.strerror} (--port, or --metrics-port for the metrics)") from None
+        raise
 
 
 def _check_server_ports(cluster: LocalCluster, console_port: int | None, registry_port: int | None) -> None:
@@ -216,11 +227,12 @@ def _find_or_create(directory: Path, nodes: int | None, port: int | None, settin
         raise ClusterError(f"{directory} holds a cluster of {len(cluster.nodes)} nodes, not {nodes}; {advice}")
     if port not in (None, cluster.nodes[0].port):
         raise ClusterError(f"{directory} holds a cluster on port {cluster.nodes[0].port}, not {port}; omit --port")
-    running = [str(node.node_id) for node in cluster.nodes if node.pid is not None]
-    if running:
-        raise ClusterError(
-            f"node {', '.join(running)} is already running; stop it with: blumfeld down --dir {directory}"
-        )
+    stopped = [node.node_id for node in cluster.nodes if node.pid is None]
+    if len(stopped) < len(cluster.nodes):
+        advice = f"stop the cluster with: blumfeld down --dir {directory}"
+        if stopped:
+            advice = f"start node {stopped[0]} with: blumfeld node start {stopped[0]} --dir {directory}; or {advice}"
+        raise ClusterError(f"the cluster in {directory} is already running; {advice}")
     if settings:
         reconfigure(cluster, settings)
     click.echo(f"starting the existing cluster in {directory}")

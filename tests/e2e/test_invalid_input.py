@@ -453,7 +453,10 @@ def test_a_directory_of_another_node_or_cluster_is_refused_before_anything_runs(
 def test_up_in_a_directory_with_another_cluster_is_refused(cluster: Cluster, tmp_path: Path) -> None:
     directory = str(cluster.local.directory)
     refused(blumfeld("up", "-n", "5", "--dir", directory, "--detach", check=False), "3 nodes, not 5")
-    refused(blumfeld("up", "--dir", directory, "--detach", check=False), "node 1, 2, 3 is already running")
+    refused(blumfeld("up", "--dir", directory, "--detach", check=False), "is already running; stop the cluster")
+    other, port = tmp_path / "other", str(cluster.local.nodes[0].port)
+    refused(blumfeld("up", "--dir", str(other), "--port", port, "--detach", check=False), "another port (--port")
+    assert not list(other.iterdir())
     refused(blumfeld("down", "--dir", str(tmp_path), check=False), "holds no cluster")
     refused(blumfeld("node", "start", "7", "--dir", directory, check=False), "there is no node 7")
     refused(blumfeld("node", "start", "1", "--dir", directory, check=False), "node 1 is already running")
