@@ -34,6 +34,8 @@ from cluster.wire.schema import Api
 #: The weights of an item that changes the metadata on every node, and of a group, whose members are not counted.
 _CHANGE: Final = 5
 _GROUP: Final = 10
+#: The weight of a deleted topic, whose logs, streams and committed offsets every broker drops in one step.
+_DELETION: Final = 20
 
 
 def _configs(item: Any) -> int:
@@ -96,8 +98,8 @@ SLICINGS: Final[Mapping[Api, Sequence[Slicing]]] = {
         Slicing("topics", "results", _CHANGE, lambda item: max(item.count, 0), lambda item: item.name),
     ),
     topics.DELETE_TOPICS: (
-        Slicing("topics", "responses", _CHANGE, key=lambda item: (item.name, item.topic_id)),
-        Slicing("topic_names", "responses", _CHANGE, key=str),
+        Slicing("topics", "responses", _DELETION, key=lambda item: (item.name, item.topic_id)),
+        Slicing("topic_names", "responses", _DELETION, key=str),
     ),
     # Configurations.
     configs.DESCRIBE_CONFIGS: (Slicing("resources", "results", _GROUP),),

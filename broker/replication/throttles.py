@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from broker.quotas.token_bucket import TokenBucket, with_rate
+from cluster.metadata.delta import topics_with_changed_configs
 from cluster.metadata.image import MetadataImage, TopicImage
-from cluster.metadata.records import ResourceType
 
 _LEADER: Final = "leader.replication.throttled"
 _FOLLOWER: Final = "follower.replication.throttled"
@@ -23,7 +23,7 @@ class Throttles:
         self._broker_id = broker_id
         self._image = MetadataImage()
         #: The configs of the topics that have throttled replicas.
-        self._topics: Mapping[str, Mapping[str, str]] = {}
+        self._topics: dict[str, Mapping[str, str]] = {}
         #: The bucket for all followers together, and one for each follower.
         self._leader_bucket: TokenBucket | None = None
         self._follower_buckets: dict[int, TokenBucket] = {}
@@ -31,12 +31,12 @@ class Throttles:
     def on_image(self, image: MetadataImage) -> None:
         """Apply the throttle configs in `image`."""
         before, self._image = self._image, image
-        if image.configs is not before.configs:
-            self._topics = {
-                name: values
-                for (kind, name), values in image.configs.items()
-                if kind is ResourceType.TOPIC and any(values.get(f"{side}.replicas") for side in (_LEADER, _FOLLOWER))
-            }
+        for name in topics_with_changed_configs(before, image):
+            values = image.topic_config(name)
+            if any(values.get(f"{side}.replicas") for side in (_LEADER, _FOLLOWER)):
+                self._topics[name] = values
+            else:
+                self._topics.pop(name, None)
         if not self._topics:
             self._leader_bucket = None
             self._follower_buckets.clear()

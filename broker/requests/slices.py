@@ -6,6 +6,7 @@ right only for requests whose items succeed or fail independently.
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
 from copy import copy
 from typing import Any, Final
@@ -68,14 +69,14 @@ class Slicer:
         handle = refuse or self._handle
         items = getattr(request, path[0])
         runs = ([item] for item in items) if slicing.key is None else await finish(_duplicates(items, slicing.key))
-        responses: list[asyncio.Future[Any]] = []
+        responses: deque[asyncio.Future[Any]] = deque()
         try:
             for part in _cut(runs, path, slicing):
                 responses.append(as_future(handle(_with(request, path[0], part), context)))
                 await self._wait(responses[-1])
             joined = _Joined(slicing.response_path.split("."))
-            for response in responses:
-                joined.add(await response)
+            while responses:
+                joined.add(await responses.popleft())
                 await asyncio.sleep(0)
             return joined.response
         except BaseException:

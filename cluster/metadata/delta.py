@@ -95,7 +95,7 @@ def delta_of(broker_id: int, old: MetadataImage, new: MetadataImage) -> Metadata
         updated=tuple(updated),
         to_stop=tuple(to_stop),
         to_delete=tuple(to_delete),
-        topic_configs=_changed_topic_configs(old, new),
+        topic_configs=tuple(sorted(name for name in topics_with_changed_configs(old, new) if name in new.topic_ids)),
         broker_config=_broker_config_changed(broker_id, old, new),
         brokers=_changed_brokers(old, new),
     )
@@ -122,19 +122,14 @@ def _removed_topics(old: MetadataImage, new: MetadataImage) -> list[TopicImage]:
     return sorted((topic for topic_id, topic in old.topics.items() if topic_id not in new.topics), key=lambda t: t.name)
 
 
-def _changed_topic_configs(old: MetadataImage, new: MetadataImage) -> tuple[str, ...]:
+def topics_with_changed_configs(old: MetadataImage, new: MetadataImage) -> list[str]:
+    """Return the names of the topics, including deleted ones, whose config overrides differ, in no order."""
     if old.configs is new.configs:
-        return ()
-    names = {
-        name for kind, name in {*old.configs, *new.configs} if kind is ResourceType.TOPIC and name in new.topic_ids
-    }
-    return tuple(
-        sorted(
-            name
-            for name in names
-            if old.configs.get((ResourceType.TOPIC, name)) is not new.configs.get((ResourceType.TOPIC, name))
-        )
-    )
+        return []
+    before = old.configs.get
+    keys = [key for key, values in new.configs.items() if before(key) is not values]
+    keys += [key for key in old.configs if key not in new.configs]
+    return [name for kind, name in keys if kind is ResourceType.TOPIC]
 
 
 def _broker_config_changed(broker_id: int, old: MetadataImage, new: MetadataImage) -> bool:

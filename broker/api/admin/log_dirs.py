@@ -18,10 +18,12 @@ from broker.maintenance.repair import LogRepair
 from broker.replication.leaderless import LeaderlessLogs
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
+from broker.requests.turns import in_turns
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
+from cluster.steps import Budget, Steps, collect
 from cluster.wire.messages.log_dirs import (
     ALTER_REPLICA_LOG_DIRS,
     DESCRIBE_LOG_DIRS,
@@ -110,18 +112,26 @@ class LogDirsApi:
         return ErrorCode.NONE
 
     @serves(DESCRIBE_LOG_DIRS, "1-5")
-    def describe_log_dirs(self, request: DescribeLogDirsRequest, context: RequestContext) -> DescribeLogDirsResponse:
+    def describe_log_dirs(
+        self, request: DescribeLogDirsRequest, context: RequestContext
+    ) -> HandlerResult[DescribeLogDirsResponse]:
+        return in_turns(self._describe(request))
+
+    def _describe(self, request: DescribeLogDirsRequest) -> Steps[DescribeLogDirsResponse]:
         requested = None
         if request.topics is not None:
-            requested = {(topic.topic, number) for topic in request.topics for number in topic.partitions}
+            requested = set(
+                (yield from collect((each.topic, number) for each in request.topics for number in each.partitions))
+            )
         by_topic: dict[str, list[DescribeLogDirsPartition]] = {}
+        budget = Budget()
         for partition in self._replicas.partitions():
             if requested is None or (partition.topic, partition.partition) in requested:
                 by_topic.setdefault(partition.topic, []).append(_describe_partition(partition))
-        result = DescribeLogDirsResult(
-            log_dir=self._log_dir,
-            topics=[DescribeLogDirsTopic(name=name, partitions=by_topic[name]) for name in sorted(by_topic)],
-        )
+            if budget.spend():
+                yield
+        topics = (DescribeLogDirsTopic(name=name, partitions=by_topic[name]) for name in sorted(by_topic))
+        result = DescribeLogDirsResult(log_dir=self._log_dir, topics=(yield from collect(topics)))
         if request.include_strays:
             result.strays = self._replicas.strays()
             result.damage = [

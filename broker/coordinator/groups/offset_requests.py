@@ -306,7 +306,7 @@ class OffsetRequests:
         return self._remove_offsets(list(self._offsets.refs_of_group(group_id)))
 
     def delete_for_topics(self, names: Iterable[str]) -> Iterator[Effects]:
-        for name in names:
+        for name in filter(self._offsets.may_have_topic, names):
             yield from self._remove_offsets(list(self._offsets.refs_of_topic(name)))
 
     def expire(self, now: Now) -> Iterator[Effects]:

@@ -173,6 +173,10 @@ class OffsetStore:
         """Yield the topics that have committed offsets."""
         yield from self._groups_by_topic
 
+    def may_have_topic(self, topic: str) -> bool:
+        """Return False if `refs_of_topic` certainly yields nothing. This is much quicker."""
+        return topic in self._groups_by_topic or bool(self._pending)
+
     def refs_of_topic(self, topic: str) -> Iterator[OffsetRef]:
         """Yield the keys of all offsets of the topic, including pending ones."""
         for group_id in self._groups_by_topic.get(topic, ()):

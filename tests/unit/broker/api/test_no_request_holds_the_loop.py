@@ -61,7 +61,6 @@ NOT_SLICED = (
     "ElectLeaders",
     "DeleteAcls*",
     "ExportMetadata",
-    "DescribeLogDirs.topics",
 )
 #: The most lines for each element of those.
 LINES_PER_ELEMENT_MAX = 400
@@ -224,7 +223,7 @@ def test_every_api_is_covered_and_every_exception_exists():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("who", ["admin", pytest.param("half", marks=pytest.mark.long)])
+@pytest.mark.parametrize("who", ["admin", "half"])
 @pytest.mark.parametrize("name", SLICED)
 def test_the_longest_turn_does_not_grow_and_slices_do_not_change_the_response(tmp_path, monkeypatch, name, who):
     # This also generates the codecs, which is work for the first request only.
@@ -238,7 +237,7 @@ def test_the_longest_turn_does_not_grow_and_slices_do_not_change_the_response(tm
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("who", ["admin", pytest.param("half", marks=pytest.mark.long)])
+@pytest.mark.parametrize("who", ["admin", "half"])
 @pytest.mark.parametrize("name", [name for name in CASES if name not in SLICED])
 def test_work_that_is_not_sliced_is_proportional_to_its_elements(tmp_path, name, who):
     serve(tmp_path / "first", name, who, 1)

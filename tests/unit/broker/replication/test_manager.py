@@ -333,6 +333,23 @@ def test_idle_logs_keep_no_file_open(tmp_path):
     run(scene)
 
 
+@pytest.mark.parametrize("excess", [0, 1])
+def test_an_image_with_many_new_replicas_creates_none_of_their_logs_at_once(tmp_path, excess):
+    async def scene():
+        count = manager_module.CREATE_BATCH + excess
+        replicas, logs, _ = manager(tmp_path)
+        topic, partition = created(OLD, 0)
+        partitions = [replace(partition, partition=number) for number in range(count)]
+        replicas.on_image(MetadataImage().apply((topic, *partitions), 1, 1))
+        assert len(logs.logs) == (0 if excess else count)
+        while replicas.apply_deferred():
+            pass
+        assert len(logs.logs) == count
+        logs.close({}, None)
+
+    run(scene)
+
+
 def test_thousands_of_role_changes_are_summarized_in_one_log_line(tmp_path, caplog):
     async def scene():
         count = manager_module.ROLES_LOGGED_MAX + 200
