@@ -696,6 +696,36 @@ def test_syncs_that_take_seconds_delay_commands_but_change_no_role(slow):
     scenario(3, story)
 
 
+def test_a_snapshot_whose_encoding_takes_seconds_changes_no_role():
+    encoded = []
+
+    class SlowEncoding:
+        def __init__(self, encode):
+            self._encode = encode
+
+        async def wait(self):
+            await asyncio.sleep(5)
+
+        def finish(self):
+            encoded.append(self._encode())
+            return encoded[-1]
+
+    async def story(cluster):
+        leader = await cluster.leader()
+        await asyncio.sleep(2)
+        roles = {node_id: list(process.roles) for node_id, process in cluster.processes.items()}
+        disk, machine = cluster.disks[leader.node_id], cluster.processes[leader.node_id].machine
+        capture, start = machine.capture, disk.start
+        machine.capture = lambda: SlowEncoding(capture())
+        disk.start = lambda work: work if isinstance(work, SlowEncoding) else start(work)
+        for number in range(60):
+            await leader.propose(b"%d" % number, 25_000)
+        assert encoded[0] in disk.read("raft/snapshot")
+        assert {node_id: process.roles for node_id, process in cluster.processes.items()} == roles
+
+    scenario(3, story)
+
+
 def test_a_leader_sends_no_entry_before_its_slow_sync_has_ended():
     async def story(cluster):
         leader = await cluster.leader()
