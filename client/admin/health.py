@@ -257,7 +257,7 @@ class Health:
         return skipped
 
     def _outage(self) -> Iterator[str]:
-        consequence = "no failover and no change is possible, and what is shown here may be out of date"
+        consequence = "leaders cannot fail over, the metadata cannot change, and what is shown here may be out of date"
         controllers = self.controllers()
         if isinstance(self.quorum, KafkaError) and is_outage(self.quorum):
             # The broker's own explanation helps; the name of a request that timed out does not.
