@@ -18,7 +18,7 @@ from broker.api.guards.access import access_control_of
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.maintenance.checkpointer import Checkpointer
-from broker.maintenance.disk_watchdog import is_hung, wait_until_hung
+from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.maintenance.log_maintenance import LogMaintenance
 from broker.maintenance.repair import LogRepair
 from broker.maintenance.scrubber import Scrubber
@@ -121,6 +121,7 @@ class BrokerServer:
         self._exit_disk_full = exit_disk_full
         self._restart = restart
         self._reserve = DiskReserve(disk, self._properties.integer("blumfeld.disk.reserve.bytes"))
+        self.disk_watchdog = DiskWatchdog(disk, clock, self._properties.integer("blumfeld.disk.timeout.ms"))
         self._is_waiting_for_space = False
         self._is_restarting = False
         self._link_settings = LinkSettings(
@@ -406,6 +407,7 @@ class BrokerServer:
             client_quotas=self._client_quotas,
             access=self._access,
             read_stores=self._read_stores,
+            is_disk_hung=lambda: self.disk_watchdog.is_hung,
             repair=repair,
         )
         self._offset_reports = OffsetReports(
@@ -525,14 +527,13 @@ class BrokerServer:
 
     async def _watch_disk(self) -> None:
         """Leave the service while the disk hangs, as with a full disk."""
-        timeout_ms = self._properties.integer("blumfeld.disk.timeout.ms")
-        await wait_until_hung(self._disk, self._clock, timeout_ms)
+        await self.disk_watchdog.wait_until_hung()
         log.error(
             "the disk of the log directory has not completed an operation in %d s (blumfeld.disk.timeout.ms): this "
             "broker hands over its leaderships, and restarts when the disk responds",
-            timeout_ms // 1000,
+            self.disk_watchdog.timeout_ms // 1000,
         )
-        await self._stand_by_until(lambda: not is_hung(self._disk, timeout_ms))
+        await self._stand_by_until(lambda: not self.disk_watchdog.is_hung)
         await self._hand_over_and_restart("the disk responds again")
 
     async def _stand_by_until(self, can_resume: Callable[[], bool]) -> None:

@@ -11,13 +11,28 @@ from cluster.seams import Clock, Disk
 INTERVAL_MS: Final = 500
 
 
-async def wait_until_hung(disk: Disk, clock: Clock, timeout_ms: int) -> None:
-    # Count only the time in which this process ran: its jobs stand still while it is paused.
-    hung_ms = 0
-    while hung_ms < timeout_ms:
-        await clock.sleep_ms(INTERVAL_MS)
-        hung_ms = min(hung_ms + INTERVAL_MS, disk.longest_job_ms())
+class DiskWatchdog:
+    """Watches the age of a disk's jobs while `run` or `wait_until_hung` is awaited. It never calls the device."""
 
+    def __init__(self, disk: Disk, clock: Clock, timeout_ms: int) -> None:
+        self._disk = disk
+        self._clock = clock
+        self.timeout_ms = timeout_ms
+        #: The part of the oldest job's age in which this process ran: its jobs stand still while it is paused.
+        self._waited_ms = 0
 
-def is_hung(disk: Disk, timeout_ms: int) -> bool:
-    return disk.longest_job_ms() >= timeout_ms
+    @property
+    def is_hung(self) -> bool:
+        return self._waited_ms >= self.timeout_ms and self._disk.longest_job_ms() >= self.timeout_ms
+
+    async def run(self) -> None:
+        while True:
+            await self._watch_one_interval()
+
+    async def wait_until_hung(self) -> None:
+        while self._waited_ms < self.timeout_ms:
+            await self._watch_one_interval()
+
+    async def _watch_one_interval(self) -> None:
+        await self._clock.sleep_ms(INTERVAL_MS)
+        self._waited_ms = min(self._waited_ms + INTERVAL_MS, self._disk.longest_job_ms())

@@ -87,6 +87,8 @@ class LogDir:
     damage: tuple[DamagedOffsets, ...] = ()
     #: The logs of partitions without a leader. Only clusters whose unclean elections compare logs report these.
     leaderless: Mapping[TopicPartition, LogEnd] = field(default_factory=dict)
+    #: Whether an operation on the disk has run for blumfeld.disk.timeout.ms, and still runs. Only Blumfeld reports it.
+    is_hung: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -303,6 +305,7 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int) -> list[LogDir]:
                 for topic in result.topics
                 for replica in topic.partitions
             },
+            is_hung=result.is_hung,
             strays=tuple(result.strays),
             damage=tuple(
                 DamagedOffsets(

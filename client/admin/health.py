@@ -125,6 +125,17 @@ class Health:
         )
 
     @cached_property
+    def _hung_dirs(self) -> dict[int, LogDir]:
+        """The log directory of each broker that reports a hung disk."""
+        return {
+            node_id: each
+            for node_id, dirs in self.log_dirs.items()
+            if not isinstance(dirs, KafkaError)
+            for each in dirs
+            if each.is_hung
+        }
+
+    @cached_property
     def _unreadable(self) -> frozenset[TopicPartition]:
         return frozenset(damage.partition for damage in unreadable_offsets(self.topics, self.log_dirs))
 
@@ -215,13 +226,23 @@ class Health:
 
     def problems(self) -> list[str]:
         """Return one sentence per problem, most severe first. The list is empty for a healthy cluster."""
-        return [*self._outage(), *self._partition_problems(), *self._node_problems(), *self._disk_problems()]
+        return [
+            *self._outage(),
+            *self._hung_disk_problems(),
+            *self._partition_problems(),
+            *self._node_problems(),
+            *self._disk_problems(),
+        ]
 
     def advice(self) -> str | None:
-        """Return what to do first if writes or failovers have stopped."""
-        if not (self.has_no_controller or self.stops_writes):
-            return None
+        """Return what to do first if writes or failovers have stopped, or a disk hangs."""
+        has_stopped = self.has_no_controller or self.stops_writes
         down = sorted({*self.missing_brokers, *self.silent_brokers})
+        if (hung := sorted(self._hung_dirs)) and not (has_stopped and down):
+            disks = "disks of brokers" if len(hung) > 1 else "disk of broker"
+            return f"check the {disks} {join_ids(hung)}; a broker restarts by itself when its disk responds"
+        if not has_stopped:
+            return None
         nodes = f"start or reconnect {'nodes' if len(down) > 1 else 'node'} {join_ids(down)}"
         if self.has_no_controller:
             needed = "a majority of the controllers must run and reach each other"
@@ -268,6 +289,13 @@ class Health:
             down = sum(state in (ControllerState.DOWN, ControllerState.CATCHING_UP) for _, state in controllers)
             if len(controllers) - down < majority(len(controllers)):
                 yield f"no majority, with {len(controllers) - down} of {len(controllers)} controllers up: {consequence}"
+
+    def _hung_disk_problems(self) -> Iterator[str]:
+        for node_id, log_dir in self._hung_dirs.items():
+            yield (
+                f"the disk of broker {node_id} hangs: an operation in {log_dir.path} has not completed within "
+                "blumfeld.disk.timeout.ms"
+            )
 
     def _partition_problems(self) -> Iterator[str]:
         states = self._partition_states

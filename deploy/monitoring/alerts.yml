@@ -90,6 +90,12 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full, and the broker refuses writes. Add space, or delete topics or records."
 
+      - alert: BlumfeldDiskHung
+        expr: blumfeld_disk_hung{job="blumfeld"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of the {{ $labels.role }} of {{ $labels.instance }} hangs. Check the device and its mount."
+
       - alert: BlumfeldUncleanElection
         expr: sum(increase(kafka_controller_controllerstats_uncleanleaderelections_total{job="blumfeld"}[10m])) > 0
         labels: {severity: critical}

@@ -14,6 +14,7 @@ from node.monitoring.channel import Channel, Report, Request
 from node.monitoring.exposition import render
 
 _METRICS_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+_DISK_TIMEOUT_S: Final = 4.0
 
 
 class Page(NamedTuple):
@@ -39,6 +40,7 @@ class Endpoints:
             "/readyz": self._readiness,
         }
         self._in_flight: dict[str, asyncio.Future[Page]] = {}
+        self._disk_reading: asyncio.Future[list[Metric]] | None = None
 
     async def get(self, path: str) -> Page:
         """Return the page at `path`. Concurrent requests share one response, which limits the work of the roles."""
@@ -54,9 +56,13 @@ class Endpoints:
         return dict(zip(self._channels, reports, strict=True))
 
     async def _metrics(self) -> Page:
-        reports = await self._reports(Request.METRICS)
+        reports, disk = await asyncio.gather(self._reports(Request.METRICS), self._disk_metrics())
         received = {role: report for role, report in reports.items() if report is not None}
-        metrics = [*self._node_metrics(reports), *(metric for each in received.values() for metric in each.metrics)]
+        metrics = [
+            *self._node_metrics(reports),
+            *disk,
+            *(metric for each in received.values() for metric in each.metrics),
+        ]
         pids = {role: report.pid for role, report in received.items()} | {"monitor": os.getpid()}
         return Page(HTTPStatus.OK, render(metrics, pids), _METRICS_TYPE)
 
@@ -66,16 +72,13 @@ class Endpoints:
         responding = [(role, int(report is not None)) for role, report in reports.items()]
         yield Metric("blumfeld_role_up", "gauge", "1 if the role's process responds.", ("role",), responding)
         yield gauge("blumfeld_node_ready", "1 if /readyz succeeds.", int(not _reasons_not_ready(reports)))
-        try:
-            disk = os.statvfs(self._config.log_dir)
-        except OSError:
-            disk = None
-        is_offline = disk is None or not os.path.isdir(self._config.log_dir)
-        yield gauge("kafka_log_logmanager_offlinelogdirectorycount", "1 if log.dir is inaccessible.", int(is_offline))
-        if disk is not None:
-            size_bytes, free_bytes = disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize
-            yield gauge("blumfeld_disk_size_bytes", "The size of the file system of log.dir.", size_bytes)
-            yield gauge("blumfeld_disk_free_bytes", "The usable space in the file system of log.dir.", free_bytes)
+
+    async def _disk_metrics(self) -> list[Metric]:
+        """Return none if the file system does not respond in time. At most one thread waits for the file system."""
+        if self._disk_reading is None or self._disk_reading.done():
+            self._disk_reading = asyncio.ensure_future(asyncio.to_thread(list, _read_disk(self._config.log_dir)))
+        done, _ = await asyncio.wait([self._disk_reading], timeout=_DISK_TIMEOUT_S)
+        return self._disk_reading.result() if done else []
 
     async def _cluster_metrics(self) -> Page:
         if "broker" not in self._channels:
@@ -92,6 +95,19 @@ class Endpoints:
 
     async def _readiness(self) -> Page:
         return _verdict(_reasons_not_ready(await self._reports(Request.STATUS)))
+
+
+def _read_disk(log_dir: str) -> Iterator[Metric]:
+    try:
+        disk = os.statvfs(log_dir)
+    except OSError:
+        disk = None
+    is_offline = disk is None or not os.path.isdir(log_dir)
+    yield gauge("kafka_log_logmanager_offlinelogdirectorycount", "1 if log.dir is inaccessible.", int(is_offline))
+    if disk is not None:
+        size_bytes, free_bytes = disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize
+        yield gauge("blumfeld_disk_size_bytes", "The size of the file system of log.dir.", size_bytes)
+        yield gauge("blumfeld_disk_free_bytes", "The usable space in the file system of log.dir.", free_bytes)
 
 
 def _reasons_not_ready(reports: Mapping[str, Report | None]) -> list[str]:

@@ -11,14 +11,14 @@ import os
 import resource
 import signal
 import time
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
-from itertools import chain
 from typing import Any, Protocol
 
 import uvloop
 
 from broker.log.log_dir import check_owner, claim_directory
+from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.metadata.link.session import RegistrationRefused
 from broker.network.listener import SecurePort
 from broker.replication.frames import FOLLOW_METHOD
@@ -31,23 +31,22 @@ from cluster.host.disk import HostDisk
 from cluster.host.rng import SystemRng
 from cluster.host.spawner import TaskSpawner
 from cluster.metadata.messages import SESSION, WATCH
-from cluster.metrics import Metric, limit_series
 from cluster.net import web
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.loop_net import LoopNet
 from cluster.net.port import Port
 from cluster.seams import Net
-from cluster.steps import Budget
 from cluster.storage import FULL
 from controller.kafka_clients import KafkaClientRefusal
 from controller.raft import transport
 from controller.raft.barrier import StorageCorrupt, StorageFailed
 from controller.server import ControllerServer
-from node.monitoring.channel import Channel, Report, Request
+from node.monitoring.channel import Channel
 from node.runtime.logs import set_up_logging
 from node.runtime.node_auth import NodeAuth
 from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, EXIT_RESTART
 from node.runtime.readiness_file import report_readiness
+from node.runtime.role_status import RoleStatus
 from node.runtime.stall_watch import StallWatch
 
 log = logging.getLogger(__name__)
@@ -95,10 +94,11 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None = None, chann
         data_owner = check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
         spawner = TaskSpawner(_fail_stop)
         net, auth = _build_net("controller", config, spawner)
+        disk = HostDisk(os.path.join(config.log_dir, CONTROLLER_DIRECTORY))
         server = ControllerServer(
             config=config,
             net=net if wrap_net is None else wrap_net(net),
-            disk=HostDisk(os.path.join(config.log_dir, CONTROLLER_DIRECTORY)),
+            disk=disk,
             clock=SystemClock(),
             rng=SystemRng(),
             spawner=spawner,
@@ -108,7 +108,10 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None = None, chann
         if data_owner is None and not config.is_broker:
             spawner.spawn(_claim_directory(config, server), "meta-properties")
         if channel is not None:
-            channel.serve(partial(_report, config, server, stalls), spawner)
+            # An active controller gives way after half of the timeout.
+            watchdog = DiskWatchdog(disk, SystemClock(), config.properties.integer("blumfeld.disk.timeout.ms") // 2)
+            spawner.spawn(watchdog.run(), "disk-watchdog")
+            channel.serve(_status("controller", config, server, watchdog, stalls).report, spawner)
         return server
 
     return _run("controller", config, build)
@@ -144,10 +147,11 @@ def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: 
             latencies=None if channel is None else RequestLatencies(time.perf_counter),
         )
         auth.image = lambda: server.image
+        status = _status("broker", config, server, server.disk_watchdog, stalls)
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
-            spawner.spawn(report_readiness(readiness_file, server.why_not_ready), "readiness")
+            spawner.spawn(report_readiness(readiness_file, status.why_not_ready), "readiness")
         if channel is not None:
-            channel.serve(partial(_report, config, server, stalls), spawner)
+            channel.serve(status.report, spawner)
         return server
 
     return _run("broker", config, build)
@@ -166,22 +170,15 @@ def run_monitor(config: NodeConfig, channels: Mapping[str, Channel]) -> int:
     return EXIT_REFUSED
 
 
-async def _report(
-    config: NodeConfig, server: BrokerServer | ControllerServer, stalls: StallWatch, request: Request
-) -> Report:
-    """Respond to a request of the monitor."""
-    lazy: Iterable[Metric] = ()
-    if request is Request.METRICS:
-        lazy = chain(server.metrics(), stalls.metrics())
-    elif request is Request.CLUSTER_METRICS and isinstance(server, BrokerServer):
-        lazy = await server.cluster_metrics()
-    metrics, budget = [], Budget()
-    for metric in lazy:
-        metrics.append(metric)
-        if budget.spend(len(metric.series)):
-            await asyncio.sleep(0)
+def _status(
+    role: str,
+    config: NodeConfig,
+    server: BrokerServer | ControllerServer,
+    disk_watchdog: DiskWatchdog,
+    stalls: StallWatch,
+) -> RoleStatus:
     series_max = config.properties.integer("blumfeld.metrics.series.max")
-    return Report(os.getpid(), server.why_not_ready(), limit_series(metrics, series_max))
+    return RoleStatus(role, server, disk_watchdog, stalls, series_max=series_max)
 
 
 def _port_factory(config: NodeConfig, net: LoopNet) -> Callable[[BoundListener], SecurePort | None]:

@@ -7,11 +7,12 @@ unknown partition.
 
 DescribeLogDirs, versions 1-5. Version 3 adds a top-level error (KIP-784), version 4 the size of the disk (KIP-827),
 version 5 whether a directory is cordoned (KIP-1066), which it never is. From version 2, a client can request the stray
-logs, the damaged offsets and the log ends of leaderless partitions with a tagged field of ours. A broker whose disk is
-full reports no usable bytes, because its reserve is not for records.
+logs, the damaged offsets, the log ends of leaderless partitions and whether the disk hangs with a tagged field of ours.
+A broker whose disk is full reports no usable bytes, because its reserve is not for records. A hung disk is reported
+without its size and its stray logs, because asking for them could block the event loop.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from broker.maintenance.repair import LogRepair
@@ -74,11 +75,20 @@ class DiskSpace(Protocol):
 class LogDirsApi:
     """Handles the log directory APIs. `log_dir` is the path of the log directory, as shown to clients."""
 
-    def __init__(self, *, log_dir: str, replicas: Replicas, disk: DiskSpace, repair: LogRepair | None) -> None:
+    def __init__(
+        self,
+        *,
+        log_dir: str,
+        replicas: Replicas,
+        disk: DiskSpace,
+        repair: LogRepair | None,
+        is_disk_hung: Callable[[], bool],
+    ) -> None:
         self._repair = repair
         self._log_dir = log_dir
         self._replicas = replicas
         self._disk = disk
+        self._is_disk_hung = is_disk_hung
 
     @serves(ALTER_REPLICA_LOG_DIRS, "1-2")
     def alter_replica_log_dirs(
@@ -132,8 +142,10 @@ class LogDirsApi:
                 yield
         topics = (DescribeLogDirsTopic(name=name, partitions=by_topic[name]) for name in sorted(by_topic))
         result = DescribeLogDirsResult(log_dir=self._log_dir, topics=(yield from collect(topics)))
+        is_hung = self._is_disk_hung()
         if request.include_strays:
-            result.strays = self._replicas.strays()
+            result.is_hung = is_hung
+            result.strays = [] if is_hung else self._replicas.strays()
             result.damage = [
                 DescribeLogDirsDamage(
                     topic=each.partition.topic,
@@ -145,13 +157,17 @@ class LogDirsApi:
                 for each in (self._repair.damaged_ranges() if self._repair is not None else ())
             ]
             result.leaderless = self._leaderless()
+        if not is_hung:
+            self._add_disk_space(result)
+        return DescribeLogDirsResponse(results=[result])
+
+    def _add_disk_space(self, result: DescribeLogDirsResult) -> None:
         try:
             result.usable_bytes = 0 if self._replicas.is_disk_full else self._disk.free_bytes()
             result.total_bytes = self._disk.size_bytes()
         except OSError as error:
             self._replicas.on_storage_error(error)
             result.error_code = ErrorCode.KAFKA_STORAGE_ERROR
-        return DescribeLogDirsResponse(results=[result])
 
     def _leaderless(self) -> list[DescribeLogDirsLeaderless]:
         image = self._replicas.image

@@ -74,6 +74,8 @@ class DescribeLogDirsResult(Struct):
     damage: Array[DescribeLogDirsDamage] = field("2+", tag=PRIVATE_TAG + 1)
     #: Sent to the same clients, and only if the controllers compare logs in an unclean election.
     leaderless: Array[DescribeLogDirsLeaderless] = field("2+", tag=PRIVATE_TAG + 2)
+    #: Sent to the same clients: an operation on the disk has run for blumfeld.disk.timeout.ms, and still runs.
+    is_hung: bool = field("2+", tag=PRIVATE_TAG + 3)
 
 
 class DescribeLogDirsLeaderless(Struct):

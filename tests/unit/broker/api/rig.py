@@ -310,6 +310,7 @@ class Broker:
         self.clock = ManualClock()
         self.spawner = LoopSpawner()
         self.unsent_bytes = 0
+        self.is_disk_hung = False
         self.txn_verifier = FakeTxnVerifier()
         self.client_quotas = ClientQuotas()
         self.controller = ScriptedController(cluster_image() if image is None else image)
@@ -330,6 +331,7 @@ class Broker:
             txn_verifier=self.txn_verifier,
             client_quotas=self.client_quotas,
             read_stores=read_stores,
+            is_disk_hung=lambda: self.is_disk_hung,
         )
 
     def producer_ids(self) -> ProducerIds:

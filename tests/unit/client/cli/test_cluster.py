@@ -13,7 +13,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, Endpoint, TopicPartition
 from cluster.wire.messages.cluster_admin import DESCRIBE_CLUSTER, UNREGISTER_BROKER
 from cluster.wire.messages.configs import INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsResponse
-from cluster.wire.messages.log_dirs import DESCRIBE_LOG_DIRS, DescribeLogDirsResponse
+from cluster.wire.messages.log_dirs import DESCRIBE_LOG_DIRS, DescribeLogDirsResponse, DescribeLogDirsResult
 from cluster.wire.messages.metadata import METADATA
 from cluster.wire.messages.quorum import DESCRIBE_QUORUM, DescribeQuorumResponse
 from tests.unit.client.cli.conftest import Run
@@ -64,6 +64,18 @@ def test_the_exit_code_says_whether_the_cluster_is_healthy(fake: FakeCluster, ru
     ill = run("cluster", "status", "--format", "json")
     assert ill.exit_code == 10
     assert json.loads(ill.stdout)["problems"][0].startswith("1 partition without a leader")
+
+
+def test_status_and_doctor_name_a_hung_disk(fake: FakeCluster, run: Run) -> None:
+    def describe(broker, _request):
+        return DescribeLogDirsResponse(results=[DescribeLogDirsResult(log_dir="/data", is_hung=broker.node_id == 2)])
+
+    fake.script(DESCRIBE_LOG_DIRS, *[describe] * 6)
+    for command in (("cluster", "status"), ("doctor",)):
+        result = run(*command)
+        assert result.exit_code == 10
+        assert "the disk of broker 2 hangs: an operation in /data has not completed" in result.stdout
+        assert "check the disk of broker 2" in result.stdout
 
 
 def status(run: Run, *arguments: str) -> tuple[int, dict]:

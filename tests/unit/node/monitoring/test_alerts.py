@@ -24,6 +24,7 @@ NODE_FAULTS = {
     "LostRecords": ("blumfeld_lost_ranges", 0, "1x20"),
     "LogDirectoryOffline": ("kafka_log_logmanager_offlinelogdirectorycount", 0, "1x20"),
     "DiskFull": ("blumfeld_disk_full", 0, "1x20"),
+    "DiskHung": ("blumfeld_disk_hung", 0, "1x20"),
     "UncleanElection": ("kafka_controller_controllerstats_uncleanleaderelections_total", 3, "3x15 4x4"),
     "DiskAlmostFull": ("blumfeld_disk_free_bytes", 11, "9x20"),
 }

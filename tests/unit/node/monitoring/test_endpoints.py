@@ -5,6 +5,7 @@ import os
 import socket
 import subprocess
 import sys
+import threading
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
@@ -13,7 +14,7 @@ from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.metrics import LatencyHistogram, Metric
-from node.monitoring import channel
+from node.monitoring import channel, endpoints
 from node.monitoring.channel import Channel, Report
 from node.monitoring.endpoints import Endpoints
 from tests.unit.broker.api.rig import LoopSpawner
@@ -62,6 +63,23 @@ def test_a_role_without_a_report_fails_the_checks_but_not_the_scrape(tmp_path, m
     assert status == 200
     assert 'blumfeld_role_up{role="broker"} 0.0' in text
     assert "blumfeld_disk_free_bytes" in text
+
+
+def test_a_scrape_does_not_wait_for_a_hung_file_system(tmp_path, monkeypatch):
+    responds, statvfs = threading.Event(), os.statvfs
+    monkeypatch.setattr(endpoints, "_DISK_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(os, "statvfs", lambda path: responds.wait(30) and statvfs(path))
+
+    async def main():
+        pages = Endpoints(node_config(BrokerProperties.of({"log.dir": str(tmp_path)})), {})
+        try:
+            return (await pages.get("/metrics")).body.decode()
+        finally:
+            responds.set()
+
+    text = asyncio.run(main())
+    assert "blumfeld_node_info" in text
+    assert "blumfeld_disk_free_bytes" not in text
 
 
 def test_labels_stay_text_and_buckets_are_cumulative(tmp_path):

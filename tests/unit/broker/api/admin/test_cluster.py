@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -147,6 +148,16 @@ def test_log_dirs_are_filtered_by_partition(tmp_path: Path) -> None:
     wanted = [DescribableLogDirTopic(topic="a", partitions=[1, 5]), DescribableLogDirTopic(topic="z", partitions=[0])]
     (result,) = broker.ask(DescribeLogDirsRequest(topics=wanted), 4).results
     assert [p.partition_index for topic in result.topics for p in topic.partitions] == [1]
+
+
+def test_a_hung_disk_is_reported_without_a_call_to_the_disk(tmp_path: Path) -> None:
+    broker = Broker(tmp_path)
+    broker.is_disk_hung = True
+    broker.replicas.image = broker.controller.image
+    broker.replicas.leaderless = SimpleNamespace(ends=dict)
+    (result,) = broker.ask(DescribeLogDirsRequest(topics=None, include_strays=True), 4).results
+    assert (result.is_hung, result.error_code, result.total_bytes, result.usable_bytes) == (True, 0, -1, -1)
+    assert not broker.ask(DescribeLogDirsRequest(topics=None), 4).results[0].is_hung
 
 
 def test_no_directory_is_cordoned_off(tmp_path: Path) -> None:

@@ -1,0 +1,55 @@
+"""The readiness and the metrics of a role, for the monitor and the readiness file. Nothing here waits for the disk."""
+
+import asyncio
+import os
+from collections.abc import Iterable, Iterator
+
+from broker.maintenance.disk_watchdog import DiskWatchdog
+from broker.server import BrokerServer
+from cluster.metrics import Metric, limit_series
+from cluster.steps import Budget
+from controller.server import ControllerServer
+from node.monitoring.channel import Report, Request
+from node.runtime.stall_watch import StallWatch
+
+
+class RoleStatus:
+    def __init__(
+        self,
+        role: str,
+        server: BrokerServer | ControllerServer,
+        disk_watchdog: DiskWatchdog,
+        stalls: StallWatch,
+        *,
+        series_max: int,
+    ) -> None:
+        self._role = role
+        self._server = server
+        self._disk_watchdog = disk_watchdog
+        self._stalls = stalls
+        self._series_max = series_max
+
+    def why_not_ready(self) -> str | None:
+        if self._disk_watchdog.is_hung:
+            return "its disk hangs: an operation in the log directory has not completed (blumfeld.disk.timeout.ms)"
+        return self._server.why_not_ready()
+
+    async def report(self, request: Request) -> Report:
+        """Respond to a request of the monitor."""
+        lazy: Iterable[Metric] = ()
+        if request is Request.METRICS:
+            lazy = self._metrics()
+        elif request is Request.CLUSTER_METRICS and isinstance(self._server, BrokerServer):
+            lazy = await self._server.cluster_metrics()
+        metrics, budget = [], Budget()
+        for metric in lazy:
+            metrics.append(metric)
+            if budget.spend(len(metric.series)):
+                await asyncio.sleep(0)
+        return Report(os.getpid(), self.why_not_ready(), limit_series(metrics, self._series_max))
+
+    def _metrics(self) -> Iterator[Metric]:
+        yield from self._server.metrics()
+        yield from self._stalls.metrics()
+        series = [(self._role, int(self._disk_watchdog.is_hung))]
+        yield Metric("blumfeld_disk_hung", "gauge", "1 while the role's disk counts as hung.", ("role",), series)
