@@ -1,6 +1,7 @@
 """Notices when a role's event loop is blocked, logs what it was doing, and counts the time for the metrics.
 
-The loop marks the time with a timer. A thread sees that the mark is old, and takes the loop's stack.
+The loop marks the time with a timer. A thread sees that the mark is old, and takes the loop's stack. If that
+thread did not run either, and the process used no processor time, the whole process was paused and no code is to blame.
 """
 
 import asyncio
@@ -10,11 +11,11 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from types import FrameType
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.host.clock import SystemClock
 from cluster.metrics import Metric
-from cluster.rate_limited_log import RateLimitedLog
+from cluster.rate_limited_log import WARNING_CHARS_MAX, RateLimitedLog
 
 log = logging.getLogger(__name__)
 
@@ -23,8 +24,19 @@ STALL_S: Final = 0.25
 #: A stall of this length is also logged while it lasts, because it may never end.
 HANG_S: Final = 5.0
 _INTERVAL_S: Final = 0.1
-#: How many of the innermost calls are logged.
-_FRAMES_MAX: Final = 5
+#: The part of a line that is left for the calls.
+_PLACE_CHARS_MAX: Final = WARNING_CHARS_MAX - 85
+
+
+class _Check(NamedTuple):
+    """One look of the watching thread at the loop's timer."""
+
+    time_s: float
+    #: The processor time of all threads.
+    process_s: float
+    due_s: float
+    #: For how long since `due_s` no thread has run.
+    paused_s: float
 
 
 class StallWatch:
@@ -43,6 +55,7 @@ class StallWatch:
         #: What the thread saw, with the `_due_s` of that stall.
         self._sample = (0.0, "")
         self._hang_logged_for_s = 0.0
+        self._last_check = _Check(now_s(), time.process_time(), self._due_s, 0.0)
 
     def start(self) -> None:
         """Watch the running loop until the process ends."""
@@ -63,24 +76,35 @@ class StallWatch:
         if (late_s := now_s - self._due_s) >= STALL_S:
             self._stalls += 1
             self._stalled_s += late_s
-            sampled_for_s, place = self._sample
             self._warnings.warn(
                 f"the event loop stalled for {late_s:.2f} s, and used the processor for "
-                f"{processor_s - self._processor_s:.2f} s; "
-                + (f"it was in {place}" if sampled_for_s == self._due_s else "the whole process was paused or busy")
+                f"{processor_s - self._processor_s:.2f} s; {self._cause(late_s)}"
             )
         self._due_s, self._processor_s = now_s + _INTERVAL_S, processor_s
 
     def check(self) -> None:
         """On another thread: take the loop's stack if its timer is late."""
         due_s = self._due_s
-        late_s = self._now_s() - due_s
+        self._last_check = check = self._check_now(due_s)
+        late_s = check.time_s - due_s - check.paused_s
         is_hung = late_s >= HANG_S and self._sample[0] == due_s and self._hang_logged_for_s != due_s
         if is_hung or (late_s >= STALL_S / 2 and self._sample[0] != due_s):
-            self._sample = due_s, ", called by ".join(_calls(sys._current_frames().get(self._thread_id)))
+            self._sample = due_s, _place(sys._current_frames().get(self._thread_id))
         if is_hung:
             self._hang_logged_for_s = due_s
             log.warning("the event loop has been stalled for %.0f s; it is in %s", late_s, self._sample[1])
+
+    def _check_now(self, due_s: float) -> _Check:
+        last, now_s, process_s = self._last_check, self._now_s(), time.process_time()
+        unwatched_s = now_s - max(last.time_s + _INTERVAL_S, due_s)
+        paused_s = max(0.0, unwatched_s - (process_s - last.process_s))
+        return _Check(now_s, process_s, due_s, paused_s + (last.paused_s if last.due_s == due_s else 0.0))
+
+    def _cause(self, late_s: float) -> str:
+        if self._check_now(self._due_s).paused_s >= late_s / 2:
+            return "the whole process was paused, as by SIGSTOP, a suspended or overloaded machine, or swapping"
+        sampled_for_s, place = self._sample
+        return f"it was in {place}" if sampled_for_s == self._due_s else "the whole process was busy"
 
     def _tick(self, loop: asyncio.AbstractEventLoop) -> None:
         self.on_turn()
@@ -92,13 +116,28 @@ class StallWatch:
             self.check()
 
 
-def _calls(frame: FrameType | None) -> Iterator[str]:
-    """Yield the innermost calls. The functions of compiled modules have no frames."""
-    for _ in range(_FRAMES_MAX):
-        if frame is None:
-            return
-        if frame.f_globals.get("__name__") == "asyncio.runners":
-            yield "the event loop"
-            return
-        yield f"{frame.f_code.co_qualname} ({frame.f_code.co_filename.rpartition('/')[2]}:{frame.f_lineno})"
+def _place(frame: FrameType | None) -> str:
+    """Name the innermost call and its callers. Of a long stack, keep the outermost callers: they name the operation."""
+    frames = list(_frames(frame))
+    if not frames:
+        return "the event loop"
+    names = [each.f_code.co_qualname.rpartition("<locals>.")[2] for each in frames]
+    place = f"{names[0]} ({frames[0].f_code.co_filename.rpartition('/')[2]}:{frames[0].f_lineno})"
+    if len(names) == 1:
+        return place
+    room = _PLACE_CHARS_MAX - len(f"{place}, called by {names[1]} < ...")
+    outer: list[str] = []
+    for name in reversed(names[2:]):
+        room -= len(f" < {name}")
+        if room < 0:
+            outer.append("...")
+            break
+        outer.append(name)
+    return f"{place}, called by {' < '.join([names[1], *reversed(outer)])}"
+
+
+def _frames(frame: FrameType | None) -> Iterator[FrameType]:
+    """Yield the calls that the event loop has made, innermost first. Functions of compiled modules have no frames."""
+    while frame is not None and frame.f_globals.get("__name__") != "asyncio.runners":
+        yield frame
         frame = frame.f_back
