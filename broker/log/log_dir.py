@@ -177,7 +177,7 @@ class LogDir:
             removals=manifest.removals,
             high_watermark=self.high_watermarks.stored.get(partition, 0),
             accepts_missing=partition in self._accepts_missing,
-            on_recovery_point_lowered=lambda log: self.lower_recovery_point(log.partition, log.recovery_point),
+            on_recovery_point_lowered=self._before_truncation,
             before_gaps=self._on_gaps,
         )
         try:
@@ -208,15 +208,14 @@ class LogDir:
         """
         assert partition not in self.logs, f"{partition} exists already"
         if not self._take_prepared(partition, topic_id):
-            self._forget_earlier_logs(partition)
-            self.files.settle_path(names.partition_directory(partition))
+            self.release_name(partition)
             create_files(self.disk, partition, topic_id)
         log = self.logs[partition] = empty_log(
             self.files,
             partition,
             topic_id,
             config,
-            lambda log: self.lower_recovery_point(log.partition, log.recovery_point),
+            self._before_truncation,
             self._on_gaps,
         )
         return log
@@ -225,9 +224,10 @@ class LogDir:
         """Create the files of new logs beside the loop, as far as that works.
 
         When the job is done, call `create_partition` for those that are still needed, and then `discard_prepared`.
+        Raises WouldBlock, and starts no job, while an earlier log has one of the names.
         """
         for partition in partitions:
-            self._forget_earlier_logs(partition)
+            self.files.without_blocking(partial(self.release_name, partition))
         job = self.disk.start_in_order(partial(_create_all, self.disk, dict(partitions)))
         self._prepared = {partition: (topic_id, job) for partition, topic_id in partitions.items()}
         return job
@@ -245,17 +245,23 @@ class LogDir:
         for partition in tuple(self._prepared):
             self._take_prepared(partition, None)
 
+    def release_name(self, partition: TopicPartition) -> None:
+        """Wait until nothing on the disk has the name of a log that is to be created. Raises WouldBlock."""
+        self.files.settle_path(names.partition_directory(partition))
+        self._forget_earlier_logs(partition)
+
     def _forget_earlier_logs(self, partition: TopicPartition) -> None:
         """Drop the checkpoints' and the manifest's entries for an earlier log of this name.
 
         They do not apply to a new log. Those of all deleted logs go at once, as more logs are usually created next.
         """
         for checkpoint in self._checkpoints:
-            if any(partition in offsets for offsets in checkpoint.possible):
-                checkpoint.update(self._of_existing_logs)
+            checkpoint.require(lambda offsets: partition not in offsets, self._of_existing_logs)
         self._listed.pop(partition, None)
-        if any(partition in manifest.logs for manifest in self.manifest.possible):
-            self.manifest.update(lambda manifest: manifest._replace(logs=self._of_existing_logs(manifest.logs)))
+        self.manifest.require(
+            lambda manifest: partition not in manifest.logs,
+            lambda manifest: manifest._replace(logs=self._of_existing_logs(manifest.logs)),
+        )
 
     def _of_existing_logs(self, entries: Mapping[TopicPartition, ValueT]) -> Mapping[TopicPartition, ValueT]:
         return {partition: entry for partition, entry in entries.items() if self.has(partition)}
@@ -430,12 +436,12 @@ class LogDir:
         """Return what a checkpoint other than that of the high watermarks would hold now."""
         logs = self.logs.items()
         if checkpoint is self.recovery_points:
-            offsets = {partition: log.recovery_point for partition, log in logs}
+            offsets = {partition: log.recovery_point_to_store for partition, log in logs}
         elif checkpoint is self.log_starts:
             offsets = {partition: log.log_start_offset for partition, log in logs if log.log_start_offset > 0}
         else:
             assert checkpoint is self.clean_ends
-            offsets = {partition: log.clean_end_offset for partition, log in logs if log.may_have_gaps}
+            offsets = {partition: log.clean_end_offset for partition, log in logs if log.expects_gaps}
         return self.with_corrupt(checkpoint, offsets)
 
     def with_corrupt(self, checkpoint: OffsetCheckpoint, offsets: Offsets) -> Offsets:
@@ -457,9 +463,28 @@ class LogDir:
         checkpoint.update(lambda _: self.current_offsets(checkpoint))
 
     def lower_recovery_point(self, partition: TopicPartition, offset: int) -> None:
-        """Make sure that the disk has no higher recovery point for `partition`. Blocks if it has."""
-        if any(offsets.get(partition, 0) > offset for offsets in self.recovery_points.possible):
-            self.recovery_points.update(lambda offsets: {**offsets, partition: min(offsets.get(partition, 0), offset)})
+        """Make sure that the disk has no higher recovery point for `partition`. Raises WouldBlock."""
+        self._require_entry(self.recovery_points, partition, offset, lambda stored: stored.get(partition, 0) <= offset)
+
+    def _before_truncation(self, log: PartitionLog) -> None:
+        self.lower_recovery_point(log.partition, log.recovery_point_to_store)
+
+    def _on_gaps(self, log: PartitionLog) -> None:
+        self._require_entry(
+            self.clean_ends, log.partition, log.clean_end_offset, lambda stored: log.partition in stored
+        )
+
+    def _require_entry(
+        self, checkpoint: OffsetCheckpoint, partition: TopicPartition, offset: int, holds: Callable[[Offsets], bool]
+    ) -> None:
+        """Store `offset` for `partition`, unless `holds` already. One write beside the loop serves all waiting logs."""
+
+        def change(stored: Offsets) -> Offsets:
+            if holds(stored):
+                return stored
+            return {**(stored if self.disk.reads_may_block else self.current_offsets(checkpoint)), partition: offset}
+
+        checkpoint.require(holds, change)
 
     def updated_manifest(self) -> Manifest | None:
         """Return a manifest of the logs as they are now, or None if the stored one is up to date."""
@@ -523,9 +548,6 @@ class LogDir:
                 self._spare = self.disk.open(names.META_PROPERTIES)
             else:
                 raise
-
-    def _on_gaps(self, log: PartitionLog) -> None:
-        self.clean_ends.update(lambda offsets: {**offsets, log.partition: log.clean_end_offset})
 
     # --- Flushing and closing
 

@@ -27,7 +27,7 @@ from broker.log.scan import VERIFY_CHUNK, Damage, FileMissing, LogCorrupt, read_
 from broker.log.summaries import ActiveSummary
 from broker.log.txn_index import TxnIndex
 from cluster.records.batch import HEADER, HEADER_SIZE, LOG_OVERHEAD, MAGIC, NO_TIMESTAMP, BatchHeader
-from cluster.seams import Buffer, Disk, File
+from cluster.seams import Buffer, Disk, File, Job, WouldBlock
 from cluster.storage import read_optional_file
 
 #: Index entries hold offsets relative to the base offset, and positions, as 32-bit integers.
@@ -90,6 +90,7 @@ class Segment:
         #: The file was truncated, possibly by the previous process, and must not be written before `sync_truncation`. A
         #: power loss could otherwise bring back pieces of the truncated data, mixed with the new.
         self.has_unsynced_truncation = False
+        self._truncation_sync: Job[None] | None = None
         #: The timestamp of the first batch, from which `segment.ms` counts. None while the segment is empty.
         self.first_timestamp: int | None = None
         self.txn_index = TxnIndex(files, self.path(names.TXN_INDEX_SUFFIX), exists=has_txn_index)
@@ -161,7 +162,7 @@ class Segment:
         self._last_batch, self.is_shortened = None, False
         file = self.keep_open()
         if file.size() != end:
-            self.has_unsynced_truncation = True
+            self.has_unsynced_truncation, self._truncation_sync = True, None
             file.truncate(end)
         self.size = end
         self.written_back = min(self.written_back, end)
@@ -329,6 +330,17 @@ class Segment:
             self.keep_open().sync()
         except OSError as error:
             raise SyncFailed(*error.args) from error
+        self.has_unsynced_truncation = False
+
+    def sync_truncation_beside(self) -> None:
+        """Like `sync_truncation`, but raise WouldBlock until a job has done it."""
+        disk = self._files.disk
+        if self._truncation_sync is None:
+            self._truncation_sync = disk.start(partial(_sync_file, disk, self.path(names.LOG_SUFFIX)))
+        if not self._truncation_sync.done():
+            raise WouldBlock(self._truncation_sync)
+        job, self._truncation_sync = self._truncation_sync, None
+        job.finish()
         self.has_unsynced_truncation = False
 
     def index_batch(self, header: BatchHeader, last_offset: int) -> None:
@@ -738,3 +750,13 @@ def _write_index(disk: Disk, path: str, content: bytes) -> None:
 def _larger_size(offsets: Entries, times: Entries) -> int:
     """Return the size of the larger of the two indexes."""
     return max(offsets.size_bytes, times.size_bytes)
+
+
+def _sync_file(disk: Disk, path: str) -> None:
+    file = disk.open(path)
+    try:
+        file.sync()
+    except OSError as error:
+        raise SyncFailed(*error.args) from error
+    finally:
+        file.close()

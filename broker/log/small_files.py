@@ -42,8 +42,9 @@ class SmallFiles:
         self.epochs_on_disk = epochs_on_disk
         #: The state of the leader epochs that the checkpoint was last compared with.
         self._epochs_checked: tuple[int, bool] | None = None
-        #: The latest write of the checkpoint, until its outcome has been seen.
+        #: The latest write of each of the two files, until its outcome has been seen.
         self._epochs_job: Job[None] | None = None
+        self._metadata_job: Job[None] | None = None
         self._keeps_epoch_checkpoint = True
         self._must_rewrite_metadata = must_rewrite_metadata
 
@@ -55,9 +56,7 @@ class SmallFiles:
         job, epochs = self._epochs_job, self._epochs
         if job is not None and job.done():
             self._epochs_job = None
-            try:
-                job.finish()
-            except OSError:
+            if _has_failed(job):
                 self.epochs_on_disk = self._epochs_checked = None
         state = (epochs.version, epochs.latest_start < log_end_offset)
         if state == self._epochs_checked or not self._keeps_epoch_checkpoint:
@@ -83,9 +82,16 @@ class SmallFiles:
 
     def write_metadata(self) -> None:
         """Write partition.metadata again, once, if recovery did not trust that it is on disk."""
+        job = self._metadata_job
+        if job is not None and job.done():
+            self._metadata_job = None
+            self._must_rewrite_metadata = _has_failed(job)
         if self._must_rewrite_metadata and self._topic_id != ZERO_UUID:
             path = f"{self._directory}/{names.PARTITION_METADATA}"
-            replace_file(self._files.disk, path, render_partition_metadata(self._topic_id), durable=False)
+            write = partial(
+                replace_file, self._files.disk, path, render_partition_metadata(self._topic_id), durable=False
+            )
+            self._metadata_job = self._files.defer(self._directory, (path,), write)
         self._must_rewrite_metadata = False
 
     def contents(self) -> dict[str, bytes]:
@@ -106,3 +112,11 @@ class SmallFiles:
         for path in restored:
             files.discard(path)
         return restored
+
+
+def _has_failed(job: Job[None]) -> bool:
+    try:
+        job.finish()
+    except OSError:
+        return True
+    return False

@@ -1,7 +1,7 @@
 """A small file that holds one value of a log directory, such as a checkpoint, and is always replaced as a whole.
 
-Periodic writes happen beside the loop. A write that must be durable before the caller goes on blocks, and first waits
-for a periodic one, which could otherwise replace it with an older value.
+Periodic writes happen beside the loop. A write that must be durable before the caller goes on first waits for a
+periodic one, which could otherwise replace it with an older value. It blocks, unless the caller can try again later.
 """
 
 from collections.abc import Callable
@@ -10,7 +10,7 @@ from functools import partial
 from typing import Generic, TypeVar
 
 from broker.log.checkpoints import CHECKPOINT_SIZE_MAX
-from cluster.seams import Disk, Job
+from cluster.seams import Disk, Job, WouldBlock
 from cluster.storage import read_optional_file, replace_file
 
 ValueT = TypeVar("ValueT")
@@ -37,6 +37,8 @@ class StateFile(Generic[ValueT]):
         self._render = render
         self._run_blocking = run_blocking
         self._writing: tuple[ValueT, Job[None]] | None = None
+        #: Whether the last write beside the loop has failed.
+        self._has_failed = False
         content = read_optional_file(disk, name, CHECKPOINT_SIZE_MAX)
         with suppress(ValueError):
             self._stored = default if content is None else parse(content)
@@ -54,6 +56,11 @@ class StateFile(Generic[ValueT]):
         stored = self.stored
         return (stored,) if self._writing is None else (stored, self._writing[0])
 
+    @property
+    def running_write(self) -> Job[None] | None:
+        """The job that `update` and `start_writing` would have to wait for."""
+        return None if self._writing is None or self._writing[1].done() else self._writing[1]
+
     def content(self) -> bytes | None:
         """Return what the file must hold, or None if it need not exist or is being written."""
         stored = self.stored
@@ -66,6 +73,22 @@ class StateFile(Generic[ValueT]):
         if value != self._stored:
             self._run_blocking(partial(self._write, value))
             self._stored = value
+        self._has_failed = False
+
+    def require(self, holds: Callable[[ValueT], bool], change: Callable[[ValueT], ValueT]) -> None:
+        """Unless `holds` is true of all `possible` values, replace the value with what `change` makes of it.
+
+        Within `FileCache.without_blocking`, the write happens beside the loop, and this raises WouldBlock until it is
+        done. After a failure, the next attempt blocks, so that it can use the reserves and report the error.
+        """
+        if all(map(holds, self.possible)):
+            return
+        if not self._disk.reads_may_block:
+            if self.running_write is None and not self._has_failed:
+                self.start_writing(change(self.stored))
+            if (job := self.running_write) is not None:
+                raise WouldBlock(job)
+        self.update(change)
 
     def start_writing(self, value: ValueT) -> Job[None] | None:
         """Replace the value beside the loop, or return None if it is unchanged. Blocks while another write runs."""
@@ -82,6 +105,7 @@ class StateFile(Generic[ValueT]):
         if self._writing is not None:
             (value, job), self._writing = self._writing, None
             # The caller of `start_writing` gets the error.
+            self._has_failed = True
             with suppress(OSError):
                 job.finish()
-                self._stored = value
+                self._stored, self._has_failed = value, False

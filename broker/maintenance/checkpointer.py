@@ -3,8 +3,10 @@
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
+from typing import Any
 
 from broker.log.log_dir import LogDir, OffsetCheckpoint, Offsets
+from broker.log.state_file import StateFile
 from broker.replication.flusher import Flusher
 
 
@@ -25,6 +27,7 @@ class Checkpointer:
 
     async def _write(self, checkpoint: OffsetCheckpoint, offsets: Callable[[], Offsets]) -> None:
         async with self._offsets_lock:
+            await _until_idle(checkpoint)
             job = checkpoint.start_writing(offsets())
             if job is not None:
                 await job.wait()
@@ -38,6 +41,14 @@ class Checkpointer:
             for directory in logs.unsynced_directories(manifest):
                 with suppress(FileNotFoundError):
                     await self._flusher.sync_directory(logs.files, directory)
+            await _until_idle(logs.manifest)
             job = logs.manifest.start_writing(manifest)
             if job is not None:
                 await job.wait()
+
+
+async def _until_idle(file: StateFile[Any]) -> None:
+    """Wait for the writes that `StateFile.require` has started. Their callers get their errors."""
+    while (job := file.running_write) is not None:
+        with suppress(OSError):
+            await job.wait()

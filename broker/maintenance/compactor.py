@@ -1,7 +1,6 @@
 """Compacts the logs that are due, one at a time, the one with the highest dirty ratio first."""
 
 import logging
-from functools import partial
 
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
@@ -57,12 +56,19 @@ class Compactor:
             return None
         _, partition = max(due, key=lambda entry: entry[0])
         # The log may have changed while the others were looked at.
-        dirty = await self._due_part(partition)
+        dirty = await self._due_part(partition, is_chosen=True)
         return None if dirty is None else (partition.log, dirty)
 
-    async def _due_part(self, partition: Partition) -> DirtyPart | None:
+    async def _due_part(self, partition: Partition, *, is_chosen: bool = False) -> DirtyPart | None:
+        def look() -> DirtyPart | None:
+            dirty = _due_part(partition, now_ms)
+            if is_chosen and dirty is not None and not self._replicas.is_disk_full:
+                partition.log.allow_gaps()
+            return dirty
+
+        now_ms = self._clock.wall_ms()
         try:
-            return await when_cached(self._logs.files, partial(_due_part, partition, self._clock.wall_ms()))
+            return await when_cached(self._logs.files, look)
         except OSError as error:
             self._replicas.on_storage_error(error)
             return None

@@ -202,7 +202,9 @@ class LogMaintenance:
         while True:
             job = self._replicas.prepare_deferred_logs()
             if job is not None:
-                await job.wait()
+                # `apply_deferred` repeats what has failed, and gets the error.
+                with suppress(OSError):
+                    await job.wait()
             await self._clock.sleep_ms(PAUSE_MS if self._replicas.apply_deferred() else DEFERRED_INTERVAL_MS)
 
     async def _apply_retention_to(self, partition: Partition) -> None:

@@ -20,7 +20,7 @@ from broker.replication.partition import FollowerRole, Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.rpc.replication_pb2 import FollowerFrame, Hello, Refusal, Subscribe
-from cluster.seams import Buffer, Unreadable
+from cluster.seams import Buffer, Job, Unreadable, WouldBlock
 
 #: The delay before a rejected subscription is retried, while either side waits for newer metadata.
 RETRY_MS = 50
@@ -38,11 +38,12 @@ class _Subscription:
 class FollowerSession:
     """The subscriptions on one stream. Calls `wake` when `next_frame` or `take_unsynced` has something to return.
 
-    `retry_later(key)` must call `follow` after a delay. `on_bad_batches(partition, error)` reports batches that are
-    corrupt or do not continue the log, and must also call `follow` after a delay. With `is_disk_full`, batches are
-    reported in that way too, and only the leader's offsets are applied, so that deleted records are still removed.
-    `on_damage` is called if damage in the local log prevents a truncation. If `hold(handle, size, end_offset)` returns
-    True for an append, the caller acknowledges it later with `acknowledge`.
+    `retry_later(key)` must call `follow` after a delay, and `retry_after(key, job)` once the disk has done that job.
+    `on_bad_batches(partition, error)` reports batches that are corrupt or do not continue the log, and must also call
+    `follow` after a delay. With `is_disk_full`, batches are reported in that way too, and only the leader's offsets are
+    applied, so that deleted records are still removed. `on_damage` is called if damage in the local log prevents a
+    truncation. If `hold(handle, size, end_offset)` returns True for an append, the caller acknowledges it later with
+    `acknowledge`.
     """
 
     def __init__(
@@ -53,6 +54,7 @@ class FollowerSession:
         broker_epoch: int,
         wake: Callable[[], None],
         retry_later: Callable[[TopicIdPartition], None],
+        retry_after: Callable[[TopicIdPartition, Job[None]], None],
         on_bad_batches: Callable[[Partition, KafkaError], None],
         on_damage: Callable[[OSError], None],
         hold: Callable[[int, int, int], bool] = lambda _handle, _size, _end_offset: False,
@@ -64,6 +66,7 @@ class FollowerSession:
         self.leader_id = leader_id
         self._wake = wake
         self._retry_later = retry_later
+        self._retry_after = retry_after
         self._on_bad_batches = on_bad_batches
         self._next_handle = 1
         self._by_handle: dict[int, _Subscription] = {}
@@ -155,6 +158,10 @@ class FollowerSession:
             self.unfollow(partition.key)
             self._on_bad_batches(partition, error)
             return
+        except WouldBlock as blocked:
+            self.unfollow(partition.key)
+            self._retry_after(partition.key, blocked.job)
+            return
         if len(batches):
             self._schedule_acknowledgement(subscription, len(batches))
 
@@ -224,6 +231,13 @@ class FollowerSession:
         del self._by_key[partition.key]
         if not self._is_current(subscription):
             return
+        try:
+            self._resolve(partition, refusal)
+        except WouldBlock as blocked:
+            self._retry_after(partition.key, blocked.job)
+
+    def _resolve(self, partition: Partition, refusal: Refusal) -> None:
+        """Truncate the log if `refusal` asks for that, and subscribe again."""
         if refusal.diverging and partition.log.latest_epoch >= 0:
             try:
                 partition.truncate(_checked_offset(_truncation_offset(partition, refusal)))
@@ -234,7 +248,7 @@ class FollowerSession:
             self.follow(partition)
         elif refusal.diverging or refusal.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             start = refusal.diverging_end_offset if refusal.diverging else refusal.log_start_offset
-            partition.truncate_fully(_checked_offset(start))
+            partition.truncate_fully(_checked_offset(start), may_block=False)
             self.follow(partition)
         else:
             self._retry_later(partition.key)

@@ -8,9 +8,11 @@ import pytest
 
 from cluster.metadata.commands import AllocateProducerIds
 from cluster.seams import NotLeader, UnknownOutcome
+from cluster.wire.messages.topics import CreateTopicsRequest, DeleteTopicsRequest
+from tests.sim.clients import creatable
 from tests.sim.lost_files import LostFiles
 from tests.sim.run import RECOVERY_S, START_S, recover, run_story
-from tests.sim.scenario import draw_with_lost_files
+from tests.sim.scenario import NODES, draw_with_lost_files
 from tests.sim.wire import Weather
 from tests.sim.workload import Workload
 from tests.sim.world import World
@@ -66,6 +68,99 @@ def test_brokers_whose_disks_take_seconds_for_every_call_stay_in_service_and_los
         await recover(world, workload)
 
     run_story(world, story())
+
+
+def run_on_slow_disks(world, story):
+    """Run `story(workload, more)` while the brokers' disks are slow. No loop may wait for a sync or for a job."""
+    media = [machine.media["broker"] for machine in world.machines.values()]
+
+    async def whole_story():
+        workload = Workload(world)
+        more = LostFiles(world, workload)
+        world.start()
+        assert await workload.create_topics(START_S)
+        workload.start()
+        await asyncio.sleep(8)
+        for medium in media:
+            medium.health.delay_s = 1.0
+            medium.blocking_calls.clear()
+        await story(workload, more)
+        # A truncation renames and unlinks files on the loop.
+        assert {call for medium in media for call in medium.blocking_calls} <= {"rename", "unlink"}
+        for medium in media:
+            medium.health.delay_s = 0.0
+        await asyncio.sleep(5)
+        more.calm()
+        await recover(world, workload)
+
+    run_story(world, whole_story())
+
+
+def logs_of(world, node):
+    return world.machines[node].running["broker"].server._logs.logs
+
+
+def test_the_first_compaction_of_a_log_waits_for_a_slow_disk_beside_the_loop():
+    world = calm_world(1)
+
+    async def story(_workload, more):
+        more.start_clients()
+
+        def is_compacted(node):
+            return any(name.topic == "compacted" and log.clean_end_offset for name, log in logs_of(world, node).items())
+
+        assert await world.wait_for(lambda: all(map(is_compacted, NODES)), 300)
+
+    run_on_slow_disks(world, story)
+
+
+def test_a_topic_that_is_created_again_waits_for_a_slow_disk_beside_the_loop():
+    world = calm_world(1)
+    plan = replace(world.scenario.topics[0], name="again", replication_factor=3)
+
+    async def story(workload, _more):
+        client, process = workload.client()
+
+        async def delete():
+            await (await client.any_connection()).call(
+                DeleteTopicsRequest(topic_names=("again",), timeout_ms=2000), version_max=5
+            )
+
+        def is_open(node):
+            topic = world.observer.image.topic("again")
+            return sum(log.topic_id == topic.topic_id for log in logs_of(world, node).values()) == plan.partitions
+
+        for _ in range(2):
+            await world.act(delete(), "delete", process)
+            create = client.ask_anybody(CreateTopicsRequest(topics=(creatable(plan),), timeout_ms=2000))
+            await world.act(create, "create", process)
+            assert await world.wait_for(lambda: all(map(is_open, NODES)), 60)
+            await asyncio.sleep(30)
+
+    run_on_slow_disks(world, story)
+
+
+@pytest.mark.parametrize("seed", range(1, 4))
+def test_a_follower_that_truncates_waits_for_a_slow_disk_beside_the_loop(seed):
+    world = calm_world(seed)
+    world.scenario.properties["log.flush.offset.checkpoint.interval.ms"] = "1000"
+
+    async def story(_workload, _more):
+        node = next(iter(leaders(world.observer.image).values()))[0]
+        links = [(world.machines[node].name, world.machines[other].name) for other in NODES if other != node]
+        for link in links:
+            world.network.cut(*link)
+        await asyncio.sleep(40)
+        for link in links:
+            world.network.heal(*link)
+
+        def is_in_sync():
+            return all(node in state.isr for _, _, state in world.observer.image.partitions() if node in state.replicas)
+
+        assert await world.wait_for(is_in_sync, 120)
+        assert any(log.generation for log in logs_of(world, node).values())
+
+    run_on_slow_disks(world, story)
 
 
 def active_controllers(world):

@@ -119,6 +119,7 @@ class Stream:
             broker_epoch=100 + follower_id,
             wake=self._wake_follower,
             retry_later=self.retries.append,
+            retry_after=lambda key, job: self.retries.append(key),
             on_bad_batches=lambda partition, error: self.bad_batches.append((partition, error.code)),
             on_damage=lambda error: None,
         )

@@ -35,19 +35,18 @@ def folders(directory):
     return [path.name for path in directory.iterdir() if path.name.startswith("t-")]
 
 
-def test_most_logs_of_a_large_topic_are_created_later_or_on_demand(tmp_path: Path) -> None:
+def test_the_logs_of_a_large_topic_are_created_later_or_on_demand(tmp_path: Path) -> None:
     """Creating thousands of logs at once would block the broker long enough to be considered dead."""
 
     async def scene() -> None:
         replicas, logs, ends = manager(tmp_path)
         image = MetadataImage().apply(topic(MANY), 1, 1)
         replicas.on_image(image)
-        at_first = len(folders(tmp_path))
-        assert 0 < at_first < MANY // 2
+        assert not folders(tmp_path)
         assert isinstance(replicas.partition("t", MANY - 1).role, LeaderRole)
         assert replicas.partition_by_id(TOPIC, MANY - 2).log.topic_id == TOPIC
         assert replicas.find(TopicIdPartition(TOPIC, MANY - 3)) is not None
-        assert len(folders(tmp_path)) == at_first + 3
+        assert len(folders(tmp_path)) == 3
         rounds = 1
         while replicas.apply_deferred():
             rounds += 1
