@@ -18,11 +18,11 @@ from cluster.metadata.messages import SESSION, Heartbeat
 from cluster.metadata.records import NO_LEADER, Listener
 from cluster.metadata.results import TopicsCreated
 from cluster.metadata.serde import codec
-from cluster.seams import StreamBroken
+from cluster.seams import StreamBroken, UnknownOutcome
 from tests.fakes.virtual_loop import run
 from tests.sim.host import SimRng
 from tests.unit.controller.controllers import VOTERS, Controllers
-from tests.unit.controller.fakes import FakeNet, Spawner
+from tests.unit.controller.fakes import FakeNet, FakeQuorum, Spawner
 
 
 class Broker:
@@ -445,6 +445,56 @@ def test_a_controlled_shutdown_moves_leaders_first_and_is_no_failure() -> None:
         again = await Broker(controllers, leader, life=2, previous_epoch=broker.link.broker_epoch).start()
         assert await again.link.wait_unfenced(1000)
         for each in (again, *brokers):
+            await each.kill()
+
+    story(scenario)
+
+
+def _slow_down_commits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let each command take 2.5 s. As in Raft, a command is committed even if its proposer has stopped waiting."""
+    propose = FakeQuorum.propose
+
+    async def slowly(quorum: FakeQuorum, command: bytes, timeout_ms: int) -> tuple[int, bytes]:
+        async def commit() -> tuple[int, bytes]:
+            await asyncio.sleep(2.5)
+            return await propose(quorum, command, timeout_ms)
+
+        done, _ = await asyncio.wait([asyncio.create_task(commit())], timeout=timeout_ms / 1000)
+        if not done:
+            raise UnknownOutcome
+        return done.pop().result()
+
+    monkeypatch.setattr(FakeQuorum, "propose", slowly)
+
+
+def test_a_controlled_shutdown_completes_while_commits_take_seconds(monkeypatch, caplog) -> None:
+    async def scenario(controllers: Controllers) -> None:
+        brokers = await _three(controllers)
+        await brokers[0].create("t", 3)
+        _slow_down_commits(monkeypatch)
+        assert await brokers[0].link.shut_down(10_000)
+        await asyncio.sleep(3)
+        assert caplog.text.count("broker 1 is shutting down") == 1
+        for each in brokers:
+            await each.kill()
+
+    caplog.set_level("INFO")
+    story(scenario)
+
+
+def test_each_failure_of_a_broker_is_logged_once_while_commits_take_seconds(monkeypatch, caplog) -> None:
+    async def scenario(controllers: Controllers) -> None:
+        broker, *others = await _three(controllers)
+        _slow_down_commits(monkeypatch)
+        for failures in (1, 2):
+            controllers.hub.mute(broker.net)
+            await asyncio.sleep(10)
+            assert _fenced(controllers, 1)
+            assert caplog.text.count("fencing broker 1") == failures
+            controllers.hub.unmute(broker.net)
+            await asyncio.sleep(15)
+            assert not _fenced(controllers, 1)
+        for each in (broker, *others):
             await each.kill()
 
     story(scenario)
