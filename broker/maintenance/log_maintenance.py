@@ -96,6 +96,7 @@ class LogMaintenance:
         yield "retention", self.apply_retention()
         yield "log-tick", self.tick()
         yield "disk-space", self.watch_space()
+        yield "empty-segments", self.sync_empty_segments()
         yield "deferred-changes", self.apply_deferred()
         yield "compaction", self.compactor.run()
         yield "write-behind", self._write_behind.run()
@@ -196,6 +197,13 @@ class LogMaintenance:
                     reclaim = reclaim_space(self._logs, partition, self._reserve, self._flusher, self._clock)
                     await self._reporting_errors(reclaim)
                 await pacer.step()
+
+    async def sync_empty_segments(self) -> None:
+        """After a crash, an empty active segment must be synced before its first append, which would block for that."""
+        pacer = Pacer(self._clock)
+        for each in tuple(self._logs.logs.values()):
+            await self._reporting_errors(when_cached(each.files, each.sync_empty_segment))
+            await pacer.step()
 
     async def apply_deferred(self) -> None:
         """Apply the changes of replicas that were deferred because too many arrived at once."""

@@ -163,6 +163,29 @@ def test_a_follower_that_truncates_waits_for_a_slow_disk_beside_the_loop(seed):
     run_on_slow_disks(world, story)
 
 
+def test_after_a_crash_a_job_syncs_the_empty_segments():
+    world = calm_world(1)
+
+    async def story():
+        workload = Workload(world)
+        world.start()
+        assert await workload.create_topics(START_S)
+        await asyncio.sleep(2)
+        for machine in world.machines.values():
+            world.kill(machine, "broker")
+        await asyncio.sleep(20)
+        media = [machine.media["broker"] for machine in world.machines.values()]
+        for medium in media:
+            medium.blocking_calls.clear()
+        workload.start()
+        await asyncio.sleep(5)
+        assert workload.history.acknowledged
+        assert [medium.blocking_calls for medium in media] == [{}] * len(media)
+        await recover(world, workload)
+
+    run_story(world, story())
+
+
 def active_controllers(world):
     servers = {node: machine.running["controller"].server for node, machine in world.machines.items()}
     return [node for node, server in servers.items() if server.is_active]
