@@ -4,7 +4,9 @@ Left alone, the kernel collects gigabytes, writes them in bursts that delay ever
 the writing thread. Here one small piece is on its way at a time.
 
 On ext4 an append waits while blocks are allocated for its file, or while its page is being written. So sealed segments
-come first, and the end of a busy active segment is left alone.
+come first, and the end of a busy active segment is left alone. A burst may stay in memory. Under steady load the
+backlog is kept small, because the sync after a roll and the kernel's periodic write-back each write all of a file's
+backlog at once.
 """
 
 from collections.abc import Callable
@@ -17,8 +19,14 @@ from broker.replication.flusher import WRITE_BACK_BYTES, Flusher
 from cluster.seams import Clock
 
 INTERVAL_MS: Final = 100
-#: Nothing is written while the backlog is below this part of its limit.
+#: Nothing of a burst is written while the backlog is below this part of its limit.
 _START: Final = 0.25
+#: A load is steady once it has lasted this long without a break of `_BREAK_MS`.
+STEADY_MS: Final = 5000
+_BREAK_MS: Final = 1000
+#: The backlog under steady load. With many logs it is larger, so that the pieces do not become small.
+STEADY_BYTES: Final = 4 * WRITE_BACK_BYTES
+_STEADY_BYTES_PER_LOG: Final = WRITE_BACK_BYTES // 8
 
 
 class WriteBehind:
@@ -38,6 +46,8 @@ class WriteBehind:
         self._on_storage_error = on_storage_error
         #: The value of `FileCache.appended_bytes` at which the backlog would be 0.
         self._written_bytes = 0
+        self._unwritten_log_count = 0
+        self._is_steady = False
 
     @property
     def _backlog_bytes(self) -> int:
@@ -46,7 +56,10 @@ class WriteBehind:
 
     @property
     def _is_due(self) -> bool:
-        return self._backlog_bytes > _START * self._backpressure.limit_bytes
+        allowed = _START * self._backpressure.limit_bytes
+        if self._is_steady:
+            allowed = min(allowed, max(STEADY_BYTES, self._unwritten_log_count * _STEADY_BYTES_PER_LOG))
+        return self._backlog_bytes > allowed
 
     async def run(self) -> None:
         while True:
@@ -59,14 +72,23 @@ class WriteBehind:
 
     async def measure(self) -> None:
         """Report the backlog regularly. This is a task of its own, because `run` may wait long for the disk."""
+        appended_bytes = self._logs.files.appended_bytes
+        appended_ms = busy_since_ms = self._clock.now_ms()
         while True:
             await self._clock.sleep_ms(INTERVAL_MS)
             self._backpressure.on_backlog(self._backlog_bytes)
+            now_ms = self._clock.now_ms()
+            if self._logs.files.appended_bytes != appended_bytes:
+                appended_bytes, appended_ms = self._logs.files.appended_bytes, now_ms
+            elif now_ms - appended_ms >= _BREAK_MS:
+                busy_since_ms = now_ms
+            self._is_steady = now_ms - busy_since_ms >= STEADY_MS
 
     def _unwritten(self) -> list[PartitionLog]:
         """Return the logs with a backlog, the largest first."""
         sizes = [(log.unsynced.unwritten_bytes, log) for log in self._logs.logs.values() if log.unflushed_records]
         self._written_bytes = self._logs.files.appended_bytes - sum(size for size, _ in sizes)
+        self._unwritten_log_count = sum(size > 0 for size, _ in sizes)
         return [log for size, log in sorted(sizes, key=lambda entry: -entry[0]) if size]
 
     async def _write_round(self) -> bool:

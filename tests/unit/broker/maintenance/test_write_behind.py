@@ -1,4 +1,4 @@
-"""The order in which a backlog is written to the device."""
+"""When, and in which order, a backlog is written to the device."""
 
 import asyncio
 
@@ -6,7 +6,7 @@ import pytest
 
 from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
-from broker.maintenance.write_behind import WriteBehind
+from broker.maintenance.write_behind import STEADY_BYTES, STEADY_MS, WriteBehind
 from broker.quotas.backpressure import Backpressure
 from broker.replication.flusher import WRITE_BACK_BYTES, Flusher
 from cluster.ids import TopicPartition
@@ -32,19 +32,36 @@ def append(log, mib):
         log.append_as_follower(stamped(plain(bytes(MIB)), log.log_end_offset, 0))
 
 
-async def write_behind(logs, due_above_bytes):
-    backpressure = Backpressure(memory_bytes=24 * 4 * due_above_bytes)
-    task = asyncio.ensure_future(
-        WriteBehind(
-            logs=logs,
-            flusher=Flusher(logs.disk),
-            backpressure=backpressure,
-            clock=LoopClock(),
-            on_storage_error=pytest.fail,
-        ).run()
+def start(logs, due_above_bytes):
+    writer = WriteBehind(
+        logs=logs,
+        flusher=Flusher(logs.disk),
+        backpressure=Backpressure(memory_bytes=24 * 4 * due_above_bytes),
+        clock=LoopClock(),
+        on_storage_error=pytest.fail,
     )
+    return asyncio.gather(writer.run(), writer.measure())
+
+
+async def write_behind(logs, due_above_bytes):
+    tasks = start(logs, due_above_bytes)
     await asyncio.sleep(30)
-    task.cancel()
+    tasks.cancel()
+
+
+@pytest.mark.parametrize(("pause_s", "is_written"), [(0.5, True), (1.5, False)], ids=["steady", "bursts"])
+def test_only_a_steady_load_is_written_far_below_the_limit(pause_s, is_written):
+    async def scene():
+        logs, (log,) = new_logs(1)
+        tasks = start(logs, 4 * STEADY_BYTES)
+        append(log, STEADY_BYTES // MIB)
+        for _ in range(STEADY_MS // 500 + 2):
+            append(log, 1)
+            await asyncio.sleep(pause_s)
+        tasks.cancel()
+        assert (log.unsynced.unwritten_bytes <= STEADY_BYTES) == is_written
+
+    run(scene)
 
 
 def test_sealed_segments_are_written_before_a_larger_active_one():
