@@ -147,17 +147,23 @@ class LogReader:
                 raise LogCorrupt(segment.path(LOG_SUFFIX), segment.size, offset, "the segment ends too early")
         return self._empty_chunk(offset)
 
+    def read_recent(self, offset: int, max_bytes: int, log_end_offset: int) -> RecordsToSend | None:
+        """Implement `PartitionLog.read_recent`."""
+        if log_end_offset != self._recent_end or self._recent_size > max_bytes:
+            return None
+        pieces: list[bytes] = []
+        for base_offset, batches in self._recent:
+            if pieces or base_offset == offset:
+                pieces.append(batches)
+        return RecordsToSend(b"".join(pieces), log_end_offset) if pieces else None
+
     def read_to_send(
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool, verify: bool
     ) -> RecordsToSend:
         """Implement `PartitionLog.read_to_send`. Large ranges stay in the file until they are sent."""
-        if self._recent and limit_offset >= log_end_offset == self._recent_end and self._recent_size <= max_bytes:
-            pieces: list[bytes] = []
-            for base_offset, batches in self._recent:
-                if pieces or base_offset == offset:
-                    pieces.append(batches)
-            if pieces:
-                return RecordsToSend(b"".join(pieces), log_end_offset)
+        recent = self.read_recent(offset, max_bytes, log_end_offset) if limit_offset >= log_end_offset else None
+        if recent is not None:
+            return recent
         active = self._segments.active
         if not verify and active.base_offset <= offset < limit_offset and not active.damage:
             first_batch = self._tail.batch_of(offset)

@@ -421,7 +421,9 @@ class LeaderSession:
                 self._schedule_resume(now_ms, min(pause_ms, PAUSE_MS_MAX))
             else:
                 try:
-                    result = log.files.without_blocking(partial(self._read, subscription, max_bytes, min_one_batch))
+                    result = log.read_recent(subscription.next_offset, max_bytes) or log.files.without_blocking(
+                        partial(self._read, subscription, max_bytes, min_one_batch)
+                    )
                 except WouldBlock as blocked:
                     subscription.is_loading = True
                     blocked.job.on_done(partial(self._on_loaded, subscription))
