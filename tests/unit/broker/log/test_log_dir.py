@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from broker.log.config import LogConfig
 from broker.log.files import FileCache
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.scan import LogCorrupt
@@ -246,3 +247,16 @@ def test_a_suspect_log_is_fully_checked_at_the_next_start(tmp_path: Path) -> Non
     directory.force_full_recovery(caught.value.path)
     directory.abandon()
     assert PARTITION in load(tmp_path).corrupt
+
+
+def test_a_log_that_never_had_a_record_is_not_corrupt_if_its_file_is_lost_after_a_clean_stop(tmp_path: Path) -> None:
+    """The stop does not sync the directory of such a log, so a power cut may remove the file."""
+    name, owner = TopicPartition("t", 0), {"cluster_id": CLUSTER, "node_id": 1, "new_directory_id": DIRECTORY_ID}
+    logs = open_log_dir(HostDisk(str(tmp_path)), **owner)
+    logs.create_partition(name, TOPIC_ID, LogConfig())
+    logs.close({name: 0}, 7)
+    (tmp_path / "t-0" / f"{0:020}.log").unlink()
+    logs = open_log_dir(HostDisk(str(tmp_path)), **owner)
+    logs.load(lambda _: LogConfig())
+    assert (logs.corrupt, logs.logs[name].log_end_offset) == ({}, 0)
+    logs.abandon()
