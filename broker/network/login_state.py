@@ -1,4 +1,4 @@
-"""Who the client of one connection is, and which APIs and limits apply before and after its login. No I/O.
+"""The principal of one connection, and the APIs and limits that apply before and after its login. No I/O.
 
 `sasl_session` runs the login itself.
 """

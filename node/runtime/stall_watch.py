@@ -117,7 +117,7 @@ class StallWatch:
 
 
 def _place(frame: FrameType | None) -> str:
-    """Name the innermost call and its callers. Of a long stack, keep the outermost callers: they name the operation."""
+    """Name the innermost call and its callers. A long stack is cut in the middle, so that the operation is shown."""
     frames = list(_frames(frame))
     if not frames:
         return "the event loop"
