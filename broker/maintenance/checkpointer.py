@@ -8,6 +8,7 @@ from typing import Any
 from broker.log.log_dir import LogDir, OffsetCheckpoint, Offsets
 from broker.log.state_file import StateFile
 from broker.replication.flusher import Flusher
+from cluster.seams import wait_ignoring_failure
 
 
 class Checkpointer:
@@ -50,5 +51,4 @@ class Checkpointer:
 async def _until_idle(file: StateFile[Any]) -> None:
     """Wait for the writes that `StateFile.require` has started. Their callers get their errors."""
     while (job := file.running_write) is not None:
-        with suppress(OSError):
-            await job.wait()
+        await wait_ignoring_failure(job)

@@ -25,7 +25,7 @@ from broker.replication.flusher import Flusher
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from cluster.config.properties import BrokerProperties
-from cluster.seams import Clock
+from cluster.seams import Clock, wait_ignoring_failure
 from cluster.storage import is_nearly_full
 
 log = logging.getLogger(__name__)
@@ -210,9 +210,7 @@ class LogMaintenance:
         while True:
             job = self._replicas.prepare_deferred_logs()
             if job is not None:
-                # `apply_deferred` repeats what has failed, and gets the error.
-                with suppress(OSError):
-                    await job.wait()
+                await wait_ignoring_failure(job)
             await self._clock.sleep_ms(PAUSE_MS if self._replicas.apply_deferred() else DEFERRED_INTERVAL_MS)
 
     async def _apply_retention_to(self, partition: Partition) -> None:

@@ -1,10 +1,9 @@
 """Reads a log from a task without making the event loop wait for the disk."""
 
 from collections.abc import Callable
-from contextlib import suppress
 
 from broker.log.files import FileCache
-from cluster.seams import ResultT, WouldBlock
+from cluster.seams import ResultT, WouldBlock, wait_ignoring_failure
 
 
 async def when_cached(files: FileCache, read: Callable[[], ResultT]) -> ResultT:
@@ -17,6 +16,4 @@ async def when_cached(files: FileCache, read: Callable[[], ResultT]) -> ResultT:
             return files.without_blocking(read)
         except WouldBlock as blocked:
             job = blocked.job
-        # The next attempt raises the error of a deferred change.
-        with suppress(OSError):
-            await job.wait()
+        await wait_ignoring_failure(job)

@@ -7,7 +7,6 @@ log directory offline.
 
 import asyncio
 from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import dataclass, field
 
 from broker.log.files import FileCache, SyncFailed
@@ -15,7 +14,7 @@ from broker.log.partition_log import PartitionLog
 from broker.log.steps import SyncDue
 from broker.log.unsynced import FlushPlan
 from broker.replication.partition import Partition
-from cluster.seams import Disk, Job
+from cluster.seams import Disk, Job, wait_ignoring_failure
 
 #: Maximum number of concurrent syncs.
 CONCURRENT_SYNCS = 8
@@ -121,8 +120,7 @@ class Flusher:
 async def _wait_for_changes(files: FileCache, directory: str, jobs: tuple[Job[None], ...]) -> None:
     """Raise the first error of `jobs`. A later attempt does not get that error again."""
     if jobs:
-        with suppress(OSError):
-            await jobs[-1].wait()
+        await wait_ignoring_failure(jobs[-1])
         files.check_deferred(directory)
         for job in jobs:
             job.finish()

@@ -9,12 +9,23 @@ import asyncio
 import errno
 import logging
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from functools import partial
 
 from cluster.ids import Endpoint
 from cluster.outage import WarningSchedule, describe_outage, majority
-from cluster.seams import Clock, Disk, Net, NotLeader, Rng, Spawner, StateMachine, Timer, UnknownOutcome, VoterState
+from cluster.seams import (
+    Clock,
+    Disk,
+    Net,
+    NotLeader,
+    Rng,
+    Spawner,
+    StateMachine,
+    Timer,
+    UnknownOutcome,
+    VoterState,
+    wait_ignoring_failure,
+)
 from controller.raft.barrier import (
     JOIN_ADVICE,
     SALVAGE_ADVICE,
@@ -383,8 +394,7 @@ async def _sync_each(barrier: Barrier) -> None:
     """Run `barrier` to completion, syncing off the event loop. Raises StorageFailed."""
     for file in barrier:
         if isinstance(file, FileJob):
-            with suppress(OSError):
-                await file.job.wait()
+            await wait_ignoring_failure(file.job)
             continue
         try:
             await file.sync_async()

@@ -17,7 +17,6 @@ OffsetForLeaderEpoch, versions 2-4: where an epoch ends in the leader's log, so 
 
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import suppress
 from functools import partial
 from itertools import chain
 from typing import Final, Protocol
@@ -28,7 +27,7 @@ from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
-from cluster.seams import Job, WouldBlock
+from cluster.seams import Job, WouldBlock, wait_ignoring_failure
 from cluster.wire.messages.list_offsets import (
     DEBUGGING_REPLICA_ID,
     EARLIEST,
@@ -178,9 +177,7 @@ async def _wait_for_all(
     first: Job[None], others: Iterator[Job[None]], response: ListOffsetsResponse
 ) -> ListOffsetsResponse:
     for job in chain((first,), others):
-        # The next attempt gets the error of a job that has failed.
-        with suppress(OSError):
-            await job.wait()
+        await wait_ignoring_failure(job)
     return response
 
 
