@@ -210,7 +210,7 @@ class BrokerServer:
         self._logs = logs
         no_image = MetadataImage()
         logs.load(lambda partition: self._configs.log_config(no_image, partition.topic))
-        log.info("%d logs loaded from %s, %d are damaged", len(logs.logs), self._config.log_dir, len(logs.corrupt))
+        log.info("%d logs loaded from %s, %d are corrupt", len(logs.logs), self._config.log_dir, len(logs.corrupt))
         for name, high_watermark in logs.shortened.items():
             log.warning(
                 "%s: the log ends at offset %d, but its high watermark was %d. The records in between were not synced, "

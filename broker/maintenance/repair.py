@@ -188,7 +188,7 @@ class LogRepair:
         self._damaged[access.name] = None
         self._wakeup.set()
         log.error(
-            "%s: %s damaged (bytes %d to %d of %s) and not served until repaired",
+            "%s: %s corrupt (bytes %d to %d of %s) and not served until repaired",
             access.name,
             f"{offsets_text(damage.first_offset, damage.next_offset)} are" if damage.has_offsets else "extra bytes are",
             damage.start,
@@ -346,7 +346,7 @@ class LogRepair:
                     await self._replace(access, stored, damage, best)
                 return
             if disputes_epochs(stored, access.segment, damage, copies):
-                self._recover_at_restart(str(name), f"{name}: {names.LEADER_EPOCH_CHECKPOINT} is damaged")
+                self._recover_at_restart(str(name), f"{name}: {names.LEADER_EPOCH_CHECKPOINT} is corrupt")
                 return
             given_up_until = self._lost.take_given_up(name, offset)
             if given_up_until is None:
@@ -416,7 +416,7 @@ class LogRepair:
             if leader_cannot_help and self._replicas.refetch(name):
                 return
         elif self._blocks_replication(name, offset) and undamaged.intersection(state.isr):
-            self._restart(f"{name}: offset {offset} was damaged before it was replicated, so another replica must lead")
+            self._restart(f"{name}: offset {offset} was corrupt before it was replicated, so another replica must lead")
             return
         self._lost.on_no_copy(name, damage, offset, responses)
 

@@ -89,7 +89,7 @@ class Scrubber:
             if not await disk.start(partial(_all_hold, disk, contents)).wait():
                 for path in restore():
                     self.rewritten_files += 1
-                    log.warning("%s was damaged and is rewritten from memory", disk.full_path(path))
+                    log.warning("%s was corrupt and is rewritten from memory", disk.full_path(path))
         except OSError as error:
             self._on_storage_error(error)
 
@@ -134,13 +134,13 @@ class Scrubber:
             return False
         if not indexes.all_matched:
             self.rewritten_files += 1
-            log.warning("%s: an index of segment %d was damaged and is rebuilt", access.name, segment.base_offset)
+            log.warning("%s: an index of segment %d was corrupt and is rebuilt", access.name, segment.base_offset)
             segment.remove_indexes()
             segment.rebuild_indexes()
         entries = segment.txn_index.entries()
         if transactions is not None and stored.is_loaded and (corrected := transactions.corrected(entries)) != entries:
             self.rewritten_files += 1
-            log.warning("%s was damaged and is rebuilt from the log", self._logs.disk.full_path(segment.txn_index.path))
+            log.warning("%s was corrupt and is rebuilt from the log", self._logs.disk.full_path(segment.txn_index.path))
             segment.txn_index.rewrite(corrected)
         return True
 
@@ -173,7 +173,7 @@ class Scrubber:
         if not cached.startswith(on_device[: len(cached)]):
             self.rewritten_files += 1
             path = self._logs.disk.full_path(segment.path(names.LOG_SUFFIX))
-            log.warning("%s was damaged on the disk at byte %d, and is rewritten from the page cache", path, position)
+            log.warning("%s was corrupt on the disk at byte %d, and is rewritten from the page cache", path, position)
             segment.file.pwrite((cached,), position)
             await segment.file.sync_async()
         return (checked, cached) if access.current() else (None, b"")

@@ -51,13 +51,13 @@ def replica_metrics(replicas: ReplicaManager) -> Iterator[Metric]:
 
 def damage_metrics(repair: LogRepair, scrubber: Scrubber) -> Iterator[Metric]:
     ranges = repair.damaged_ranges()
-    yield gauge("blumfeld_damaged_ranges", "Damaged ranges of offsets that are not repaired yet.", len(ranges))
-    yield gauge("blumfeld_lost_ranges", "Damaged ranges that no replica has a copy of.", sum(r.is_lost for r in ranges))
+    yield gauge("blumfeld_damaged_ranges", "Corrupt ranges of offsets that are not repaired yet.", len(ranges))
+    yield gauge("blumfeld_lost_ranges", "Corrupt ranges that no replica has a copy of.", sum(r.is_lost for r in ranges))
     for name, help, value in (
-        ("repaired_ranges", "Damaged ranges that were copied from another replica.", repair.repaired_ranges),
+        ("repaired_ranges", "Corrupt ranges that were copied from another replica.", repair.repaired_ranges),
         ("repaired_bytes", "Bytes that were copied from other replicas for repairs.", repair.repaired_bytes),
         ("scrubbed_bytes", "Bytes of logs that were verified in the background.", scrubber.verified_bytes),
-        ("rewritten_files", "Damaged indexes and checkpoints that were written again.", scrubber.rewritten_files),
+        ("rewritten_files", "Corrupt indexes and checkpoints that were written again.", scrubber.rewritten_files),
     ):
         yield counter(f"blumfeld_{name}_total", help, value)
 

@@ -208,7 +208,7 @@ class Folder:
             except (FileNotFoundError, ValueError, KafkaError) as error:
                 reason = "it is missing" if isinstance(error, FileNotFoundError) else str(error)
                 raise BackupError(
-                    f"{path}, with records of {key.topic}/{key.partition}, is damaged: {reason} -> restore another "
+                    f"{path}, with records of {key.topic}/{key.partition}, is corrupt: {reason} -> restore another "
                     "copy; while the cluster exists, repair this one with: blumfeld backup --full"
                 ) from None
             end_offset = file.end_offset

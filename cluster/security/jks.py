@@ -39,7 +39,7 @@ def read_entries(content: bytes, password: str | None) -> list[Entry]:
         raise JksError("is not a JKS file of a known version")
     entries = [_entry(reader, version) for _ in range(reader.number(4))]
     if password is not None and not hmac.compare_digest(checksum, _sha1(password, _CHECKSUM_CONSTANT + body)):
-        raise JksError("cannot be opened: its password is wrong, or the file is damaged")
+        raise JksError("cannot be opened: its password is wrong, or the file is corrupt")
     return entries
 
 
@@ -69,7 +69,7 @@ class _Reader:
     def take(self, size: int) -> bytes:
         start, self._position = self._position, self._position + size
         if self._position > len(self._data):
-            raise JksError("is a JKS file that is truncated or damaged")
+            raise JksError("is a JKS file that is truncated or corrupt")
         return self._data[start : self._position]
 
     def number(self, size: int) -> int:
@@ -85,7 +85,7 @@ def _entry(reader: _Reader, version: int) -> Entry:
     if tag == _TRUSTED_CERTIFICATE:
         return Entry(None, (_certificate(reader, version),))
     if tag != _PRIVATE_KEY:
-        raise JksError("is damaged: an entry is neither a private key nor a certificate")
+        raise JksError("is corrupt: an entry is neither a private key nor a certificate")
     key = reader.sized(4)
     return Entry(key, tuple(_certificate(reader, version) for _ in range(reader.number(4))))
 

@@ -174,7 +174,7 @@ class PySyncObjQuorum:
         # cluster was bootstrapped) before it is sent to peers.
         sync_each(self._voter.round())
         if stored and stored != self._voter.storage.founding_id:
-            log.warning("raft: %s was damaged and is restored from the journal", self._voter.storage.founding_id_file)
+            log.warning("raft: %s was corrupt and is restored from the journal", self._voter.storage.founding_id_file)
         self._transport.set_quorum(self._voter.storage.founding_id, self._voter.voters)
         self._transport.start()
         self._spawner.spawn(self._run(), "raft")
@@ -297,7 +297,7 @@ class PySyncObjQuorum:
             log.warning("raft: the journal and the snapshot are verified later: %s", error)
             return
         if is_damaged:
-            log.error("raft: the journal or the snapshot is damaged on disk, and is rewritten from memory")
+            log.error("raft: the journal or the snapshot is corrupt on disk, and is rewritten from memory")
             await self._sync(self._voter.rewrite_files())
 
     def _check_foreign_peers(self) -> None:
@@ -307,7 +307,7 @@ class PySyncObjQuorum:
             return
         others = " and ".join(map(str, foreign))
         storage = self._voter.storage
-        alternative = "" if storage.is_founding_id_confirmed else f"either {storage.founding_id_file} is damaged, or "
+        alternative = "" if storage.is_founding_id_confirmed else f"either {storage.founding_id_file} is corrupt, or "
         if set(foreign) <= set(self.voter_ids):
             raise StorageCorrupt(
                 f"{alternative}controllers {others} bootstrapped a new cluster on empty disks, but controller "

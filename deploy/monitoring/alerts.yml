@@ -56,7 +56,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} logs on {{ $labels.instance }} are damaged or cannot be opened. See the node's log."
+          summary: "{{ $value }} logs on {{ $labels.instance }} are corrupt or cannot be opened. See the node's log."
 
       - alert: BlumfeldIsolatedBroker
         expr: blumfeld_isolated_partitions{job="blumfeld"} > 0
@@ -70,13 +70,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} damaged ranges of offsets on {{ $labels.instance }} are not repaired. Start all replicas. See: blumfeld cluster status"
+          summary: "{{ $value }} corrupt ranges of offsets on {{ $labels.instance }} are not repaired. Start all replicas. See: blumfeld cluster status"
 
       - alert: BlumfeldLostRecords
         expr: blumfeld_lost_ranges{job="blumfeld"} > 0
         labels: {severity: critical}
         annotations:
-          summary: "No replica has a copy of {{ $value }} damaged ranges of offsets on {{ $labels.instance }}. See: blumfeld topic give-up --help"
+          summary: "No replica has a copy of {{ $value }} corrupt ranges of offsets on {{ $labels.instance }}. See: blumfeld topic give-up --help"
 
       - alert: BlumfeldLogDirectoryOffline
         expr: kafka_log_logmanager_offlinelogdirectorycount{job="blumfeld"} > 0

@@ -91,7 +91,7 @@ def _describe_metadata(disk: Disk) -> str:
     try:
         voters = read_voters(disk, identity)
     except StorageDamaged as error:
-        return f"of controller {identity.node_id}, damaged: {error.damage}"
+        return f"of controller {identity.node_id}, corrupt: {error.damage}"
     role = "one of" if identity.node_id in voters else "an observer of"
     return f"of controller {identity.node_id}, {role} {', '.join(map(str, voters)) or 'no cluster yet'}"
 
@@ -144,7 +144,7 @@ def records_of(disk: Disk, log: StoredLog) -> Iterator[list[ConsumerRecord]]:
                     yield read_records(log.partition, file.pread(header.size, position), header, 0)
                 end_offset = header.next_offset
         except (LogCorrupt, KafkaError) as error:
-            raise SalvageError(f"{log.directory}/{name} is damaged after offset {end_offset - 1}: {error}") from None
+            raise SalvageError(f"{log.directory}/{name} is corrupt after offset {end_offset - 1}: {error}") from None
         finally:
             file.close()
 

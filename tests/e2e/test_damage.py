@@ -197,7 +197,7 @@ def test_a_partition_that_is_damaged_while_its_node_is_down_recovers(cluster: Cl
     for node_id in NODES:
         assert "Traceback" not in log_text(cluster, node_id)
     for node_id in (1, 2):
-        assert "are damaged (" not in log_text(cluster, node_id), "the other nodes are not affected"
+        assert "are corrupt (" not in log_text(cluster, node_id), "the other nodes are not affected"
 
 
 def create_led_by_victim(cluster: Cluster, *topics: str) -> None:

@@ -32,7 +32,7 @@ def run_section(directory, heading):
         ("Automatic balancing", "broker 4 has been out of service for 5 s"),
         ("A partition without a leader", "all from offset 2 on: broker 4 is down"),
         ("A full disk", "clicks/0 now has the log start offset 0"),
-        ("Damage", "no damage is known"),
+        ("Damage", "no corrupt records are known"),
         ("A backup and its restore", "order 1\norder 2\n"),
         ("Lost disks", "first\n"),
     ],

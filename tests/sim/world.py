@@ -349,7 +349,7 @@ def _settle(future: "asyncio.Future[None]") -> None:
 
 def _is_storage(error: BaseException | None, reason: str) -> bool:
     if error is None:
-        return "damaged" not in reason and "corrupt" not in reason
+        return "corrupt" not in reason
     return isinstance(error, StorageFailed) or (isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EIO))
 
 

@@ -9,11 +9,11 @@ from client.cli.options import HELP_OPTIONS, Target, parse_assignments, target_o
 
 @click.command(context_settings=HELP_OPTIONS)
 @click.argument("folder", type=click.Path(path_type=Path, file_okay=False))
-@click.option("--full", is_flag=True, help="Copy everything again, which replaces damaged files.")
+@click.option("--full", is_flag=True, help="Copy everything again, which replaces corrupt files.")
 @click.option(
     "--skip-offline",
     is_flag=True,
-    help="Save the other partitions if some have no leader or are damaged.  [default: fail]",
+    help="Save the other partitions if some have no leader or are corrupt.  [default: fail]",
 )
 @click.option("--check", is_flag=True, help="Only read and verify the backup in FOLDER; no cluster is needed.")
 @target_options

@@ -69,7 +69,7 @@ def _echo_skipped(manifest: Manifest) -> None:
         if name in manifest.skipped:
             copy = manifest.partitions[key]
             lack = f"the records from offset {copy.end_offset} on" if copy.files else "all its records"
-            echo(f"incomplete: {name.topic}/{name.partition} was offline or damaged, so the backup lacks {lack}")
+            echo(f"incomplete: {name.topic}/{name.partition} was offline or corrupt, so the backup lacks {lack}")
     for topic, consequence in _WITHOUT_COORDINATORS.items():
         if offline := sum(name.topic == topic for name in manifest.skipped):
             echo(f"incomplete: {topic} had {count(offline, 'offline partition')}, so {consequence}")
@@ -80,7 +80,7 @@ async def check(path: Path) -> None:
     async with _reporting() as progress:
         with folder.for_reading() as manifest:
             await survey_backup(folder, manifest, progress)
-    echo(f"{path} is {'an' if manifest.skipped else 'a complete and'} undamaged backup of {_describe(manifest)}")
+    echo(f"{path} is {'an' if manifest.skipped else 'a complete and'} intact backup of {_describe(manifest)}")
     _echo_skipped(manifest)
 
 

@@ -23,7 +23,7 @@ async def give_up(target: Target, name: str, partitions: Sequence[int], *, force
         await require_topic(admin, name, partitions)
         found = await _damage(admin, name, partitions)
         if not found:
-            echo(f"no damage is known in {name}")
+            echo(f"no corrupt records are known in {name}")
         if dry_run:
             for node_id, damage in found:
                 outlook = "no intact replica is left" if damage.is_lost else "an intact replica may exist"

@@ -298,4 +298,4 @@ def test_a_founding_id_with_a_flipped_bit_is_reported_as_damaged():
     world = World()
     mine = world.image.founding_id
     flipped = replace(registration(1), founding_id=Uuid(bytes([mine[0] ^ 4]) + mine[1:]))
-    assert f"is damaged: set blumfeld.founding.id to {format_uuid(mine)}" in world.run(flipped).message
+    assert f"is corrupt: set blumfeld.founding.id to {format_uuid(mine)}" in world.run(flipped).message

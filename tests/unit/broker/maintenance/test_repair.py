@@ -246,7 +246,7 @@ def test_the_scrubber_leaves_sound_transaction_indexes_alone_after_compaction_de
         assert log.aborted_transactions(0, log.log_end_offset)
 
     run(scene)
-    assert "damaged" not in caplog.text
+    assert "corrupt" not in caplog.text
 
 
 def test_an_epoch_checkpoint_that_was_damaged_while_the_broker_was_down_is_rebuilt_and_no_record_counts_as_lost():
@@ -257,7 +257,7 @@ def test_an_epoch_checkpoint_that_was_damaged_while_the_broker_was_down_is_rebui
         checkpoint.rot[checkpoint.content.index(b"1 14") + 3] = 2
         brokers[0].start()
         await settle(brokers)
-        assert "leader-epoch-checkpoint is damaged" in brokers[0].restarts[0]
+        assert "leader-epoch-checkpoint is corrupt" in brokers[0].restarts[0]
         brokers[0].kill()
         brokers[0].start()
         await settle(brokers)
@@ -461,7 +461,7 @@ def test_aborts_that_are_appended_at_any_moment_of_a_pass_of_the_scrubber_stay_i
         assert [each.producer_id for each in log.aborted_transactions(0, log.log_end_offset)] == list(range(300))
 
     run(scene)
-    assert "damaged" not in caplog.text
+    assert "corrupt" not in caplog.text
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -171,7 +171,7 @@ def test_a_corrupt_founding_file_is_restored_without_reporting_a_foreign_quorum(
     scenario(3, story)
     assert "different founding id" not in caplog.text
     if damage.startswith(b"fir"):
-        assert caplog.text.count("/disk/raft/founding was damaged") == len(damaged)
+        assert caplog.text.count("/disk/raft/founding was corrupt") == len(damaged)
 
 
 def flip_a_bit(disk, path):
