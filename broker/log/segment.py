@@ -177,7 +177,16 @@ class Segment:
                 self._entry_counts_on_disk = written
         elif not end:
             self._reset_entries()
-        return self._complete_entries() if self._truncate_entries() else self.rebuild_indexes()
+        return self._fit_entries()
+
+    def check_activation(self, end: int) -> None:
+        """Read the batches that `activate(end)` would read, and change nothing. Raises LogCorrupt at unknown damage."""
+        scratch = self.sibling(self.base_offset)
+        scratch._file, scratch.size = self._file, end
+        scratch.damage = [each for each in self.damage if each.end <= end]
+        offsets, times = self.index_contents()
+        scratch._offsets, scratch._times = MemoryEntries(OFFSET_ENTRY, offsets), MemoryEntries(TIME_ENTRY, times)
+        scratch._fit_entries()
 
     def summarize(self) -> ActiveSummary | None:
         """Return a summary for `resume` in the next process, or None if the index files may be out of date."""
@@ -607,6 +616,10 @@ class Segment:
         self._times = MemoryEntries(TIME_ENTRY, self._read_index(names.TIME_INDEX_SUFFIX))
         self._entry_counts_on_disk = (len(self._offsets), len(self._times))
 
+    def _fit_entries(self) -> int:
+        """Make the indexes in memory describe the first `size` bytes. Return the next offset."""
+        return self._complete_entries() if self._truncate_entries() else self.rebuild_indexes()
+
     def _truncate_entries(self) -> bool:
         """Drop the index entries of truncated batches. Return False if the remaining ones do not match the batches."""
         offsets, times = self._entries_in_memory()
@@ -626,7 +639,13 @@ class Segment:
             return False
         if not count:
             return True  # the indexes will be built from the first batch
-        return bool(time_count) and self._time_entry_fits(times[time_count - 1])
+        if not time_count:
+            return False
+        entry = times[time_count - 1]
+        offset = self.base_offset + entry[1]
+        # The entry of a corrupt batch cannot be checked, and is the only source of its timestamp until the repair.
+        is_corrupt = any(each.first_offset <= offset < each.next_offset for each in self.damage)
+        return is_corrupt or self._time_entry_fits(entry)
 
     def _complete_entries(self) -> int:
         """Index the batches after the last index entry as if they were being appended. Return the next offset."""

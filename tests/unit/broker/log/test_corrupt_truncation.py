@@ -1,0 +1,46 @@
+"""A truncation that meets a corrupt batch fails before it changes the log, and never halfway."""
+
+from itertools import combinations
+
+import pytest
+
+from broker.log import names
+from broker.log.config import LogConfig
+from broker.log.damage import check_batches
+from broker.log.scan import LogCorrupt
+from tests.unit.broker.log.logs import NOW, Broker, plain
+
+BATCH_BYTES = len(plain(b"value"))
+BATCHES_PER_SEGMENT = 7
+#: Every other batch is indexed.
+CONFIG = LogConfig(segment_bytes=BATCHES_PER_SEGMENT * BATCH_BYTES, index_interval_bytes=BATCH_BYTES + 1)
+
+
+def flip_last_byte_of(path, batch_number):
+    content = bytearray(path.read_bytes())
+    content[(batch_number + 1) * BATCH_BYTES - 1] ^= 1
+    path.write_bytes(content)
+
+
+@pytest.mark.parametrize("segment_state", ["active", "sealed", "sealed without a time index"])
+@pytest.mark.parametrize("timestamp_step", [1, -1])
+def test_a_truncation_above_a_corrupt_batch_succeeds_once_the_batch_is_known(tmp_path, segment_state, timestamp_step):
+    for corrupt, cut in combinations(range(BATCHES_PER_SEGMENT), 2):
+        (root := tmp_path / f"{corrupt}-{cut}").mkdir()
+        broker = Broker(root, CONFIG)
+        log, count = broker.log, BATCHES_PER_SEGMENT + (segment_state != "active")
+        for number in range(count):
+            log.append_as_leader(plain(b"value", timestamp=NOW + number * timestamp_step), 0, NOW)
+        broker.flush()
+        flip_last_byte_of(broker.files(names.LOG_SUFFIX)[0], corrupt)
+        if segment_state == "sealed without a time index":
+            broker.files(names.TIME_INDEX_SUFFIX)[0].unlink()
+        try:
+            log.truncate_to(cut)
+        except LogCorrupt:
+            assert log.log_end_offset == count
+            segment = log.stored().segments.first
+            segment.add_damage(check_batches(log.stored(), segment, 0, 0).damage)
+            log.truncate_to(cut)
+        assert log.log_end_offset == cut
+        broker.kill()
