@@ -32,6 +32,8 @@ from node.local.secure_clients import client_settings, has_secure_clients, rewri
 from node.runtime.serving import check_port
 
 _TIMEOUT_MS = 60_000
+#: Long enough for an election, and for a broker to report the missing voters.
+_MAJORITY_TIMEOUT_MS = 15_000
 _ADDRESS_KEYS = ("listeners", "advertised.listeners", "blumfeld.metrics.listener", "blumfeld.registry.listener")
 
 
@@ -41,6 +43,7 @@ def add_node(cluster: LocalCluster, node_id: int | None) -> int:
     if node_id is None:
         node_id = next(each for each in count(cluster.nodes[-1].node_id + 1) if not _directory(cluster, each).exists())
     if all(node.node_id != node_id for node in cluster.nodes):
+        failures.run(_check_majority(cluster))
         cluster = _create_node(cluster, node_id)
     node = cluster.node(node_id)
     node.removal_marker_file.unlink(missing_ok=True)
@@ -162,6 +165,12 @@ async def _check_voters_can_change(cluster: LocalCluster) -> None:
     async with Admin(_target(cluster).config()) as admin:
         if not any(each.name == KRAFT_VERSION and each.level for each in await admin.describe_features()):
             raise ClusterError(VOTERS_ARE_FIXED)
+
+
+async def _check_majority(cluster: LocalCluster) -> None:
+    """Raise KafkaError if no controller is active, as a new node could not start then."""
+    async with Admin(_target(cluster).config()) as admin:
+        await admin.describe_quorum(timeout_ms=_MAJORITY_TIMEOUT_MS)
 
 
 async def _change_voter(cluster: LocalCluster, node_id: int, *, is_addition: bool) -> None:

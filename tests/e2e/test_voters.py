@@ -56,6 +56,15 @@ def test_one_node_grows_to_five_and_shrinks_to_three_with_a_kill_in_every_step(t
     assert not any("Traceback" in file.read_text() for file in tmp_path.glob("node-*/node.log"))
 
 
+def test_no_node_is_created_without_a_majority(tmp_path):
+    with running_cluster(tmp_path, port_count=4) as cluster:
+        cluster.kill(2)
+        cluster.kill(3)
+        refused = blumfeld("node", "add", "--dir", str(tmp_path), check=False)
+    assert (refused.returncode, (tmp_path / "node-4").exists()) == (1, False)
+    assert "2 of 3 must run" in refused.stderr
+
+
 class Nodes:
     """Nodes that are started with `blumfeld serve`. Node n has the n-th client port and the n-th controller port."""
 
