@@ -22,6 +22,7 @@ from pathlib import Path
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties, parse_properties, render_properties
 from cluster.config.text import decode_text
+from cluster.printable import printable
 from cluster.value_class import value_class
 from node.runtime import node_lock
 from node.runtime.paths import PATH_KEYS, absolute, relative
@@ -196,6 +197,12 @@ def reconfigure(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
 def reconfigure_node(node: LocalNode, settings: Mapping[str, str]) -> None:
     """Set keys in one node's server.properties. Raises ConfigError for an invalid value."""
     write_properties(node, node.settings() | dict(settings))
+
+
+def print_ignored_settings(cluster: LocalCluster) -> None:
+    """Warn on standard error of the keys that the nodes ignore, which they only write to their logs."""
+    for warning in BrokerProperties.of(cluster.nodes[0].settings()).warnings:
+        print(f"warning: {printable(warning)}", file=sys.stderr)
 
 
 def set_metrics_ports(cluster: LocalCluster, first_port: int) -> None:

@@ -29,6 +29,7 @@ from node.local.cluster import (
     create,
     discard,
     load,
+    print_ignored_settings,
     reconfigure,
     secure,
     set_metrics_ports,
@@ -105,6 +106,7 @@ def run_up(
                 # The cluster can then be created again on other ports.
                 discard(cluster)
             raise
+        print_ignored_settings(cluster)
         if tls:
             secure(cluster)
         if with_sasl and is_new:

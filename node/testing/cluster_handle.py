@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, Any
 
-from node.local.cluster import ClusterError, LocalCluster, load
+from node.local.cluster import ClusterError, LocalCluster, load, print_ignored_settings
 
 #: Timeout for the helper process to kill its nodes and exit.
 _EXIT_TIMEOUT_S = 40.0
@@ -69,7 +69,9 @@ def helper_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[ClusterH
         )
         try:
             _read_response(helper, stderr_file)
-            yield ClusterHandle(load(Path(directory)), helper, stderr_file)
+            cluster = load(Path(directory))
+            print_ignored_settings(cluster)
+            yield ClusterHandle(cluster, helper, stderr_file)
         finally:
             _stop_helper(helper)
 

@@ -10,7 +10,8 @@ import pytest
 
 from blumfeld.sync import Producer
 from blumfeld.testing import ClusterError, local_cluster
-from tests.e2e.harness import wait_for
+from node.local.free_ports import free_ports
+from tests.e2e.harness import blumfeld, wait_for
 
 _RUN = (sys.executable, "-P", "-m", "node.main", "run", "-n", "1", "--")
 
@@ -58,6 +59,17 @@ def test_faults_are_not_injected_into_an_external_cluster(tmp_path):
         output = pytest_on(tmp_path, BROKEN, f"--blumfeld-bootstrap={cluster.bootstrap_servers}")
     assert "1 passed, 3 skipped" in output, output
     assert "cannot inject faults" in output
+
+
+def test_a_misspelled_setting_is_named(tmp_path, capsys):
+    warning = "warning: num.partitons is not a known key and is ignored"
+    with local_cluster(1, settings={"num.partitons": 6}):
+        assert warning in capsys.readouterr().err
+    options = ("-n", "1", "--port", str(free_ports(1)), "--no-console", "--no-registry", "--set", "num.partitons=6")
+    try:
+        assert warning in blumfeld("up", "--detach", "--dir", str(tmp_path), *options).stderr
+    finally:
+        blumfeld("down", "--dir", str(tmp_path))
 
 
 def test_each_xdist_worker_has_its_own_cluster(tmp_path):
