@@ -45,7 +45,8 @@ class RegistryTarget:
 
         url = self.address()
         if url is None:
-            raise ConfigError(f"no schema registry is known -> pass --registry URL, or set {URL_VARIABLE}")
+            local = " or the --dir of a local cluster" if self.directory is None else ""
+            raise ConfigError(f"no schema registry is known -> pass --registry URL{local}, or set {URL_VARIABLE}")
         username, password, tls = None, "", None
         # Only the cluster's own registry gets the cluster's password.
         if url.startswith("https:") and url == self._local_url():

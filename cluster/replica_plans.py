@@ -191,10 +191,10 @@ class _Layout:
         others = [broker for broker in replicas if broker != without]
         candidates = [broker for broker in self._receivers if broker not in replicas]
         if not candidates:
+            fewer = f", or use fewer replicas: blumfeld topic alter {partition.topic} --replicas {len(others)}"
             raise PlanError(
                 f"no running broker is free for replica {len(others) + 1} of {partition.topic}/{partition.partition} "
-                "-> add a broker, or use fewer replicas: "
-                f"blumfeld topic alter {partition.topic} --replicas {len(others)}"
+                f"-> add a broker{fewer if others else ''}"
             )
         candidates = [broker for broker in candidates if broker not in self._drained] or candidates
         return min(candidates, key=lambda each: (-self._rack_count([*others, each]), self._load(partition.topic, each)))

@@ -247,7 +247,17 @@ class Health:
         if self.has_no_controller:
             needed = "a majority of the controllers must run and reach each other"
             return f"{nodes}; {needed}" if down else needed
-        return nodes if down else "wait until the replicas have caught up, or see blumfeld explain"
+        if down:
+            return nodes
+        for topic in self.topics:
+            for partition in topic.partitions.values():
+                if partition.leader_id < 0:
+                    return (
+                        f"see why no leader is elected: blumfeld explain {topic.name}/{partition.partition}; if no "
+                        "in-sync replica is left, accept a loss of records: "
+                        f"blumfeld topic elect {topic.name} --unclean"
+                    )
+        return "wait until the replicas have caught up, or see blumfeld explain"
 
     def warnings(self) -> list[str]:
         """Return one sentence for each thing that is not a problem yet, but will become one."""

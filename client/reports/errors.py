@@ -50,11 +50,12 @@ _NEXT_STEPS: Final = {
     ErrorCode.GROUP_ID_NOT_FOUND: "list the groups: blumfeld group list",
     ErrorCode.TRANSACTIONAL_ID_NOT_FOUND: "list the transactions: blumfeld transaction list",
     ErrorCode.BROKER_ID_NOT_REGISTERED: "list the brokers: blumfeld cluster status",
-    ErrorCode.INVALID_UPDATE_VERSION: "see the levels: blumfeld feature list; lower one with --downgrade",
+    ErrorCode.INVALID_UPDATE_VERSION: "see the features and their levels: blumfeld feature list; to lower a level, "
+    "add --downgrade",
     ErrorCode.PRODUCER_FENCED: "run it again; each concurrent run needs its own --transactional-id",
     ErrorCode.NETWORK_EXCEPTION: "check that a majority of the nodes is running; choose another cluster: "
     "-b HOST:PORT; or start one: blumfeld up",
-    ErrorCode.REQUEST_TIMED_OUT: "check whether it took effect before you try again; allow more time: --timeout 60s",
+    ErrorCode.REQUEST_TIMED_OUT: "allow more time: --timeout 60s; a requested change may have taken effect",
 }
 _GENERIC_ADVICE: Final = ("", BROKER_UNREACHABLE_ADVICE, CLUSTER_UNREACHABLE_ADVICE)
 
@@ -71,6 +72,8 @@ def describe_error(error: KafkaError, local_directory: Path | None) -> str:
         return one_line(str(error))
     # A network error that concerns no broker, such as a failed token request, keeps its own advice.
     next_step = _NEXT_STEPS.get(error.code) if subject or error.code is not ErrorCode.NETWORK_EXCEPTION else None
+    if next_step is not None and advice == BROKER_UNREACHABLE_ADVICE:
+        next_step = "see which brokers run: blumfeld cluster status"
     if error.code is ErrorCode.NETWORK_EXCEPTION and local_directory is not None:
         next_step = restart_advice(local_directory) or next_step
     if next_step is None:

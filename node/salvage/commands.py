@@ -78,6 +78,7 @@ def metadata(source: Path, target: Path, node_id: int) -> None:
         with stopped_node(source) as source_disk, stopped_node(target) as target_disk:
             copy_metadata(source_disk, target_disk, node_id)
     click.echo(f"node {node_id} now has the metadata of {source}; start both nodes and any others")
+    click.echo("then run blumfeld cluster status: a partition without an in-sync replica needs an unclean election")
 
 
 @salvage.command()

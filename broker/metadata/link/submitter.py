@@ -90,7 +90,8 @@ class CommandSubmitter:
             return await self._retry_on_active(attempt, self._clock.now_ms() + timeout_ms, "no controller is active")
         except KafkaError as error:
             outage = self._discovery.describe_outage(timeout_ms)
-            raise KafkaError(error.code, f"broker {self._context.identity.broker_id} finds {outage}") from None
+            broker_id = self._context.identity.broker_id
+            raise KafkaError(error.code, f"according to broker {broker_id}, there has been {outage}") from None
 
     async def change_voters(self, request: ChangeVotersRequest, timeout_ms: int) -> None:
         """Add or remove a voter, and wait until that is committed. Raises KafkaError.

@@ -68,7 +68,7 @@ def _echo_skipped(manifest: Manifest) -> None:
     for key, name in user_partitions(manifest.metadata):
         if name in manifest.skipped:
             copy = manifest.partitions[key]
-            lack = f"the records from offset {copy.end_offset} on" if copy.files else "all its records"
+            lack = f"the records from offset {copy.end_offset} on" if copy.files else "all records of the partition"
             echo(f"incomplete: {name.topic}/{name.partition} was offline or corrupt, so the backup lacks {lack}")
     for topic, consequence in _WITHOUT_COORDINATORS.items():
         if offline := sum(name.topic == topic for name in manifest.skipped):

@@ -100,6 +100,11 @@ def test_a_drain_without_a_spare_broker_is_refused_with_the_cure():
         plan_drain(placed((1, 2, 3)), dict.fromkeys((1, 2, 3)), 1)
 
 
+def test_the_only_broker_is_not_advised_to_use_no_replicas():
+    with pytest.raises(PlanError, match=r"-> add a broker$"):
+        plan_drain(placed((1,)), {1: None}, 1)
+
+
 def test_new_replicas_go_to_new_racks_and_out_of_sync_replicas_are_dropped_first():
     racks = {1: "x", 2: "x", 3: "y"}
     assert plan_replication(placed([1]), racks, "t", 2)[0].replicas == (1, 3)

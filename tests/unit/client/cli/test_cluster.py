@@ -196,6 +196,12 @@ def test_without_a_controller_a_dead_broker_stops_its_partitions_whatever_the_me
     assert found.advice().startswith(f"start or reconnect node {dead}")
 
 
+def test_waiting_is_not_the_advice_for_a_partition_without_a_leader_while_all_brokers_run():
+    assert "blumfeld explain t/0" in health(leader=-1, isr=()).advice()
+    assert "blumfeld topic elect t --unclean" in health(leader=-1, isr=()).advice()
+    assert health(isr=(1,), needed=2).advice().startswith("wait until")
+
+
 def test_status_uses_a_broker_that_reaches_the_active_controller(fake, run):
     fake.script(DESCRIBE_QUORUM, lambda *_: DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT))
     assert run("cluster", "status").exit_code == 0

@@ -155,8 +155,7 @@ def test_the_exit_code_identifies_the_kind_of_failure(code: ErrorCode, expected:
 
 def test_the_cli_replaces_the_library_hint_with_its_own() -> None:
     assert format_error(failure(ErrorCode.NETWORK_EXCEPTION, "broker h:1", "gone")) == (
-        "NETWORK_EXCEPTION broker h:1: gone -> check that a majority of the nodes is running; choose another "
-        "cluster: -b HOST:PORT; or start one: blumfeld up"
+        "NETWORK_EXCEPTION broker h:1: gone -> see which brokers run: blumfeld cluster status"
     )
 
 
