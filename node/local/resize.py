@@ -7,6 +7,7 @@ from itertools import count
 from pathlib import Path
 
 from client.admin.admin import Admin
+from client.admin.quorum import is_outage
 from client.cli import failures
 from client.cli.cluster import moves
 from client.cli.options import Target
@@ -32,8 +33,7 @@ from node.local.secure_clients import client_settings, has_secure_clients, rewri
 from node.runtime.serving import check_port
 
 _TIMEOUT_MS = 60_000
-#: Long enough for an election, and for a broker to report the missing voters.
-_MAJORITY_TIMEOUT_MS = 15_000
+_ELECTION_TIMEOUT_MS = 15_000
 _ADDRESS_KEYS = ("listeners", "advertised.listeners", "blumfeld.metrics.listener", "blumfeld.registry.listener")
 
 
@@ -168,9 +168,22 @@ async def _check_voters_can_change(cluster: LocalCluster) -> None:
 
 
 async def _check_majority(cluster: LocalCluster) -> None:
-    """Raise KafkaError if no controller is active, as a new node could not start then."""
+    """Raise ClusterError unless a majority of the voters runs, as a new node could not start."""
+    down = {node.node_id for node in cluster.nodes if faults.state_of(node) is not faults.ProcessState.RUNNING}
     async with Admin(_target(cluster).config()) as admin:
-        await admin.describe_quorum(timeout_ms=_MAJORITY_TIMEOUT_MS)
+        try:
+            # A leader that has just lost its majority still responds.
+            voters = {each.node_id for each in (await admin.describe_quorum(timeout_ms=_ELECTION_TIMEOUT_MS)).voters}
+            if len(voters - down) > len(voters) // 2:
+                return
+        except KafkaError as error:
+            if not is_outage(error):
+                raise
+    states = ", ".join(f"node {node.node_id} is {faults.state_of(node)}" for node in cluster.nodes)
+    raise ClusterError(
+        f"a majority of the controllers must run and reach each other, but {states}; "
+        f"restore the majority with: blumfeld node start|resume|rejoin ID --dir {cluster.directory}"
+    )
 
 
 async def _change_voter(cluster: LocalCluster, node_id: int, *, is_addition: bool) -> None:

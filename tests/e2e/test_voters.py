@@ -62,7 +62,7 @@ def test_no_node_is_created_without_a_majority(tmp_path):
         cluster.kill(3)
         refused = blumfeld("node", "add", "--dir", str(tmp_path), check=False)
     assert (refused.returncode, (tmp_path / "node-4").exists()) == (1, False)
-    assert "2 of 3 must run" in refused.stderr
+    assert "node 1 is running, node 2 is stopped, node 3 is stopped" in refused.stderr
 
 
 class Nodes:
