@@ -179,14 +179,14 @@ class Segment:
             self._reset_entries()
         return self._fit_entries()
 
-    def check_activation(self, end: int) -> None:
-        """Read the batches that `activate(end)` would read, and change nothing. Raises LogCorrupt at unknown damage."""
+    def check_activation(self, end: int) -> int:
+        """Return what `activate(end)` would return, and change nothing. Raises LogCorrupt at unknown damage."""
         scratch = self.sibling(self.base_offset)
         scratch._file, scratch.size = self._file, end
         scratch.damage = [each for each in self.damage if each.end <= end]
         offsets, times = self.index_contents()
         scratch._offsets, scratch._times = MemoryEntries(OFFSET_ENTRY, offsets), MemoryEntries(TIME_ENTRY, times)
-        scratch._fit_entries()
+        return scratch._fit_entries()
 
     def summarize(self) -> ActiveSummary | None:
         """Return a summary for `resume` in the next process, or None if the index files may be out of date."""
