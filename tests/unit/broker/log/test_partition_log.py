@@ -269,6 +269,23 @@ def test_a_log_that_is_cut_within_a_gap_ends_before_the_gap(broker: Broker) -> N
     assert [record.offset for record in records_of(read_bytes(broker.log))] == [0, 10]
 
 
+def test_a_torn_tail_after_a_cut_behind_a_gap_is_not_corruption(broker: Broker) -> None:
+    def append(offset: int) -> None:
+        data = plain(b"%d" % offset)
+        batch.stamp(data, offset, 0)
+        broker.log.append_as_follower(data)
+
+    for offset in (0, 1, 5, 6, 7):
+        append(offset)
+    broker.flush()
+    broker.log.truncate_to(6)
+    append(6)
+    broker.kill()
+    file = broker.files(".log")[-1]
+    file.write_bytes(file.read_bytes()[:-5])
+    assert broker.start().log_end_offset == 6
+
+
 # --- Epochs
 
 
