@@ -29,6 +29,7 @@ from node.local.cluster import (
     voter_list,
     write_properties,
 )
+from node.local.faults import ProcessState
 from node.local.secure_clients import client_settings, has_secure_clients, rewrite_client_files
 from node.runtime.serving import check_port
 
@@ -162,6 +163,8 @@ def _target(cluster: LocalCluster) -> Target:
 async def _check_voters_can_change(cluster: LocalCluster) -> None:
     if all(node.pid is None for node in cluster.nodes):
         raise ClusterError(f"no node is running; start them: blumfeld up --dir {cluster.directory} --detach")
+    if all(faults.state_of(node) in (ProcessState.STOPPED, ProcessState.PAUSED) for node in cluster.nodes):
+        raise _no_majority(cluster)
     async with Admin(_target(cluster).config()) as admin:
         if not any(each.name == KRAFT_VERSION and each.level for each in await admin.describe_features()):
             raise ClusterError(VOTERS_ARE_FIXED)
@@ -169,7 +172,7 @@ async def _check_voters_can_change(cluster: LocalCluster) -> None:
 
 async def _check_majority(cluster: LocalCluster) -> None:
     """Raise ClusterError unless a majority of the voters runs, as a new node could not start."""
-    down = {node.node_id for node in cluster.nodes if faults.state_of(node) is not faults.ProcessState.RUNNING}
+    down = {node.node_id for node in cluster.nodes if faults.state_of(node) is not ProcessState.RUNNING}
     async with Admin(_target(cluster).config()) as admin:
         try:
             # A leader that has just lost its majority still responds.
@@ -179,8 +182,12 @@ async def _check_majority(cluster: LocalCluster) -> None:
         except KafkaError as error:
             if not is_outage(error):
                 raise
+    raise _no_majority(cluster)
+
+
+def _no_majority(cluster: LocalCluster) -> ClusterError:
     states = ", ".join(f"node {node.node_id} is {faults.state_of(node)}" for node in cluster.nodes)
-    raise ClusterError(
+    return ClusterError(
         f"a majority of the controllers must run and reach each other, but {states}; "
         f"restore the majority with: blumfeld node start|resume|rejoin ID --dir {cluster.directory}"
     )
