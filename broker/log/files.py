@@ -129,11 +129,16 @@ class FileCache:
         if directory in self._changes:
             self._settle_until(directory, self._changes[directory][-1])
 
-    def settle_all(self) -> None:
-        """Wait for all deferred changes. Those in a directory that has vanished do not count as failed."""
-        while self._changes:
+    def settle_ignoring_vanished(self, directory: str) -> None:
+        """Like `settle`, but a change whose file or directory has vanished does not count as failed."""
+        while directory in self._changes:
             with suppress(FileNotFoundError):
-                self.settle(next(iter(self._changes)))
+                self.settle(directory)
+
+    def settle_all(self) -> None:
+        """Like `settle_ignoring_vanished`, for all directories."""
+        for directory in tuple(self._changes):
+            self.settle_ignoring_vanished(directory)
 
     def check_deferred(self, directory: str | None = None) -> None:
         """Forget the deferred changes that are done, in `directory` or in all. Raises the OSError of a failed one."""

@@ -82,7 +82,8 @@ class FileWatch:
     async def recover(self, name: TopicPartition) -> bool:
         """Deal with the vanished files of a loaded log. Return False if one cannot be rebuilt here. Raises OSError."""
         partition_log, files = self._logs.logs[name], self._logs.files
-        files.settle(partition_log.directory)
+        # Until the directory is restored, each attempt to flush the log adds another failed change.
+        files.settle_ignoring_vanished(partition_log.directory)
         self._logs.restore_directory(name, partition_log.topic_id)
         for segment in tuple(partition_log.segments):
             access, path = SegmentAccess(self._logs, name, segment), segment.path(names.LOG_SUFFIX)
