@@ -7,6 +7,7 @@ import pytest
 
 from broker.log import rebuild
 from broker.log.config import LogConfig
+from broker.log.scan import FileMissing
 from broker.maintenance.lost_ranges import DamagedRange
 from cluster.errors import KafkaError
 from cluster.records.batch import iterate_batches
@@ -371,6 +372,23 @@ def test_the_only_copy_of_a_deleted_segment_is_saved_from_the_open_file(what):
         broker.start()
         await settle([broker])
         assert records_of(broker.read(bases[-1]))[-1].offset == END
+
+    run(scene)
+
+
+def test_a_deleted_directory_is_restored_while_changes_in_it_keep_failing():
+    async def scene():
+        brokers, expected = three_replicas()
+        broker, files = brokers[0], brokers[0].logs.files
+        broker.remove_folder()
+        for _ in range(300):
+            for _ in range(3):
+                files.defer(str(NAME), (), lambda: files.disk.listdir(str(NAME)))
+            broker.repair.on_unreadable(FileMissing(str(NAME)))
+            await asyncio.sleep(0.05)
+        assert files.disk.exists(str(NAME))
+        await settle(brokers)
+        assert_whole(brokers, expected)
 
     run(scene)
 
