@@ -15,8 +15,10 @@ from tests.sim.wire import Network
 TASKS_MAX: Final = 100
 CONNECTIONS_MAX: Final = 80
 WAITING_BYTES_MAX: Final = 32 * 1024 * 1024
-#: The limit on the tasks of a broker or controller that has no clients.
-IDLE_TASKS_MAX: Final = 40
+#: The limit on the tasks of a broker or controller that has no clients, apart from those of replication.
+STANDING_TASKS_MAX: Final = 30
+#: A broker has three tasks to follow another broker, and two to serve that broker as its leader.
+TASKS_PER_PEER: Final = 5
 _SIZE: Final = struct.Struct(">i")
 _REQUEST_HEAD: Final = struct.Struct(">hhi")
 
@@ -73,6 +75,11 @@ def check_bounds(network: Network, processes: list[Process]) -> None:
         ):
             if count > limit:
                 raise Violation(f"S27: {process} has {count} {what}, at most {limit} were expected")
+
+
+def idle_tasks_max(brokers: int) -> int:
+    """Return the limit of L6 for each server of a cluster with so many running brokers."""
+    return STANDING_TASKS_MAX + TASKS_PER_PEER * (brokers - 1)
 
 
 def running_tasks(process: Process) -> int:

@@ -19,7 +19,7 @@ from typing import Any
 from client.verify.history import EXAMPLES_MAX, analyse
 from cluster.ids import TopicIdPartition
 from tests.sim.balancing import Balancing
-from tests.sim.bounds import IDLE_TASKS_MAX, running_tasks
+from tests.sim.bounds import idle_tasks_max, running_tasks
 from tests.sim.counters import leaks
 from tests.sim.faults import Injector
 from tests.sim.groups import REST_S
@@ -198,7 +198,8 @@ async def recover(world: World, workload: Workload) -> None:
 
 def _is_idle(world: World) -> bool:
     """Return whether the servers have released all resources used for clients and faults."""
-    return all(running_tasks(process) <= IDLE_TASKS_MAX for process in world.processes())
+    limit = idle_tasks_max(sum("broker" in machine.running for machine in world.machines.values()))
+    return all(running_tasks(process) <= limit for process in world.processes())
 
 
 def _leaks(world: World) -> list[str]:
