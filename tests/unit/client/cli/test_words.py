@@ -11,6 +11,8 @@ from client.network.metadata import PartitionMetadata
 from client.positions import AtOffset, Beginning, End, Last, PositionError, Since, parse_position
 from client.reports.guarantee import Controllers, Durability
 from cluster.errors import ErrorCode
+from cluster.ids import Endpoint
+from cluster.outage import describe_outage
 
 
 @pytest.mark.parametrize(
@@ -162,3 +164,14 @@ def test_the_cli_replaces_the_library_hint_with_its_own() -> None:
 def test_a_specific_hint_is_kept_instead_of_the_generic_one() -> None:
     error = disconnected("broker h:1", "it closed; perhaps it wants a login", "log in")
     assert format_error(error) == "NETWORK_EXCEPTION broker h:1: it closed; perhaps it wants a login -> log in"
+
+
+def test_a_timeout_without_a_majority_advises_to_restore_the_majority() -> None:
+    voters = {node: Endpoint("h", node) for node in (1, 2, 3)}
+    outage = describe_outage(voters, {2: "refused", 3: "refused"}, 5000)
+    error = failure(ErrorCode.REQUEST_TIMED_OUT, "controllers", f"according to broker 1, there has been {outage}")
+    assert format_error(error).endswith(" -> start or reconnect the controllers that cannot be reached")
+
+
+def test_a_timeout_of_unknown_cause_names_the_command_that_finds_the_cause() -> None:
+    assert "blumfeld cluster status" in format_error(failure(ErrorCode.REQUEST_TIMED_OUT, "broker h:1", "no response"))
