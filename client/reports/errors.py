@@ -56,10 +56,9 @@ _NEXT_STEPS: Final = {
     ErrorCode.PRODUCER_FENCED: "run it again; each concurrent run needs its own --transactional-id",
     ErrorCode.NETWORK_EXCEPTION: "check that a majority of the nodes is running; choose another cluster: "
     "-b HOST:PORT; or start one: blumfeld up",
-    ErrorCode.REQUEST_TIMED_OUT: "check the cluster: blumfeld cluster status; or allow more time: --timeout 60s; a "
-    "requested change may have taken effect",
+    ErrorCode.REQUEST_TIMED_OUT: "check the cluster: blumfeld cluster status; or allow more time: --timeout 60s",
 }
-_NO_MAJORITY_ADVICE: Final = "start or reconnect the controllers that cannot be reached"
+_NO_MAJORITY_ADVICE: Final = "start, resume or reconnect those controllers; if this broker is cut off, ask another one"
 _GENERIC_ADVICE: Final = ("", BROKER_UNREACHABLE_ADVICE, CLUSTER_UNREACHABLE_ADVICE)
 
 
@@ -77,11 +76,13 @@ def describe_error(error: KafkaError, local_directory: Path | None) -> str:
     next_step = _NEXT_STEPS.get(error.code) if subject or error.code is not ErrorCode.NETWORK_EXCEPTION else None
     if next_step is not None and advice == BROKER_UNREACHABLE_ADVICE:
         next_step = "see which brokers run: blumfeld cluster status"
-    has_no_majority = error.code is ErrorCode.REQUEST_TIMED_OUT and NO_MAJORITY in error.message
-    if has_no_majority:
+    is_timeout = error.code is ErrorCode.REQUEST_TIMED_OUT
+    if is_timeout and NO_MAJORITY in error.message:
         next_step = _NO_MAJORITY_ADVICE
-    if (has_no_majority or error.code is ErrorCode.NETWORK_EXCEPTION) and local_directory is not None:
+    if (is_timeout or error.code is ErrorCode.NETWORK_EXCEPTION) and local_directory is not None:
         next_step = restart_advice(local_directory) or next_step
+    if is_timeout:
+        next_step = f"{next_step}; a requested change may have taken effect"
     if next_step is None:
         return one_line(str(error))
     return one_line(str(ClientError(error.code, error.message, subject=subject, advice=next_step)))

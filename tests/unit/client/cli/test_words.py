@@ -1,5 +1,7 @@
 """Tests for CLI formatting and parsing that need no cluster."""
 
+from pathlib import Path
+
 import pytest
 
 from client.cli.failures import exit_code_of, format_error
@@ -9,6 +11,7 @@ from client.cli.topic.view import format_state
 from client.errors import disconnected, failure
 from client.network.metadata import PartitionMetadata
 from client.positions import AtOffset, Beginning, End, Last, PositionError, Since, parse_position
+from client.reports.errors import describe_error
 from client.reports.guarantee import Controllers, Durability
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
@@ -170,8 +173,14 @@ def test_a_timeout_without_a_majority_advises_to_restore_the_majority() -> None:
     voters = {node: Endpoint("h", node) for node in (1, 2, 3)}
     outage = describe_outage(voters, {2: "refused", 3: "refused"}, 5000)
     error = failure(ErrorCode.REQUEST_TIMED_OUT, "controllers", f"according to broker 1, there has been {outage}")
-    assert format_error(error).endswith(" -> start or reconnect the controllers that cannot be reached")
+    assert format_error(error).partition(" -> ")[2].startswith("start, resume or reconnect those controllers")
 
 
 def test_a_timeout_of_unknown_cause_names_the_command_that_finds_the_cause() -> None:
     assert "blumfeld cluster status" in format_error(failure(ErrorCode.REQUEST_TIMED_OUT, "broker h:1", "no response"))
+
+
+def test_a_timeout_in_a_stopped_local_cluster_advises_a_start_and_leaves_the_outcome_open(tmp_path: Path) -> None:
+    (tmp_path / "cluster.json").write_text('{"nodes": [{"id": 1}]}')
+    message = describe_error(failure(ErrorCode.REQUEST_TIMED_OUT, "orders", "no controller responded"), tmp_path)
+    assert message.endswith(f"blumfeld up --dir {tmp_path} --detach; a requested change may have taken effect")
