@@ -100,6 +100,9 @@ def _on_short_file(segments: SegmentList, next_offset: int, expected: Expected) 
         segment.is_shortened = True
         return
     end_offset = segment.base_offset if last_batch is None else last_batch.next_offset
+    if end_offset == next_offset:
+        # No offset is lost: the file was replaced or truncated after the manifest had been written.
+        return
     if end_offset >= expected.recovery_point:
         segment.is_shortened = True
     elif last_batch is None:

@@ -69,9 +69,12 @@ def relist(listed: ListedLog | None, topic_id: Uuid, end_offset: int, segments: 
     """Return the entry of a log that had the entry `listed`. A log that never had a record gets none."""
     if not end_offset and not segments.first.is_missing:
         return None
-    # A shortened segment stays listed as longer than its file, so that the next start notices it too.
+    # A shortened segment stays listed as longer than its file, so that the next start notices it too. The last segment
+    # gets no size even if its log is not loaded, because recovery may still remove a torn tail.
     rows = (
-        ListedSegment(each.base_offset, 0 if each.active else each.size + each.is_shortened, each.txn_index.size)
+        ListedSegment(
+            each.base_offset, 0 if each is segments.active else each.size + each.is_shortened, each.txn_index.size
+        )
         for each in segments
     )
     new = ListedLog(topic_id, end_offset, tuple(rows))

@@ -497,3 +497,41 @@ def test_records_are_not_written_to_a_segment_that_recovery_has_dropped():
         assert b"in the new file" in broker.medium.content(paths[2], 0)
 
     run(scene)
+
+
+def test_a_torn_tail_that_is_removed_after_a_repair_does_not_cost_later_segments():
+    async def scene():
+        brokers, _ = three_replicas()
+        broker = brokers[0]
+        broker.flip(broker.base_offsets[-1])
+        broker.kill()
+        last = broker.files(".log")[-1]
+        last.change(len(last.content), bytes(100))
+        broker.start()
+        assert NAME in broker.logs.corrupt
+        broker.logs.write_manifest()
+        await settle(brokers)
+        broker.log.roll()
+        broker.log.append_as_follower(stamped(plain(b"later"), END, 5))
+        broker.logs.flush(broker.log, broker.log.flush_plan())
+        broker.kill()
+        broker.start()
+        assert broker.offsets() == list(range(END + 1))
+
+    run(scene)
+
+
+def test_a_segment_that_is_smaller_than_listed_but_lacks_no_offset_does_not_end_the_log():
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        segment = broker.log.segments.active
+        broker.log.roll()
+        broker.log.append_as_follower(stamped(plain(b"later"), END, 5))
+        broker.logs.flush(broker.log, broker.log.flush_plan())
+        segment.size += 100
+        broker.logs.write_manifest()
+        broker.kill()
+        broker.start()
+        assert broker.offsets() == list(range(END + 1))
+
+    run(scene)
