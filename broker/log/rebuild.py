@@ -138,6 +138,7 @@ def add_missing_after(stored: StoredLog, segment: Segment, first_offset: int, ne
     if first_offset == segment.base_offset:
         segment.release()
         segment.mark_missing(next_offset)
+        stored.segments.is_listed = False
         return
     missing = segment.sibling(first_offset)
     missing.mark_missing(next_offset)

@@ -67,9 +67,9 @@ class SegmentAccess:
     def replace_file(self, install: Callable[[], None]) -> bool:
         """See `PartitionLog.replace_segment_file`. This also works for a log that is not loaded."""
         log, stored = self._logs.logs.get(self.name), self._logs.stored(self.name)
-        if stored is not None:
-            stored.segments.is_listed = False
         if log is not None:
             return log.replace_segment_file(self.segment, install)
+        if stored is not None:
+            stored.segments.is_listed = False
         install()
         return True

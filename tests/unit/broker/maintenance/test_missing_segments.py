@@ -535,3 +535,22 @@ def test_a_segment_that_is_smaller_than_listed_but_lacks_no_offset_does_not_end_
         assert broker.offsets() == list(range(END + 1))
 
     run(scene)
+
+
+def test_a_kill_after_a_vanished_segment_is_restored_from_a_more_compacted_copy_loses_no_later_segment():
+    async def scene():
+        brokers, _ = three_replicas("compact")
+        broker, first = brokers[0], brokers[0].log.segments.first
+        for other in brokers[1:]:
+            other.compact()
+            other.logs.files.settle_all()
+        broker.logs.recovery_points.update(lambda _: {})
+        first.release()
+        broker.logs.files.discard(first.path(".log"))
+        broker.remove(".log", base_offset=0)
+        await settle(brokers)
+        broker.kill()
+        broker.start()
+        assert broker.log.log_end_offset == END
+
+    run(scene)
