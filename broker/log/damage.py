@@ -51,12 +51,12 @@ class StoredLog:
         return self.epochs.epoch_of(header.last_offset) in (header.leader_epoch, UNDEFINED_EPOCH)
 
     def damage(self) -> list[tuple[Segment, Damage]]:
-        """Return the known damage, except in records that are deleted."""
+        """Return the known damage. In deleted records, only corruption that keeps the log from loading counts."""
         return [
             (segment, damage)
             for segment in self.segments
             for damage in segment.damage
-            if damage.next_offset > self.start_offset
+            if damage.next_offset > self.start_offset or not (self.is_loaded or segment.is_missing)
         ]
 
 

@@ -76,7 +76,8 @@ def take_inventory(files: FileCache, directory: str, file_names: list[str], expe
                 segment.mark_missing(next_offset)
         elif next_offset is None:
             segment.mark_missing(max(expected.end_offset, base_offset))
-        elif next_offset > expected.start_offset:
+        elif next_offset > expected.start_offset or len(segments):
+            # After another segment, even a deleted one keeps its place. Recovery would end the log at the hole.
             segment.mark_missing(next_offset)
         else:
             continue

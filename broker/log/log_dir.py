@@ -439,6 +439,7 @@ class LogDir:
             offsets = {partition: log.recovery_point_to_store for partition, log in logs}
         elif checkpoint is self.log_starts:
             offsets = {partition: log.log_start_offset for partition, log in logs if log.log_start_offset > 0}
+            offsets |= {partition: each.start_offset for partition, each in self._unloaded.items() if each.start_offset}
         else:
             assert checkpoint is self.clean_ends
             offsets = {partition: log.clean_end_offset for partition, log in logs if log.expects_gaps}

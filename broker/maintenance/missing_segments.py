@@ -6,6 +6,7 @@ stays offline until they are restored, or until all replicas have responded that
 
 import logging
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
@@ -215,9 +216,11 @@ class MissingSegments:
             return None
         damage = segment.damage[0]
         offset = max(damage.first_offset, stored.start_offset)
-        next_offset = deleted_until if deleted_until > offset else self._lost.take_given_up(name, offset)
-        if next_offset is not None:
-            return Copy(b"", min(next_offset, damage.next_offset))
+        if deleted_until > offset:
+            start_offset = min(deleted_until, damage.next_offset)
+            return Copy(b"", start_offset) if self._raise_start(replica, stored, start_offset) else None
+        if (given_up_until := self._lost.take_given_up(name, offset)) is not None:
+            return Copy(b"", min(given_up_until, damage.next_offset))
         leader_copy = responses.get(replica.state.leader)
         leader_cannot_help = self._copies.serves_none(replica.state.leader) or (
             leader_copy is not None and leader_copy.damaged_until < 0
@@ -237,6 +240,17 @@ class MissingSegments:
         histories = [await self._copies.request_history(broker, replica.key) for broker in responses]
         return max((history.start_offset for history in histories if history is not None), default=0)
 
+    def _raise_start(self, replica: Replica, stored: StoredLog, offset: int) -> bool:
+        """Let the log start at `offset` or later. Return False while the high watermark is below `offset`."""
+        if not stored.is_loaded:
+            self._logs.update_unloaded(replica.name, replace(stored, start_offset=max(stored.start_offset, offset)))
+            return True
+        partition = self._replicas.find(replica.key)
+        if partition is None or partition.high_watermark < offset:
+            return False
+        partition.raise_log_start(offset)
+        return True
+
     async def _install(self, access: SegmentAccess, stored: StoredLog, rebuild: SegmentRebuild) -> bool:
         """Put the new segment into the log. Return False if the log has changed meanwhile."""
         name, segment, next_offset = access.name, access.segment, rebuild.next_offset
@@ -250,6 +264,8 @@ class MissingSegments:
         if next_offset < segment.damage[0].next_offset:
             split_missing(stored, segment, next_offset)
         await self._flusher.sync(rebuild.seal())
+        # Otherwise readers could skip deleted offsets as a gap after a crash.
+        await self._checkpointer.write(self._logs.log_starts)
         # Otherwise the next start could take the rest of a missing segment for a gap.
         await self._checkpointer.write_manifest()
         if access.current() is None or not access.replace_file(partial(rebuild.install, stored)):

@@ -66,6 +66,7 @@ class LogRepair:
         self._logs = logs
         self._replicas = replicas
         self._flusher = flusher
+        self._checkpointer = checkpointer
         self._clock = clock
         self._restart = restart
         self._copies = ReplicaCopies(
@@ -328,6 +329,11 @@ class LogRepair:
         if stored is None:
             return
         offset = max(damage.first_offset, stored.start_offset)
+        if offset > damage.first_offset:
+            # The deleted offsets become a gap, which readers would skip if a crash lowered the log start offset again.
+            await self._checkpointer.write(self._logs.log_starts)
+            if (stored := access.current()) is None:
+                return
         while offset < damage.next_offset:
             responses = await self._request_copies(replica, offset, damage)
             stored = access.current()

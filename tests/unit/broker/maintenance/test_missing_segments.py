@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from itertools import product
 
 import pytest
 
@@ -268,18 +269,120 @@ def test_a_log_that_is_fetched_again_serves_copies_until_its_replica_is_in_sync(
     run(scene)
 
 
-def test_offsets_that_retention_has_deleted_on_the_other_replicas_are_not_reported_as_lost():
+@pytest.mark.parametrize(
+    ("what", "how"),
+    [
+        *product(["first segment", "middle segment"], INTERRUPTIONS),
+        # A running broker saves its last segment from the open file.
+        *product(["last segment", "folder"], INTERRUPTIONS[:-1]),
+    ],
+)
+@pytest.mark.parametrize("kept", [0, 2])
+def test_missing_offsets_that_another_replica_has_deleted_end_below_the_log_start(kept, what, how):
     async def scene():
         brokers, _ = three_replicas()
-        bases = brokers[0].base_offsets
-        brokers[0].stop()
-        lose(brokers[0], "first segment", bases)
-        for broker in brokers[1:]:
-            broker.log.increment_log_start_offset(bases[2])
-        brokers[0].start()
+        broker, bases = brokers[0], brokers[0].base_offsets
+        interrupt(broker, how)
+        start = lose(broker, what, bases).stop - kept
+        for other in brokers[1:]:
+            other.log.increment_log_start_offset(start)
+        resume(broker)
         await settle(brokers)
-        assert brokers[0].repair.damaged_ranges() == []
-        assert brokers[0].offsets() == list(range(bases[1], END))
+        assert broker.repair.damaged_ranges() == []
+        for _ in range(2):
+            assert (broker.log.log_start_offset, broker.offsets()) == (start, list(range(start, END)))
+            await broker.lose_power()
+            broker.start()
+
+    run(scene)
+
+
+def test_the_log_start_does_not_pass_the_high_watermark_for_a_missing_segment():
+    async def scene():
+        brokers, _ = three_replicas()
+        broker, bases = brokers[0], brokers[0].base_offsets
+        broker.replicas.partition(*NAME).high_watermark = 0
+        lose(broker, "first segment", bases)
+        for other in brokers[1:]:
+            other.log.increment_log_start_offset(bases[2])
+        await settle(brokers)
+        assert broker.log.log_start_offset == 0
+        assert broker.repair.damaged_ranges() == [DamagedRange(NAME, 0, bases[1], False)]
+        broker.replicas.partition(*NAME).high_watermark = END
+        await settle(brokers)
+        assert (broker.log.log_start_offset, broker.repair.damaged_ranges()) == (bases[1], [])
+
+    run(scene)
+
+
+def test_a_log_that_is_not_loaded_does_not_serve_deleted_offsets_as_a_gap():
+    async def scene():
+        brokers, _ = three_replicas()
+        (offline, repairing, intact), bases = brokers, brokers[0].base_offsets
+        offline.log.increment_log_start_offset(2)
+        lose(offline, "first segment", bases)
+        await settle(brokers)
+        for broker in brokers:
+            broker.stop()
+        lose(offline, "last segment", bases)
+        lose(repairing, "first segment", bases)
+        offline.start()
+        repairing.start()
+        await settle(brokers)
+        assert NAME in offline.logs.corrupt
+        intact.start()
+        await settle(brokers)
+        assert repairing.offsets() == list(range(END))
+
+    run(scene)
+
+
+@pytest.mark.parametrize("loss", ["missing", "corrupt"])
+def test_a_repair_leaves_a_gap_below_the_log_start_only_when_that_start_is_durable(loss):
+    async def scene():
+        brokers, _ = three_replicas()
+        broker = brokers[0]
+        broker.log.increment_log_start_offset(2)
+        if loss == "missing":
+            lose(broker, "first segment", broker.base_offsets)
+        else:
+            broker.flip(0)
+            broker.flip(2)
+        await settle(brokers)
+        await broker.lose_power()
+        broker.start()
+        assert broker.offsets() == list(range(broker.log.log_start_offset, END))
+
+    run(scene)
+
+
+def test_a_missing_segment_below_the_log_start_does_not_end_the_log():
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        bases = broker.base_offsets
+        broker.log.increment_log_start_offset(bases[3])
+        broker.logs.write(broker.logs.log_starts)
+        interrupt(broker, "killed before a recovery point")
+        lose(broker, "middle segment", bases)
+        broker.start()
+        await settle([broker])
+        assert (broker.offsets(), broker.repair.damaged_ranges()) == (list(range(bases[3], END)), [])
+
+    run(scene)
+
+
+def test_corrupt_records_below_the_log_start_do_not_keep_the_only_replica_offline():
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        broker.log.increment_log_start_offset(4)
+        broker.logs.write(broker.logs.log_starts)
+        broker.remove("leader-epoch-checkpoint")
+        broker.kill()
+        broker.flip(2)
+        broker.start()
+        assert NAME in broker.logs.corrupt
+        await settle([broker])
+        assert (broker.offsets(), broker.repair.damaged_ranges()) == (list(range(4, END)), [])
 
     run(scene)
 
