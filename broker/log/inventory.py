@@ -1,6 +1,7 @@
 """Compares the files in a log's directory with the segments that the log is known to have had."""
 
 from collections.abc import Mapping, Set
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from broker.log import names
@@ -41,7 +42,10 @@ class Inventory(NamedTuple):
 
 
 def take_inventory(files: FileCache, directory: str, file_names: list[str], expected: Expected) -> Inventory:
-    """Find the segments among `file_names`. Temporary files, and files that belong to no segment, are unlinked."""
+    """Find the segments among `file_names`. Temporary files, and files that belong to no segment, are unlinked.
+
+    So that the log starts after a missing segment whose records are deleted, the segments before that one are removed.
+    """
     found: dict[int, set[str]] = {}
     #: For each base offset, the number of its latest removal.
     removals: dict[int, int] = {}
@@ -76,11 +80,8 @@ def take_inventory(files: FileCache, directory: str, file_names: list[str], expe
                 segment.mark_missing(next_offset)
         elif next_offset is None:
             segment.mark_missing(max(expected.end_offset, base_offset))
-        elif next_offset > expected.start_offset or len(segments):
-            # After another segment, even a deleted one keeps its place. Recovery would end the log at the hole.
-            segment.mark_missing(next_offset)
         else:
-            continue
+            segment.mark_missing(next_offset)
         segments.append(segment)
         listed_sizes = sizes.get(base_offset)
         if listed_sizes is not None and not segment.is_missing:
@@ -89,7 +90,37 @@ def take_inventory(files: FileCache, directory: str, file_names: list[str], expe
             if next_offset is not None and segment.size < listed_sizes.size:
                 _on_short_file(segments, next_offset, expected)
     removed = [f"{directory}/{name}" for name in file_names if name.endswith(names.DELETED_SUFFIX)]
+    for segment in _pop_deleted_until_missing(segments, expected.start_offset):
+        if segment.base_offset in present:
+            removed += _remove_durably(files, directory, segment)
+            del found[segment.base_offset]
+    short_txn_indexes = [base_offset for base_offset in short_txn_indexes if base_offset >= segments.first.base_offset]
     return Inventory(segments, _unlink_leftovers(files, directory, found, segments), removed, short_txn_indexes)
+
+
+def _pop_deleted_until_missing(segments: SegmentList, start_offset: int) -> list[Segment]:
+    """Take the missing segments below the log start offset off the list, with all segments before them.
+
+    Neither the log's end nor its producer state can be recovered across a missing segment.
+    """
+    count = max(
+        (
+            number
+            for number, (segment, following) in enumerate(pairwise(segments), 1)
+            if segment.is_missing and following.base_offset <= start_offset
+        ),
+        default=0,
+    )
+    return [segments.pop_first() for _ in range(count)]
+
+
+def _remove_durably(files: FileCache, directory: str, segment: Segment) -> list[str]:
+    """Return the paths to unlink. The segment must not reappear once the manifest has forgotten the one after it."""
+    segment.release()
+    removal = segment.removal()
+    removal.run_now()
+    files.disk.fsync_dir(directory)
+    return removal.targets
 
 
 def _on_short_file(segments: SegmentList, next_offset: int, expected: Expected) -> None:
@@ -115,7 +146,7 @@ def _on_short_file(segments: SegmentList, next_offset: int, expected: Expected) 
 
 def _was_emptied(files: FileCache, segment: Segment, next_offset: int, suffixes: Set[str], expected: Expected) -> bool:
     """Return whether a sealed segment has lost all its synced batches. Compaction empties the time index, too."""
-    if segment.size or not expected.start_offset < next_offset <= expected.recovery_point:
+    if segment.size or next_offset > max(expected.recovery_point, expected.start_offset):
         return False
     time_index = segment.path(names.TIME_INDEX_SUFFIX)
     return expected.dense or (names.TIME_INDEX_SUFFIX in suffixes and files.disk.file_size(time_index) > 0)

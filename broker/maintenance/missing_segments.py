@@ -25,6 +25,7 @@ from broker.replication.flusher import Flusher
 from broker.replication.manager import ReplicaManager
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.image import PartitionImage
+from cluster.records.batch import parse_header
 from cluster.records.record import build_empty_batch
 
 log = logging.getLogger(__name__)
@@ -167,8 +168,13 @@ class MissingSegments:
         name, segment = replica.name, access.segment
         damage = segment.damage[0]
         copy, responses = await self._request_copy(replica, access, damage)
-        if copy is None and access.current() is not None:
-            copy = await self._handle_no_copy(replica, access, responses)
+        if (stored := access.current()) is not None:
+            if copy is None:
+                copy = await self._handle_no_copy(replica, access, responses)
+            elif damage.first_offset < (kept_from := _first_kept_offset(stored, copy)) < damage.next_offset:
+                # The deleted offsets stay missing. As a gap, they would not end the transactions before them.
+                split_missing(stored, segment, kept_from)
+                return kept_from, None
         stored = access.current()
         if copy is None or stored is None:
             return segment.damage[0].next_offset if stored is not None else damage.next_offset, None
@@ -208,7 +214,10 @@ class MissingSegments:
         return best, responses
 
     async def _handle_no_copy(self, replica: Replica, access: SegmentAccess, responses: Responses) -> Copy | None:
-        """Return an empty copy if the first offsets of a missing segment are deleted or given up. Else record them."""
+        """Return an empty copy if the first offsets of a missing segment are given up.
+
+        If another replica has deleted them, raise the log start offset. Otherwise record them as unavailable.
+        """
         name, segment = replica.name, access.segment
         deleted_until = await self._deleted_until(replica, responses)
         stored = access.current()
@@ -217,8 +226,8 @@ class MissingSegments:
         damage = segment.damage[0]
         offset = max(damage.first_offset, stored.start_offset)
         if deleted_until > offset:
-            start_offset = min(deleted_until, damage.next_offset)
-            return Copy(b"", start_offset) if self._raise_start(replica, stored, start_offset) else None
+            await self._raise_start(replica, stored, min(deleted_until, damage.next_offset))
+            return None
         if (given_up_until := self._lost.take_given_up(name, offset)) is not None:
             return Copy(b"", min(given_up_until, damage.next_offset))
         leader_copy = responses.get(replica.state.leader)
@@ -240,16 +249,19 @@ class MissingSegments:
         histories = [await self._copies.request_history(broker, replica.key) for broker in responses]
         return max((history.start_offset for history in histories if history is not None), default=0)
 
-    def _raise_start(self, replica: Replica, stored: StoredLog, offset: int) -> bool:
-        """Let the log start at `offset` or later. Return False while the high watermark is below `offset`."""
+    async def _raise_start(self, replica: Replica, stored: StoredLog, offset: int) -> None:
+        """Durably raise the log start offset to `offset`, unless the high watermark is still below `offset`."""
+        name = replica.name
+        if offset <= stored.start_offset:
+            return
         if not stored.is_loaded:
-            self._logs.update_unloaded(replica.name, replace(stored, start_offset=max(stored.start_offset, offset)))
-            return True
-        partition = self._replicas.find(replica.key)
-        if partition is None or partition.high_watermark < offset:
-            return False
-        partition.raise_log_start(offset)
-        return True
+            self._logs.update_unloaded(name, replace(stored, start_offset=offset))
+        elif (partition := self._replicas.find(replica.key)) is not None and offset <= partition.high_watermark:
+            partition.raise_log_start(offset)
+        else:
+            return
+        log.warning("%s: the log now starts at %d, as another replica has deleted the missing offsets", name, offset)
+        await self._checkpointer.write(self._logs.log_starts)
 
     async def _install(self, access: SegmentAccess, stored: StoredLog, rebuild: SegmentRebuild) -> bool:
         """Put the new segment into the log. Return False if the log has changed meanwhile."""
@@ -264,7 +276,7 @@ class MissingSegments:
         if next_offset < segment.damage[0].next_offset:
             split_missing(stored, segment, next_offset)
         await self._flusher.sync(rebuild.seal())
-        # Otherwise readers could skip deleted offsets as a gap after a crash.
+        # Offsets that were deleted during the rebuild are a gap, which readers would skip if a crash lowered the start.
         await self._checkpointer.write(self._logs.log_starts)
         # Otherwise the next start could take the rest of a missing segment for a gap.
         await self._checkpointer.write_manifest()
@@ -278,6 +290,11 @@ class MissingSegments:
                 "%s: %s are restored from another replica", name, offsets_text(segment.base_offset, next_offset)
             )
         return True
+
+
+def _first_kept_offset(stored: StoredLog, copy: Copy) -> int:
+    """Return the log start offset, or the base offset of the copy's first batch if the log starts inside that batch."""
+    return min(stored.start_offset, parse_header(copy.batches).base_offset) if copy.batches else stored.start_offset
 
 
 def _create_empty(segment: Segment) -> None:

@@ -328,7 +328,8 @@ class LogRepair:
         name, stored = access.name, access.current()
         if stored is None:
             return
-        offset = max(damage.first_offset, stored.start_offset)
+        # The producer state of a log that is not loaded may depend on deleted records.
+        offset = max(damage.first_offset, stored.start_offset if stored.is_loaded else 0)
         if offset > damage.first_offset:
             # The deleted offsets become a gap, which readers would skip if a crash lowered the log start offset again.
             await self._checkpointer.write(self._logs.log_starts)
@@ -386,8 +387,8 @@ class LogRepair:
             segment.overwrite(damage, batches)
             await self._flusher.sync(SyncDue(paths=(segment.path(names.LOG_SUFFIX),)))
         else:
-            if is_complete and leaves_gaps and damage.next_offset == stored.end_offset:
-                batches = _ending_at(stored, batches, damage.next_offset)
+            if leaves_gaps and damage.first_offset < stored.end_offset <= copy.next_offset:
+                batches = _with_batch_at_end_offset(stored, batches)
             end = damage.end if is_complete else damage.start
             # Compaction removes aborted batches together with their entries in the transaction index. If the copy
             # brings such batches back, they count as committed until that index is rebuilt.
@@ -462,8 +463,17 @@ def _rank(copy: Copy, damage: Damage) -> tuple[bool, int, int]:
     return _fits_exactly(copy, damage), copy.next_offset, -len(copy.batches)
 
 
-def _ending_at(stored: StoredLog, batches: bytes, end_offset: int) -> bytes:
-    """Return `batches` with an empty batch added if they end before `end_offset`. A log must not end in a gap."""
-    if any(header.next_offset == end_offset for _, header in iterate_batches(batches)):
-        return batches
-    return batches + build_empty_batch(end_offset - 1, end_offset, max(stored.epochs.epoch_of(end_offset - 1), 0))
+def _with_batch_at_end_offset(stored: StoredLog, batches: bytes) -> bytes:
+    """Return `batches` with an empty batch added if none of them has the offset before `stored.end_offset`.
+
+    A log must not end in a gap, and recovery takes a gap across the recovery point for a corrupt base offset.
+    """
+    offset, position = stored.end_offset - 1, len(batches)
+    for at, header in iterate_batches(batches):
+        if header.last_offset >= offset:
+            if header.base_offset <= offset:
+                return batches
+            position = at
+            break
+    empty = build_empty_batch(offset, offset + 1, max(stored.epochs.epoch_of(offset), 0))
+    return batches[:position] + empty + batches[position:]

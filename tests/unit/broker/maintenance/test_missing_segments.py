@@ -277,7 +277,7 @@ def test_a_log_that_is_fetched_again_serves_copies_until_its_replica_is_in_sync(
         *product(["last segment", "folder"], INTERRUPTIONS[:-1]),
     ],
 )
-@pytest.mark.parametrize("kept", [0, 2])
+@pytest.mark.parametrize("kept", [0, 1, 2])
 def test_missing_offsets_that_another_replica_has_deleted_end_below_the_log_start(kept, what, how):
     async def scene():
         brokers, _ = three_replicas()
@@ -290,7 +290,9 @@ def test_missing_offsets_that_another_replica_has_deleted_end_below_the_log_star
         await settle(brokers)
         assert broker.repair.damaged_ranges() == []
         for _ in range(2):
-            assert (broker.log.log_start_offset, broker.offsets()) == (start, list(range(start, END)))
+            assert broker.log.log_start_offset == start
+            # Batches are served whole.
+            assert broker.offsets() == list(range(start - start % 2, END))
             await broker.lose_power()
             broker.start()
 
@@ -356,33 +358,64 @@ def test_a_repair_leaves_a_gap_below_the_log_start_only_when_that_start_is_durab
     run(scene)
 
 
-def test_a_missing_segment_below_the_log_start_does_not_end_the_log():
+@pytest.mark.parametrize("what", ["middle segment", "middle emptied"])
+def test_a_missing_segment_below_the_log_start_does_not_end_the_log(what):
     async def scene():
-        (broker,), _ = three_replicas(replicas=(1,))
+        (broker, *others), _ = three_replicas()
+        for other in others:
+            other.stop()
         bases = broker.base_offsets
         broker.log.increment_log_start_offset(bases[3])
         broker.logs.write(broker.logs.log_starts)
-        interrupt(broker, "killed before a recovery point")
-        lose(broker, "middle segment", bases)
-        broker.start()
-        await settle([broker])
-        assert (broker.offsets(), broker.repair.damaged_ranges()) == (list(range(bases[3], END)), [])
+        lose(broker, what, bases)
+        for _ in range(2):
+            interrupt(broker, "killed before a recovery point")
+            broker.start()
+            await settle([broker])
+            assert (broker.offsets(), broker.repair.damaged_ranges()) == (list(range(bases[3], END)), [])
+            broker.logs.write_manifest()
 
     run(scene)
 
 
-def test_corrupt_records_below_the_log_start_do_not_keep_the_only_replica_offline():
+@pytest.mark.parametrize("how", INTERRUPTIONS)
+@pytest.mark.parametrize("start", [END + 2, END + 3])
+def test_a_transaction_whose_marker_is_missing_and_deleted_does_not_stay_open(start, how):
+    async def scene():
+        brokers, _ = three_replicas()
+        segments = [[idempotent(7, 0, b"x", transactional=True)], [marker(7, ControlType.COMMIT), *[plain(b"a")] * 2]]
+        for broker in brokers:
+            for batches in (*segments, [plain(b"b")]):
+                broker.log.roll()
+                for batch in batches:
+                    broker.append(stamped(batch, broker.log.log_end_offset, 5))
+        for other in brokers[1:]:
+            other.log.increment_log_start_offset(start)
+        broker = brokers[0]
+        interrupt(broker, how)
+        broker.remove(".log", base_offset=END + 1)
+        resume(broker)
+        await settle(brokers)
+        interrupt(broker, "killed before a recovery point")
+        broker.start()
+        broker.log.on_high_watermark(END + 5)
+        assert (broker.offsets(), broker.log.last_stable_offset(END + 5)) == (list(range(start, END + 5)), END + 5)
+
+    run(scene)
+
+
+def test_giving_up_corrupt_offsets_around_the_recovery_point_costs_no_other_records():
     async def scene():
         (broker,), _ = three_replicas(replicas=(1,))
-        broker.log.increment_log_start_offset(4)
-        broker.logs.write(broker.logs.log_starts)
-        broker.remove("leader-epoch-checkpoint")
+        broker.logs.recovery_points.update(lambda _: {NAME: 50})
         broker.kill()
-        broker.flip(2)
+        broker.flip(48)
+        broker.flip(50)
         broker.start()
-        assert NAME in broker.logs.corrupt
         await settle([broker])
-        assert (broker.offsets(), broker.repair.damaged_ranges()) == (list(range(4, END)), [])
+        broker.repair.give_up(NAME, 48, 52)
+        await settle([broker])
+        assert broker.offsets() == [*range(48), *range(52, END)]
 
     run(scene)
 
