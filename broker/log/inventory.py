@@ -1,7 +1,6 @@
 """Compares the files in a log's directory with the segments that the log is known to have had."""
 
 from collections.abc import Mapping, Set
-from itertools import pairwise
 from typing import Final, NamedTuple
 
 from broker.log import names
@@ -44,7 +43,7 @@ class Inventory(NamedTuple):
 def take_inventory(files: FileCache, directory: str, file_names: list[str], expected: Expected) -> Inventory:
     """Find the segments among `file_names`. Temporary files, and files that belong to no segment, are unlinked.
 
-    So that the log starts after a missing segment whose records are deleted, the segments before that one are removed.
+    A missing segment below the log start offset is removed with all segments before it, as recovery cannot cross it.
     """
     found: dict[int, set[str]] = {}
     #: For each base offset, the number of its latest removal.
@@ -90,28 +89,13 @@ def take_inventory(files: FileCache, directory: str, file_names: list[str], expe
             if next_offset is not None and segment.size < listed_sizes.size:
                 _on_short_file(segments, next_offset, expected)
     removed = [f"{directory}/{name}" for name in file_names if name.endswith(names.DELETED_SUFFIX)]
-    for segment in _pop_deleted_until_missing(segments, expected.start_offset):
+    for _ in range(segments.count_through_missing_below(expected.start_offset)):
+        segment = segments.pop_first()
         if segment.base_offset in present:
             removed += _remove_durably(files, directory, segment)
             del found[segment.base_offset]
     short_txn_indexes = [base_offset for base_offset in short_txn_indexes if base_offset >= segments.first.base_offset]
     return Inventory(segments, _unlink_leftovers(files, directory, found, segments), removed, short_txn_indexes)
-
-
-def _pop_deleted_until_missing(segments: SegmentList, start_offset: int) -> list[Segment]:
-    """Take the missing segments below the log start offset off the list, with all segments before them.
-
-    Neither the log's end nor its producer state can be recovered across a missing segment.
-    """
-    count = max(
-        (
-            number
-            for number, (segment, following) in enumerate(pairwise(segments), 1)
-            if segment.is_missing and following.base_offset <= start_offset
-        ),
-        default=0,
-    )
-    return [segments.pop_first() for _ in range(count)]
 
 
 def _remove_durably(files: FileCache, directory: str, segment: Segment) -> list[str]:

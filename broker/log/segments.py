@@ -46,6 +46,11 @@ class SegmentList:
     def missing(self) -> list[Segment]:
         return [segment for segment in self._segments if segment.is_missing]
 
+    def count_through_missing_below(self, offset: int) -> int:
+        """Return the number of segments up to and including the last missing one that ends at or below `offset`."""
+        below = self._segments[: max(bisect_right(self._bases, offset) - 1, 0)]
+        return max((number for number, segment in enumerate(below, 1) if segment.is_missing), default=0)
+
     def pop_first(self) -> Segment:
         del self._bases[0]
         self.is_listed = False

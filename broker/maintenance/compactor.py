@@ -120,7 +120,7 @@ class Compactor:
 
 def _due_part(partition: Partition, now_ms: int) -> DirtyPart | None:
     each = partition.log
-    if each.closed or partition.role is None or each.stored().damage():
+    if each.closed or partition.role is None or each.stored().damage() or each.segments.missing():
         return None
     dirty = dirty_part_of(each, now_ms=now_ms, high_watermark=partition.high_watermark)
     return dirty if dirty is not None and dirty.is_due(each.config) else None

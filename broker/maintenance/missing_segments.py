@@ -1,4 +1,4 @@
-"""Restores missing segments from the other replicas. No file that still exists is removed for that.
+"""Restores missing segments from the other replicas. No record above the log start offset is removed for that.
 
 A loaded log serves all its other offsets meanwhile. A log whose end or producer state depends on the missing segments
 stays offline until they are restored, or until all replicas have responded that they lack them too.
@@ -82,6 +82,8 @@ class MissingSegments:
             offset, transactions = await self._restore_start(replica, access, transactions if is_adjacent else None)
         if not stored.is_loaded:
             self._load_if_settled(replica, stored)
+        elif (partition_log := self._logs.logs.get(name)) is not None:
+            partition_log.delete_missing_below_start()
 
     def _current(self, name: TopicPartition, earlier: StoredLog) -> StoredLog | None:
         """Return the log as it is now, or None if it has been deleted, replaced or loaded since `earlier`."""

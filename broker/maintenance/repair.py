@@ -266,7 +266,7 @@ class LogRepair:
 
     async def _repair_log(self, name: TopicPartition) -> None:
         stored, replica = self._logs.stored(name), self._replica(name)
-        if stored is None or not (stored.damage() or (not stored.is_loaded and stored.segments.missing())):
+        if stored is None or not (stored.damage() or stored.segments.missing()):
             self._damaged.pop(name, None)
             self._lost.forget(name)
             return

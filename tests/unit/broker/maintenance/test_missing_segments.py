@@ -288,13 +288,32 @@ def test_missing_offsets_that_another_replica_has_deleted_end_below_the_log_star
             other.log.increment_log_start_offset(start)
         resume(broker)
         await settle(brokers)
-        assert broker.repair.damaged_ranges() == []
+        assert (broker.repair.damaged_ranges(), broker.log.segments.missing()) == ([], [])
         for _ in range(2):
             assert broker.log.log_start_offset == start
             # Batches are served whole.
             assert broker.offsets() == list(range(start - start % 2, END))
             await broker.lose_power()
             broker.start()
+
+    run(scene)
+
+
+def test_a_follower_can_truncate_a_segment_whose_deleted_start_was_missing():
+    async def scene():
+        brokers, _ = three_replicas()
+        for broker in brokers:
+            broker.log.roll()
+            for sequence in range(5):
+                broker.append(stamped(idempotent(7, sequence, b"x"), END + sequence, 5))
+            broker.log.roll()
+        for other in brokers[1:]:
+            other.log.increment_log_start_offset(END + 2)
+        brokers[0].stop()
+        brokers[0].remove(".log", base_offset=END)
+        brokers[0].start()
+        await settle(brokers)
+        assert brokers[0].log.truncate_to(END + 4) == END + 4
 
     run(scene)
 
