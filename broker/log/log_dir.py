@@ -91,8 +91,8 @@ class LogDir:
         #: Called when a checkpoint cannot be written because the disk is full. It may free space for a second attempt.
         self.on_disk_full: Callable[[OSError], None] = lambda error: None
         found = disk.listdir("")
-        #: Directories of deleted partitions that have not been removed yet.
-        self._deleted: dict[str, None] = dict.fromkeys(filter(names.is_deleted_directory, found))
+        #: Directories of deleted partitions that have not been removed yet, and whether their removal has begun.
+        self._deleted: dict[str, bool] = dict.fromkeys(filter(names.is_deleted_directory, found), False)
         #: Directories of stray logs, by partition number and topic id. Only the user removes them.
         self.strays: dict[tuple[int, Uuid], str] = {
             (stray[0].partition, stray[1]): name
@@ -143,6 +143,8 @@ class LogDir:
         for partition in found:
             if not self.has(partition):
                 self._forget_earlier_logs(partition)
+            elif self._deleted:
+                self._rename_deleted_predecessor(partition, self.topic_id_of(partition))
 
     def _was_removed(self, partition: TopicPartition, deleted_stems: set[str]) -> bool:
         """Return whether the directory of a log is absent on purpose, although the files here still name the log."""
@@ -210,6 +212,7 @@ class LogDir:
         if not self._take_prepared(partition, topic_id):
             self.release_name(partition)
             create_files(self.disk, partition, topic_id)
+        self._rename_deleted_predecessor(partition, topic_id)
         log = self.logs[partition] = empty_log(
             self.files,
             partition,
@@ -263,6 +266,17 @@ class LogDir:
             lambda manifest: manifest._replace(logs=self._of_existing_logs(manifest.logs)),
         )
 
+    def _rename_deleted_predecessor(self, partition: TopicPartition, topic_id: Uuid) -> None:
+        """Rename the deleted directory of an earlier log of this partition. `_was_removed` would take it for this log.
+
+        The manifest lists the new log only after a sync of the root directory, which includes the rename.
+        """
+        directory = names.deleted_directory(partition, topic_id)
+        if directory in self._deleted:
+            self._delete_as_replaced(directory, partition.partition, topic_id)
+            if not self._deleted[directory]:
+                del self._deleted[directory]
+
     def _of_existing_logs(self, entries: Mapping[TopicPartition, ValueT]) -> Mapping[TopicPartition, ValueT]:
         return {partition: entry for partition, entry in entries.items() if self.has(partition)}
 
@@ -277,8 +291,15 @@ class LogDir:
         """
         target = self._unused_deleted_name(partition, topic_id)
         self._close_and_rename(partition, target, may_defer=True)
-        self._deleted[target] = None
+        self._deleted[target] = False
         return target
+
+    def _delete_as_replaced(self, directory: str, number: int, topic_id: Uuid) -> None:
+        """Have `directory` removed under a name that cannot pass for that of the log that has replaced it."""
+        target = self._unused_deleted_name(TopicPartition("replaced", number), _following_id(topic_id, 1))
+        self._deleted[target] = False
+        self.files.discard_directory(directory)
+        self.files.defer(names.ROOT, (directory, target), partial(_rename_if_present, self.disk, directory, target))
 
     def _unused_deleted_name(self, partition: TopicPartition, topic_id: Uuid) -> str:
         ids = (_following_id(topic_id, number) for number in count())
@@ -351,6 +372,10 @@ class LogDir:
         """Return the directories of deleted partitions that remain, from this process or an earlier one."""
         return list(self._deleted)
 
+    def on_removal_begun(self, directories: list[str]) -> None:
+        """Keep the names of these deleted directories from being used again before `on_directory_removed`."""
+        self._deleted |= dict.fromkeys(directories, True)
+
     def on_directory_removed(self, directory: str) -> None:
         del self._deleted[directory]
 
@@ -401,11 +426,7 @@ class LogDir:
     def delete_replaced(self, directory: str) -> None:
         """Have a directory of `replaced` removed like that of a deleted partition."""
         key = self.replaced.directories.pop(directory)
-        # The name must not pass for that of the log that has replaced it.
-        target = self._unused_deleted_name(TopicPartition("replaced", key.partition), key.topic_id)
-        self._deleted[target] = None
-        self.files.discard_directory(directory)
-        self.files.defer(names.ROOT, (directory, target), partial(_rename_if_present, self.disk, directory, target))
+        self._delete_as_replaced(directory, key.partition, key.topic_id)
 
     def allow_gaps(self, partition: TopicPartition) -> None:
         """Durably allow offset gaps in a log, whether it is loaded or corrupt."""

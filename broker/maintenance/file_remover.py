@@ -56,13 +56,13 @@ class FileRemover:
         for log in logs.logs.values():
             for path in log.take_removed_files():
                 self._files[path] = now_ms + log.config.file_delete_delay_ms
-        for directory in logs.deleted_directories():
-            if directory not in self._directories:
-                self._directories[directory] = now_ms + self._properties.integer("log.segment.delete.delay.ms")
+        first_due_ms = now_ms + self._properties.integer("log.segment.delete.delay.ms")
+        self._directories = {name: self._directories.get(name, first_due_ms) for name in logs.deleted_directories()}
         files = [path for path, due_ms in self._files.items() if at_once or due_ms <= now_ms]
         directories = [name for name, due_ms in self._directories.items() if at_once or due_ms <= now_ms]
         if not (files or directories):
             return
+        logs.on_removal_begun(directories)
         # This job does nothing, but follows the renames that gave these paths their names.
         await self._disk.start_in_order(lambda: None).wait()
         if at_once:
@@ -84,7 +84,8 @@ class FileRemover:
                     await self._disk.start(partial(free_files, self._disk, path.rpartition("/")[0], [path])).wait()
         for directory in directories:
             paths = await self._paths_in(directory)
-            await self._disk.start(partial(free_files, self._disk, names.ROOT, paths)).wait()
+            with suppress(FileNotFoundError):
+                await self._disk.start(partial(free_files, self._disk, names.ROOT, paths)).wait()
 
     async def _paths_in(self, directory: str) -> list[str]:
         try:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from broker.log import names
 from broker.log.config import LogConfig
 from broker.log.files import FileCache
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
@@ -141,6 +142,48 @@ def test_a_deleted_partition_is_not_reported_missing_after_a_restart(tmp_path: P
     broker.kill()
     directory = load(tmp_path)
     assert (directory.logs, directory.corrupt) == ({}, {})
+
+
+def recreated(tmp_path: Path) -> Broker:
+    """Return a broker whose log was deleted and then fetched again, as after a reassignment and its reversal."""
+    broker = Broker(tmp_path)
+    broker.directory.delete_partition(PARTITION, TOPIC_ID)
+    broker.directory.create_partition(PARTITION, TOPIC_ID, SMALL)
+    broker.log.append_as_leader(plain(b"a"), 0, NOW)
+    broker.flush()
+    broker.directory.write_manifest()
+    return broker
+
+
+@pytest.mark.parametrize("has_old_name", [False, True])
+def test_the_deleted_directory_of_an_earlier_log_does_not_hide_that_a_log_is_missing(
+    tmp_path: Path, has_old_name: bool
+) -> None:
+    broker = recreated(tmp_path)
+    broker.kill()
+    if has_old_name:
+        (deleted,) = tmp_path.glob("*-delete")
+        deleted.rename(tmp_path / names.deleted_directory(PARTITION, TOPIC_ID))
+        broker.start()
+        broker.kill()
+    shutil.rmtree(tmp_path / str(PARTITION))
+    assert list(load(tmp_path).corrupt) == [PARTITION]
+
+
+def test_a_partition_that_is_deleted_twice_is_not_reported_missing_after_a_restart(tmp_path: Path) -> None:
+    broker = recreated(tmp_path)
+    broker.directory.delete_partition(PARTITION, TOPIC_ID)
+    broker.kill()
+    directory = load(tmp_path)
+    assert (directory.logs, directory.corrupt, len(directory.deleted_directories())) == ({}, {}, 2)
+
+
+def test_a_directory_that_is_being_removed_keeps_its_name_from_the_next_deleted_log(tmp_path: Path) -> None:
+    broker = Broker(tmp_path)
+    first = broker.directory.delete_partition(PARTITION, TOPIC_ID)
+    broker.directory.on_removal_begun([first])
+    broker.directory.create_partition(PARTITION, TOPIC_ID, SMALL)
+    assert broker.directory.delete_partition(PARTITION, TOPIC_ID) != first
 
 
 def test_a_recovery_point_on_disk_claims_no_more_than_was_flushed(tmp_path: Path) -> None:
