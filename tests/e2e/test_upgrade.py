@@ -12,7 +12,7 @@ from node.local.cluster import secure
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.secured import lay_out
 
-LAST_RELEASE = "3b1eebf"
+LAST_RELEASE = "9b8756b"
 #: The release that introduced the current data format.
 FORMAT_3_RELEASE = "e3d6442"
 #: The last release in which the voters cannot change.
