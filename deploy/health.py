@@ -100,7 +100,7 @@ def main(arguments: Sequence[str] = ()) -> int:
         else:
             print(f"the broker at {host}:{port} is not in service")
     except (OSError, IndexError, ValueError) as error:
-        print(f"the node does not response: {error}")
+        print(f"the node does not respond: {error}")
     return 1
 
 

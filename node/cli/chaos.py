@@ -8,6 +8,7 @@ from pathlib import Path
 
 import click
 
+from client.cli.failures import EXIT_INTERRUPTED
 from client.cli.options import HELP_OPTIONS, parse_duration
 from node.cli.errors import reporting_errors
 from node.local import faults
@@ -105,6 +106,8 @@ def _run(
         for remedy, node_id in injected:
             log(remedy, node_id)
     click.echo("all nodes are running")
+    if interrupted.is_set():
+        raise click.exceptions.Exit(EXIT_INTERRUPTED)
 
 
 def _undo(cluster: LocalCluster, remedies: list[tuple[str, int]]) -> None:

@@ -15,6 +15,7 @@ import click
 
 from client.admin.admin import Admin
 from client.cli.failures import EXIT_LOST
+from client.network import problem_log
 from client.verify.workload import Workload, WorkloadSettings
 from cluster.ids import Endpoint
 from node.local import faults
@@ -36,6 +37,8 @@ class DemoFailed(Exception):
 
 def run_demo(port: int | None) -> int:
     """Run the demo and return 0 if no record was lost, duplicated or reordered. Raises DemoFailed and OSError."""
+    # The clients would warn of the node that the demo kills.
+    problem_log.silence()
     started_at = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="blumfeld-demo-") as directory:
         _print_step(started_at, "starting three nodes, each a controller and a broker")

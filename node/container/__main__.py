@@ -14,18 +14,24 @@ from collections.abc import Sequence
 #: read-only.
 HEALTH_FILE = "/dev/shm/blumfeld-node"
 _REGISTRY_VARIABLE = "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"
+#: The commands whose normal end is a signal.
+_SERVERS = ("serve", "console", "registry")
 _READINESS_KEY = "blumfeld.readiness.file"
 
 
 def main(arguments: Sequence[str]) -> int:
     """Run a node or a command and return the exit code."""
+    is_server = not arguments or arguments[0] in _SERVERS
     # Do this first: PID 1 ignores these signals until it installs a handler.
     for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda *_: os._exit(0))
+        signal.signal(number, lambda received, _: os._exit(0 if is_server else 128 + received))
     if not arguments:
         return run_registry() if _REGISTRY_VARIABLE in os.environ else run_node()
     from node.main import main as command
 
+    if not is_server:
+        # Commands clean up after Ctrl-C, and say how far they got.
+        signal.signal(signal.SIGINT, signal.default_int_handler)
     command(list(arguments), prog_name="blumfeld")
     return 0
 

@@ -61,7 +61,7 @@ def test_nothing_is_lost_or_hidden_for_clients_that_know_only_a_leader_that_stay
     finally:
         faults.rejoin(leader)
     cluster.wait_full_isr("safe")
-    assert (result["code"], result["lost"]) == (0, 0), result
+    assert (result["code"], result["lost"]) == (130, 0), result
     assert printed.count('"run"') == result["stored"]
     assert f"broker {leader.node_id} is down" in status
 
@@ -71,6 +71,15 @@ def test_transactions_lose_nothing_under_chaos(cluster):
         chaos = blumfeld("chaos", "--dir", str(cluster.local.directory), "--duration=7s", "--interval=2s", "--seed=1")
     assert "node" in chaos.stdout.splitlines()[1]
     assert {faults.state_of(node) for node in cluster.local.nodes} == {faults.ProcessState.RUNNING}
-    assert (result["code"], result["lost"], result["duplicated"], result["violations"]) == (0, 0, 0, {}), result
+    assert (result["code"], result["lost"], result["duplicated"], result["violations"]) == (130, 0, 0, {}), result
     assert result["acknowledged"] > 0
     assert result["aborted"] > 0
+
+
+def test_chaos_that_is_interrupted_undoes_its_fault_and_does_not_report_success(cluster):
+    command = [*BLUMFELD, "chaos", "--dir", str(cluster.local.directory), "--fault=pause", "--interval=2s", "--seed=1"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        assert any("paused" in line for line in process.stdout)
+        process.terminate()
+        assert process.stdout.read().endswith("all nodes are running\n")
+    assert process.returncode == 130

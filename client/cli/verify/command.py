@@ -15,7 +15,7 @@ from client.cli.options import HELP_OPTIONS, Target, format_option, parse_durati
     show_default=True,
     callback=parse_duration,
     metavar="DURATION",
-    help="How long to write. Ctrl-C ends the writing early.",
+    help="How long to write. Ctrl-C ends the writing early, with a verdict and exit code 130.",
 )
 @click.option("--rate", type=click.IntRange(1, 100_000), default=500, show_default=True, help="Records per second.")
 @click.option("--producers", type=click.IntRange(1, 64), default=2, show_default=True, help="Number of producers.")

@@ -9,7 +9,7 @@ from typing import Final
 
 from client.admin.admin import Admin
 from client.admin.health import use_current_broker
-from client.cli.failures import EXIT_LOST, EXIT_VIOLATION, CommandFailed, format_error
+from client.cli.failures import EXIT_INTERRUPTED, EXIT_LOST, EXIT_VIOLATION, CommandFailed, format_error
 from client.cli.options import Target
 from client.cli.output import as_json, count
 from client.cli.terminal import echo
@@ -67,6 +67,8 @@ async def verify(
     if not report.acknowledged and not report.stored:
         reason = format_error(workload.last_error) if workload.last_error else "the cluster did not respond"
         raise CommandFailed(f"no verdict, because no record was written: {reason}")
+    if interrupted.is_set():
+        raise CommandFailed("interrupted: the verdict covers only the records written until then", EXIT_INTERRUPTED)
 
 
 def _progress(workload: Workload) -> str:
