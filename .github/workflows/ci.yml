@@ -48,6 +48,8 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
+      - if: startsWith(matrix.target, 'interop')
+        run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends kcat
       - run: make ${{ matrix.target }}
         env:
           CHROMIUM: google-chrome
