@@ -8,6 +8,7 @@ import json
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, Protocol, Self, cast, overload
 
+from client.model_json import dump_model
 from cluster.records.record import Headers
 
 if TYPE_CHECKING:
@@ -86,8 +87,7 @@ class Json(Generic[T]):
             return json.dumps(value, separators=(",", ":"), ensure_ascii=False, allow_nan=False)
         if not isinstance(value, self._model):
             raise TypeError(f"expected {self._model.__name__}, not {type(value).__name__}")
-        # Validation expects the aliases of fields.
-        return value.model_dump_json(by_alias=True)
+        return dump_model(self._model, value)
 
     def deserialize(self, data: bytes, context: SerializationContext, /) -> T:
         return cast("T", json.loads(data) if self._model is None else self._model.model_validate_json(data))

@@ -1,0 +1,60 @@
+"""Writes a pydantic model as JSON that its class reads back as the same value. No I/O.
+
+Dumping is not the inverse of validation: it turns NaN into null, masks secrets, adds computed fields, and may use other
+aliases. Validators and serializers are arbitrary code, so only reading each value back can tell.
+"""
+
+from typing import Any
+
+
+def dump_model(model: Any, value: Any) -> str:
+    """Raises ValueError with the name of a field that `model` would refuse or read differently."""
+    # Other readers may use the computed fields, so `round_trip` omits them only if the model refuses them.
+    for options in ({}, {"round_trip": True}):
+        text: str = value.model_dump_json(by_alias=True, **options)
+        try:
+            path = _difference(value, model.model_validate_json(text))
+        except ValueError as error:
+            if not hasattr(error, "errors"):
+                raise
+            first = error.errors()[0]
+            path, problem = first["loc"], f"could not be read back ({first['msg']})"
+        else:
+            if path is None:
+                return text
+            problem = "would be read back as another value"
+    raise ValueError(
+        f"{'.'.join(map(str, (model.__name__, *(path or ()))))} {problem} -> avoid NaN, infinity, secrets, and aliases or "
+        "serializers that work in one direction; to write the value regardless, use the serializer "
+        "`lambda value: value.model_dump_json(by_alias=True)`"
+    )
+
+
+def _difference(sent: Any, read: Any) -> tuple[object, ...] | None:
+    """Return the path of the first part that differs, or None."""
+    if sent == read or (sent != sent and read != read):
+        return None
+    parts: list[tuple[object, Any, Any]]
+    if hasattr(type(read), "model_fields") and isinstance(sent, type(read)):
+        names = [name for name, field in type(read).model_fields.items() if not field.exclude]
+        parts = [(name, getattr(sent, name, None), getattr(read, name)) for name in names]
+        parts += [(name, each, getattr(read, name, None)) for name, each in (sent.model_extra or {}).items()]
+    elif isinstance(sent, dict) and isinstance(read, dict) and len(sent) == len(read):
+        parts = list(zip(sent, sent.values(), read.values(), strict=True))
+    elif isinstance(sent, list | tuple) and isinstance(read, list | tuple) and len(sent) == len(read):
+        parts = list(zip(range(len(sent)), sent, read, strict=True))
+    else:
+        return None if _is_same_json(sent, read) else ()
+    for name, sent_part, read_part in parts:
+        if (path := _difference(sent_part, read_part)) is not None:
+            return (name, *path)
+    return None
+
+
+def _is_same_json(sent: Any, read: Any) -> bool:
+    """Return whether one is the JSON form of the other, as a date in a field of type Any is read as its text."""
+    from pydantic_core import to_jsonable_python
+
+    return not hasattr(sent, "get_secret_value") and any(
+        to_jsonable_python(one, serialize_unknown=True) == other for one, other in ((sent, read), (read, sent))
+    )

@@ -1,0 +1,70 @@
+"""`Json(Model)` reads back what it writes, or refuses the value by the name of a field."""
+
+import math
+from datetime import date
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from pydantic import BaseModel, Field, SecretStr, computed_field, create_model
+from pydantic import Json as JsonText
+
+from client import Json
+
+
+def round_trip(value):
+    serializer = Json(type(value))
+    return serializer.deserialize(serializer.serialize(value, None), None)
+
+
+class Measurement(BaseModel):
+    values: dict[str, list[float | None]]
+
+
+@given(st.dictionaries(st.text(), st.lists(st.floats() | st.none())))
+def test_finite_numbers_are_kept_and_others_refused(values):
+    sent = Measurement(values=values)
+    if all(math.isfinite(number or 0) for numbers in values.values() for number in numbers):
+        assert round_trip(sent) == sent
+    else:
+        with pytest.raises(ValueError, match=r"Measurement\.values"):
+            round_trip(sent)
+
+
+@pytest.mark.parametrize(
+    ("field", "value"),
+    [
+        ((float, ...), math.nan),
+        ((Any, ...), math.inf),
+        ((int, Field(0, serialization_alias="other")), 7),
+        ((SecretStr, ...), "password"),
+        ((Any, ...), SecretStr("password")),
+    ],
+)
+def test_a_field_that_would_change_is_refused(field, value):
+    outer = create_model("Outer", items=(list[create_model("Inner", odd=field)], ...))
+    with pytest.raises(ValueError, match=r"Outer\.items\.0\.odd "):
+        Json(outer).serialize(outer(items=[{"odd": value}]), None)
+
+
+class Order(BaseModel):
+    count: int = Field(alias="Count")
+    note: Any = None
+    cache: int = Field(0, exclude=True)
+
+    @computed_field
+    def double(self) -> int:
+        return 2 * self.count
+
+
+def test_aliases_computed_untyped_and_excluded_fields_are_written_as_pydantic_writes_them():
+    order = Order(Count=2, note=(date(2020, 1, 2), {1: 2}), cache=5)
+    assert Json(Order).serialize(order, None) == order.model_dump_json(by_alias=True)
+
+
+def test_what_the_model_would_refuse_is_written_in_the_form_that_it_reads():
+    class Strict(Order, extra="forbid"):
+        nested: JsonText[list[int]]
+
+    assert round_trip(Strict(Count=2, nested="[1]")) == Strict(Count=2, nested="[1]")
