@@ -191,7 +191,18 @@ _RETRIABLE = frozenset(
 )
 
 
-class KafkaError(Exception):
+class PicklableError(Exception):
+    """An error whose constructor does not take its `args`, with which `pickle` and `copy` would call it."""
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return _restore_error, (type(self), self.args), vars(self)
+
+
+def _restore_error(kind: type[Exception], args: tuple[object, ...]) -> Exception:
+    return kind.__new__(kind, *args)
+
+
+class KafkaError(PicklableError):
     """An expected failure that is reported to the client. `message` names the cause and the fix, or is empty."""
 
     def __init__(self, code: ErrorCode, message: str = "") -> None:

@@ -8,6 +8,7 @@ from struct import Struct
 from types import TracebackType
 from typing import Any, Final
 
+from cluster.errors import PicklableError
 from cluster.seams import Buffer
 
 #: Kafka's own limit for an unsigned varint: five bytes.
@@ -21,7 +22,7 @@ _CACHED_LENGTH_MAX: Final = 32
 UVARINT: Final = tuple(bytes((n,)) for n in range(128))
 
 
-class DecodeError(Exception):
+class DecodeError(PicklableError):
     """The bytes are not a valid message.
 
     `field` is the dotted path of the field that failed, or "" if no single field did. `offset` is the position of that

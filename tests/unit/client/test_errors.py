@@ -1,10 +1,15 @@
 """Tests for client error messages, backoff and deadlines."""
 
+import pickle
+
 import pytest
 
+import blumfeld
 from client.errors import disconnected, failure, timed_out
 from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Backoff, Deadline
-from cluster.errors import ErrorCode
+from client.schemas.registry import SchemaRegistryError
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.primitives import DecodeError
 from tests.fakes.clocks import ManualClock
 from tests.fakes.rng import HalfRng
 
@@ -56,3 +61,19 @@ def test_a_deadline_covers_all_attempts() -> None:
     assert (deadline.remaining_ms(), deadline.cap(500), deadline.cap(900)) == (600, 500, 600)
     clock.time_ms = 2000
     assert (deadline.remaining_ms(), deadline.cap(500)) == (0, 1)
+
+
+def test_every_public_error_survives_pickling() -> None:
+    exported = [getattr(blumfeld, name) for name in blumfeld.__all__]
+    errors = [
+        failure(3, "orders/7"),
+        DecodeError("Fetch", "topics", 3, "too short"),
+        SchemaRegistryError("no", 404, 40401),
+    ]
+    for kind in exported:
+        if isinstance(kind, type) and issubclass(kind, Exception):
+            arguments = (ErrorCode.INVALID_RECORD, "text") if issubclass(kind, KafkaError) else ("text",)
+            errors.append(kind(*arguments))
+    for error in errors:
+        copy = pickle.loads(pickle.dumps(error))
+        assert (type(copy), str(copy), copy.args, vars(copy)) == (type(error), str(error), error.args, vars(error))
