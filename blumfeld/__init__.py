@@ -92,6 +92,7 @@ if TYPE_CHECKING:
     from client import TransactionDescription as TransactionDescription
     from client import TransactionListing as TransactionListing
     from client import Voter as Voter
+    from client import crc32_partitioner as crc32_partitioner
 
     __version__: str
 else:

@@ -66,6 +66,7 @@ if TYPE_CHECKING:
     from client.producer.delivery import RecordMetadata as RecordMetadata
     from client.producer.encoder import HeaderPairs as HeaderPairs
     from client.producer.intake import Partitioner as Partitioner
+    from client.producer.partitioner import crc32_partitioner as crc32_partitioner
     from client.producer.producer import Producer as Producer
     from client.schemas.records.serializers import Avro as Avro
     from client.schemas.records.serializers import JsonSchema as JsonSchema
@@ -140,6 +141,7 @@ _MODULES = {
     "client.producer.delivery": ("Counters", "Delivery", "OnDelivery", "RecordMetadata"),
     "client.producer.encoder": ("HeaderPairs",),
     "client.producer.intake": ("Partitioner",),
+    "client.producer.partitioner": ("crc32_partitioner",),
     "client.producer.producer": ("Producer",),
     "client.schemas.records.serializers": ("Avro", "JsonSchema", "Protobuf"),
     "client.schemas.registry": (

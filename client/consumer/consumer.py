@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from types import TracebackType
-from typing import Any, Generic, Self, assert_never
+from typing import Any, Final, Generic, Self, assert_never
 
 from client.arguments import (
     INT64_MAX,
@@ -69,6 +69,9 @@ from cluster.ids import TopicPartition, format_uuid
 Offsets = Mapping[TopicPartition, int | OffsetAndMetadata]
 CommitCallback = Callable[[Mapping[TopicPartition, OffsetAndMetadata], KafkaError | None], None]
 
+#: Iteration does the work of a poll after this time, or after a hundredth of max.poll.interval.ms if that is less.
+_ITERATION_POLL_MS: Final = 100
+
 
 class Consumer(Generic[KeyT, ValueT]):
     """`Consumer({"bootstrap.servers": "host:9092", "group.id": "billing"})` or `Consumer(bootstrap_servers=...)`.
@@ -111,6 +114,7 @@ class Consumer(Generic[KeyT, ValueT]):
         self._commit_tasks: set[asyncio.Task[None]] = set()
         self._auto_commit_task: asyncio.Task[None] | None = None
         self._next_auto_commit_ms = 0
+        self._poll_due_ms = 0
         self._ready = ReadyRecords(decoder)
         self._missing_topics = MissingTopics(self._cluster)
         self._wakeup_requested = False
@@ -135,7 +139,8 @@ class Consumer(Generic[KeyT, ValueT]):
         """Commit (with enable.auto.commit), call the listener and leave the group, all within `timeout_ms`.
 
         A failed commit is logged but not raised, because the caller can no longer retry it. A second call waits for the
-        first.
+        first. The commit includes the last records returned, also if their processing has failed: prefer a `with`
+        block to `close` in `finally`.
         """
         if self._closed:
             if self._listening_task is not asyncio.current_task():
@@ -351,8 +356,13 @@ class Consumer(Generic[KeyT, ValueT]):
                 await self._wait(deadline)
             return 0
         finally:
+            self._poll_due_ms = self._clock.now_ms() + min(_ITERATION_POLL_MS, self._config.max_poll_interval_ms // 100)
             if self._session is not None:
                 self._session.end_poll()
+
+    def _is_poll_due(self) -> bool:
+        """Return whether iteration must call `_fill` though records are ready: to stay a member, and to commit."""
+        return self._clock.now_ms() >= self._poll_due_ms
 
     async def getmany(
         self, timeout_ms: int = 0, *, max_records: int | None = None
@@ -365,6 +375,10 @@ class Consumer(Generic[KeyT, ValueT]):
 
     async def __anext__(self) -> ConsumerRecord[KeyT, ValueT]:
         """Return the next record, waiting until there is one or the consumer is closed."""
+        if self._is_poll_due() and not self._closed:
+            await self._fill(None, None)
+            # Heartbeats and commits need the loop, also if the program never waits.
+            await asyncio.sleep(0)
         while not self._closed:
             if (record := self._ready.take_one()) is not None:
                 return record
@@ -529,7 +543,8 @@ class Consumer(Generic[KeyT, ValueT]):
                     self._cluster.problems.warn(
                         "partitions lost",
                         f"the consumer has lost its membership of group {self._config.group_id}, and other members "
-                        "may read its uncommitted records again -> poll more often than max.poll.interval.ms, and "
+                        "may read its uncommitted records again -> ask for records more often than "
+                        "max.poll.interval.ms (lower max.poll.records if a poll returns too many), and "
                         "check the connection to the coordinator",
                     )
                     await self._call_listener(self._listener.on_partitions_lost, partitions)

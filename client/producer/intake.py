@@ -12,6 +12,7 @@ from client.config import ProducerConfig
 from client.errors import closed_error, failure
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
+from client.network.retry import Deadline
 from client.producer.delivery import Delivery
 from client.producer.partitioner import StickyPartition, partition_for_key
 from client.producer.sender import Sender
@@ -91,8 +92,13 @@ class Intake:
             if size_bytes > size_max:
                 detail = f"the record takes up to {size_bytes} bytes, but max.request.size is {size_max}"
                 raise failure(ErrorCode.MESSAGE_TOO_LARGE, topic, detail)
+            is_cached = topic in self._cluster.metadata.topics
             routes = self._update_routes(await self.topic(topic))
             number = self._choose(routes, key, size_bytes) if partition is None else partition
+            if is_cached and number >= len(routes.partitions):
+                # The partition may be newer than the cached metadata.
+                self._cluster.request_refresh()
+                routes = self._update_routes(await self._look_up(topic, deadline))
             if number not in routes.partitions:
                 detail = f"the topic has {len(routes.partitions)} partitions, numbered from 0"
                 raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{topic}/{number}", detail)
@@ -117,13 +123,15 @@ class Intake:
         return self._sender.append(partition, record, size_bytes)
 
     async def topic(self, name: str) -> TopicMetadata:
-        """Return a topic's metadata. Concurrent callers share one lookup and resume in arrival order."""
+        """Return a topic's metadata."""
         check_name("topic", name)
-        if metadata := self._cluster.metadata.topics.get(name):
-            return metadata
+        cached = self._cluster.metadata.topics.get(name)
+        return cached or await self._look_up(name, self._cluster.deadline(self._config.max_block_ms))
+
+    async def _look_up(self, name: str, deadline: Deadline) -> TopicMetadata:
+        """Concurrent callers share one lookup and resume in arrival order."""
         lookup = self._metadata_lookups.get(name)
         if lookup is None:
-            deadline = self._cluster.deadline(self._config.max_block_ms)
             lookup = asyncio.create_task(self._cluster.wait_for_topic(name, deadline), name=f"metadata of {name}")
             self._metadata_lookups[name] = lookup
             lookup.add_done_callback(lambda _: self._metadata_lookups.pop(name))

@@ -1,4 +1,4 @@
-"""The default partitioner, used when the application does not choose a record's partition.
+"""The default partitioner, used when the application does not choose a record's partition, and librdkafka's.
 
 A keyed record is partitioned by the key's murmur2 hash, exactly as in Kafka's Java producer, so both put equal keys in
 the same partition. Records without a key stick to one partition for a batch's worth of bytes, which keeps batches full.
@@ -7,6 +7,7 @@ No I/O: the caller passes in the random number generator.
 Source: the murmur2 hash of Austin Appleby as Kafka uses it (seed 0x9747b28c); KIP-794 (sticky by bytes).
 """
 
+import zlib
 from collections.abc import Sequence
 from struct import Struct
 from typing import Final
@@ -40,6 +41,13 @@ def murmur2(data: bytes) -> int:
 def partition_for_key(key: bytes, partition_count: int) -> int:
     """Return the partition for `key`, from 0 to `partition_count` - 1."""
     return (murmur2(key) & _SIGN_BIT_MASK) % partition_count
+
+
+def crc32_partitioner(
+    topic: str, key: bytes | None, partitions: Sequence[int], with_leader: Sequence[int]
+) -> int | None:
+    """A `Partitioner` that puts keys where librdkafka and confluent-kafka put them by default."""
+    return None if key is None else zlib.crc32(key) % len(partitions)
 
 
 class StickyPartition:

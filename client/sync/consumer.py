@@ -83,6 +83,12 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
         self._check_not_in_listener("close")
         self._close(lambda inner: inner.close(timeout_ms=timeout_ms))
 
+    def _close_dropped(self) -> None:
+        # The program may still be working on the last records, and expects no call of its listener.
+        self._client._ready.put_back()
+        self._client._listener = RebalanceListener()
+        self.close()
+
     def wakeup(self) -> None:
         """See `blumfeld.Consumer.wakeup`. Safe to call from any thread, and from a signal handler."""
         inner = self._inner
@@ -142,8 +148,9 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
 
     def __next__(self) -> ConsumerRecord[KeyT, ValueT]:
         inner = self._inner
+        may_take = not inner._is_poll_due()
         while not inner._closed:
-            if (record := inner._ready.take_one()) is not None:
+            if may_take and (record := inner._ready.take_one()) is not None:
                 return record
             self._check_not_in_listener("poll")
             try:
@@ -151,6 +158,7 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
             except ValueError:
                 if not inner._closed:
                     raise
+            may_take = True
         raise StopIteration
 
     def _check_not_in_listener(self, method: str) -> None:

@@ -9,6 +9,7 @@ from concurrent.futures import Future
 from typing import Any
 
 from client.producer.delivery import Delivery, RecordMetadata
+from client.sync.log_relay import relay_calling_handlers
 from client.sync.loop_thread import LoopThread
 
 
@@ -72,3 +73,4 @@ class DeliveryFuture(Future[RecordMetadata]):
     def _check_may_block(self, timeout: float | None) -> None:
         if timeout != 0 and not self.done():
             self._thread.check_may_block("the future of a send")
+            relay_calling_handlers()

@@ -1,27 +1,31 @@
-"""What the blocking clients have in common: the wrapping of methods, and their behaviour at a fork and at exit."""
+"""What the blocking clients have in common: the wrapping of methods, forks, and the end without `close`."""
 
 import atexit
 import os
 import sys
 import threading
 import time
+import weakref
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from functools import cache
 from types import TracebackType
 from typing import Any, Concatenate, Final, Generic, ParamSpec, Self, TypeVar
 
 from client.producer.sender import EXIT_FLUSH_MS
-from client.sync.loop_thread import LoopThread, forget_shared_loop
+from client.sync.log_relay import relay
+from client.sync.loop_thread import LoopThread
 
 InnerT = TypeVar("InnerT")
 Inner_co = TypeVar("Inner_co", covariant=True)
 ResultT = TypeVar("ResultT")
 P = ParamSpec("P")
 
-#: The clients that run in this process and are not closed.
-_running: Final[set["Facade[Any]"]] = set()
-#: What a forked child has inherited. Its finalizers would disturb the sockets that the parent still uses.
-_inherited: Final[list[object]] = []
+#: For each client that is not closed: a function that returns the facade, and the asyncio client. A forked child keeps
+#: its parent's entries for ever, because their finalizers would disturb the sockets that the parent still uses.
+_open: Final[dict[LoopThread, tuple[Callable[[], "Facade[Any] | None"], object]]] = {}
+#: By process id, because a child may inherit a lock that is held.
+_restart_locks: Final[dict[int, threading.Lock]] = {}
 
 
 class Facade(Generic[Inner_co]):
@@ -30,14 +34,16 @@ class Facade(Generic[Inner_co]):
     A forked child has no such loop. There the first call creates a new client, unless `_fork_obstacle` has a reason.
     """
 
+    #: The process in which the client runs, or None if it is closed. A fork in C, as uWSGI's, runs no hook of Python.
+    _process_id: int | None = None
+
     def __init__(self, create_client: Callable[[], Inner_co], name: str) -> None:
         self._create_client = create_client
         self._name = name
-        self._is_inherited = False
-        self._restart_lock = threading.Lock()
         #: Why a forked child cannot continue with a new client, and what to do. Empty if it can.
         self._fork_obstacle = ""
         self._start()
+        self._process_id = os.getpid()
 
     def _start(self) -> None:
         self._thread = LoopThread(self._name)
@@ -47,8 +53,12 @@ class Facade(Generic[Inner_co]):
         except BaseException:
             self._thread.stop()
             raise
-        _running.add(self)
+        _open[self._thread] = weakref.ref(self), self._client
         _flush_at_exit_of(os.getpid())
+
+    @property
+    def _is_inherited(self) -> bool:
+        return self._process_id not in (os.getpid(), None)
 
     @property
     def _inner(self) -> Inner_co:
@@ -56,16 +66,16 @@ class Facade(Generic[Inner_co]):
         if self._is_inherited:
             if self._fork_obstacle:
                 raise RuntimeError(f"this {self._name} was inherited through a fork, and {self._fork_obstacle}")
-            with self._restart_lock:
+            with _restart_locks.setdefault(os.getpid(), threading.Lock()):
                 if self._is_inherited:
                     self._start()
-                    self._is_inherited = False
+                    self._process_id = os.getpid()
         return self._client
 
     def _close(self, close_client: Callable[[Inner_co], Coroutine[Any, Any, None]]) -> None:
         if self._is_inherited:
             # The client belongs to the parent.
-            self._is_inherited, self._thread.is_stopped = False, True
+            self._process_id, self._thread.is_stopped = None, True
         if self._thread.is_stopped:
             return
         self._thread.check_may_block("close")
@@ -76,8 +86,27 @@ class Facade(Generic[Inner_co]):
             if not self._thread.is_stopped:
                 raise
         finally:
-            _running.discard(self)
+            self._process_id = None
+            _open.pop(self._thread, None)
             self._thread.stop()
+            relay().flush()
+
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        """Close in another thread: a finalizer may run on the loop, or under any lock."""
+        if is_finalizing() or self._process_id != os.getpid():
+            return
+
+        def start_closing() -> None:
+            # No thread starts while the interpreter is exiting. `_flush_all` then finds the client.
+            with suppress(RuntimeError):
+                threading.Thread(target=self._close_dropped, name=f"dropped {self._name}", daemon=True).start()
+
+        _open[self._thread] = (lambda: self), self._client
+        self._thread.call_soon(start_closing)
+
+    def _close_dropped(self) -> None:
+        """Close a client to which the program has no reference left."""
+        self.close()
 
     def _flush_at_exit(self, timeout_ms: int) -> None:
         """Send what must not be lost, as the process ends without `close`. Log what is lost all the same."""
@@ -130,22 +159,16 @@ def _flush_at_exit_of(process_id: int) -> None:
         from multiprocessing.util import Finalize
 
         Finalize(None, _flush_all, exitpriority=0)
+    if (celery_signals := sys.modules.get("celery.signals")) is not None:
+        # Celery's children end with `os._exit` too, after this signal. Connecting anew puts the flush last.
+        celery_signals.worker_process_shutdown.disconnect(_flush_all)
+        celery_signals.worker_process_shutdown.connect(_flush_all)
 
 
-def _flush_all() -> None:
+def _flush_all(**_signal_arguments: object) -> None:
     end_s = time.monotonic() + EXIT_FLUSH_MS / 1000
     # A client stays open, because an exit handler that runs later may still use it.
-    for client in _running.copy():
-        client._flush_at_exit(max(round((end_s - time.monotonic()) * 1000), 1))
-
-
-def _after_fork() -> None:
-    forget_shared_loop()
-    for client in _running:
-        _inherited.append(vars(client).copy())
-        client._is_inherited, client._restart_lock = True, threading.Lock()
-    _running.clear()
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)
+    for facade, _ in _open.copy().values():
+        if (client := facade()) is not None and client._process_id == os.getpid():
+            client._flush_at_exit(max(round((end_s - time.monotonic()) * 1000), 1))
+    relay().flush()

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import queue
 import selectors
 import socket
 import sys
@@ -11,17 +12,18 @@ from concurrent.futures import CancelledError, Future
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import cache
-from queue import SimpleQueue
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeAlias, TypeVar
 
 from client.errors import closed_error
 from client.network.problem_log import log
+from client.sync.log_relay import relay, relay_calling_handlers, relay_client_loggers
 from client.threads import start_on
 
 ResultT = TypeVar("ResultT")
 
 #: The functions that the waiting caller of the current task must run. None ends its wait.
-_mailbox: Final[ContextVar["SimpleQueue[Callable[[], None] | None]"]] = ContextVar("mailbox")
+_Mailbox: TypeAlias = "queue.SimpleQueue[Callable[[], None] | None] | queue.Queue[Callable[[], None] | None]"
+_mailbox: Final[ContextVar[_Mailbox]] = ContextVar("mailbox")
 
 
 class _Loop(asyncio.SelectorEventLoop):
@@ -35,14 +37,18 @@ class _Loop(asyncio.SelectorEventLoop):
 
 def _run(loop: _Loop) -> None:
     """Run the loop until it is stopped. If a callback could end this thread, every later call would wait for ever."""
+    relay().loop_threads.add(threading.get_ident())
     while True:
         try:
-            return loop.run_forever()
+            loop.run_forever()
+            break
         except (SystemExit, KeyboardInterrupt):
             log.exception("a callback cannot end the program -> let it set a flag that the main thread reads")
+    relay().loop_threads.discard(threading.get_ident())
 
 
 def _start(name: str, selector: selectors.BaseSelector | None = None) -> tuple[_Loop, threading.Thread]:
+    relay_client_loggers()
     loop = _Loop(selector)
     thread = threading.Thread(target=_run, args=[loop], name=name, daemon=True)
     thread.start()
@@ -50,11 +56,10 @@ def _start(name: str, selector: selectors.BaseSelector | None = None) -> tuple[_
 
 
 @cache
-def _start_shared() -> tuple[_Loop, threading.Thread]:
+def _start_shared(process_id: int) -> tuple[_Loop, threading.Thread]:
     """Greenlets share one system thread, and asyncio runs only one loop in a system thread."""
-    process_id = os.getpid()
 
-    # The class is made here, because gevent replaces DefaultSelector.
+    # The class is made here, because gevent and eventlet replace DefaultSelector.
     class Selector(selectors.DefaultSelector):
         def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
             ready = super().select(timeout)
@@ -67,8 +72,10 @@ def _start_shared() -> tuple[_Loop, threading.Thread]:
 
 
 def _threads_are_greenlets() -> bool:
-    monkey = sys.modules.get("gevent.monkey")
-    return monkey is not None and bool(monkey.is_module_patched("threading"))
+    gevent, eventlet = sys.modules.get("gevent.monkey"), sys.modules.get("eventlet.patcher")
+    return bool(
+        (gevent and gevent.is_module_patched("threading")) or (eventlet and eventlet.is_monkey_patched("thread"))
+    )
 
 
 class LoopThread:
@@ -78,7 +85,7 @@ class LoopThread:
         self._client = client
         self._process_id = os.getpid()
         self._is_shared = _threads_are_greenlets()
-        self.loop, self._thread = _start_shared() if self._is_shared else _start(f"{client} client")
+        self.loop, self._thread = _start_shared(self._process_id) if self._is_shared else _start(f"{client} client")
         self._calls: set[Future[Any]] = set()
         self.is_stopped = False
 
@@ -99,7 +106,9 @@ class LoopThread:
 
     def wait(self, work: Coroutine[Any, Any, ResultT]) -> ResultT:
         """Run a coroutine on the loop and return its result. An interrupt of the calling thread cancels it."""
-        mailbox: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        relay_calling_handlers()
+        # SimpleQueue is faster, but waits in C, which would stop all greenlets.
+        mailbox: _Mailbox = queue.Queue() if self._is_shared else queue.SimpleQueue()
         future = self._submit(work, mailbox)
         try:
             future.add_done_callback(lambda _: mailbox.put(None))
@@ -115,9 +124,7 @@ class LoopThread:
             future.cancel()
             self._calls.discard(future)
 
-    def _submit(
-        self, work: Coroutine[Any, Any, ResultT], mailbox: "SimpleQueue[Callable[[], None] | None]"
-    ) -> "Future[ResultT]":
+    def _submit(self, work: Coroutine[Any, Any, ResultT], mailbox: _Mailbox) -> "Future[ResultT]":
         if self.is_stopped or self.is_current:
             work.close()
             if not self.is_stopped:
@@ -179,8 +186,3 @@ async def in_calling_thread(work: Callable[[], ResultT]) -> ResultT:
 
     _mailbox.get().put(job)
     return await asyncio.wrap_future(outcome)
-
-
-def forget_shared_loop() -> None:
-    """Call this in a forked child, which must not use its parent's loop."""
-    _start_shared.cache_clear()

@@ -5,6 +5,7 @@ caller's thread, and hands it over without waiting. Only a record that needs met
 """
 
 import asyncio
+import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
@@ -24,6 +25,7 @@ from client.producer.sender import EXIT_FLUSH_MS
 from client.serializers import AnySerializer, SentKeyT, SentValueT
 from client.sync.delivery_future import DeliveryFuture
 from client.sync.facade import Facade, blocking
+from client.sync.log_relay import relay
 from client.threads import Handoff
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -35,8 +37,8 @@ P = ParamSpec("P")
 #: After this many bytes, `send` waits for the loop. That bounds the memory, and gives the loop the interpreter lock.
 _HANDED_OVER_BYTES_MAX: Final = 256 * 1024
 
-#: The partition, the record, its size, the number of its transaction, its callback and its future.
-_Routed = tuple[TopicPartition, NewRecord, int, int, OnDelivery | None, DeliveryFuture]
+#: The producer, the partition, the record, its size, the number of its transaction, its callback and its future.
+_Routed = tuple["Producer[Any, Any]", TopicPartition, NewRecord, int, int, OnDelivery | None, DeliveryFuture]
 
 
 def _after_sends(
@@ -76,7 +78,8 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
 
     def _start(self) -> None:
         super()._start()
-        self._handoff = Handoff[_Routed](self._thread.loop, self._append)
+        # A bound method would form a cycle, which keeps a dropped producer open until a garbage collection.
+        self._handoff = Handoff[_Routed](self._thread.loop, lambda routed: routed[0]._append(routed))
         #: An estimate, as threads change it without a lock.
         self._handed_over_bytes = 0
         self._handed_over_bytes_max = min(_HANDED_OVER_BYTES_MAX, self._client._config.buffer_memory)
@@ -110,7 +113,7 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
     def _flush_at_exit(self, timeout_ms: int) -> None:
         with suppress(ValueError):
             self._wait(partial(self._flush_with_callbacks, timeout_ms))
-            self._client._sender.report_unsent("the program ended")
+            self._thread.call(partial(self._client._sender.report_unsent, "the program ended"))
 
     async def _flush_with_callbacks(self, timeout_ms: int) -> None:
         """Flush until nothing is pending, including what callbacks send meanwhile, or until the timeout."""
@@ -162,19 +165,27 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
             target = intake.route(topic, partition, record.key, size_bytes, self._handed_over_bytes)
             if target is not None:
                 self._handed_over_bytes += size_bytes
-                self._handoff.put((target, record, size_bytes, transaction, on_delivery, future))
+                self._handoff.put((self, target, record, size_bytes, transaction, on_delivery, future))
                 if intake.is_closed and not thread.is_current:
                     # Another thread is closing the producer, and its loop may not look at the record any more.
                     self._handoff.drain()
                 return future
         queue = partial(self._queue, topic, partition, record, size_bytes, transaction, on_delivery, future)
         if thread.is_current:
-            task = thread.loop.create_task(self._queue_from_callback(queue, on_delivery, future))
-            self._deferred.add(task)
-            task.add_done_callback(self._deferred.discard)
+            self._defer(queue, on_delivery, future)
+        elif relay().writing_thread == threading.get_ident():
+            # A handler is sending a line of the loop. Waiting for the cluster would hold up all the program's logging.
+            thread.call(partial(self._defer, queue, on_delivery, future))
         else:
             self._wait(queue)
         return future
+
+    def _defer(
+        self, queue: Callable[[], Awaitable[None]], on_delivery: OnDelivery | None, future: DeliveryFuture
+    ) -> None:
+        task = self._thread.loop.create_task(self._queue_from_callback(queue, on_delivery, future))
+        self._deferred.add(task)
+        task.add_done_callback(self._deferred.discard)
 
     async def _queue(
         self,
@@ -205,7 +216,7 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
             self._refuse(error, on_delivery, future)
 
     def _append(self, routed: _Routed) -> None:
-        target, record, size_bytes, transaction, on_delivery, future = routed
+        _, target, record, size_bytes, transaction, on_delivery, future = routed
         self._handed_over_bytes = 0
         try:
             delivery, _ = self._client._intake.append(target, record, size_bytes, transaction)

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# Installs the clients of other languages and Kafka's own tools into .tools/. Skips what is up to date.
+# Installs the clients of other languages, Kafka's own tools and the hosts of Python programs into .tools/.
+# Skips what is up to date.
 # Needs a JDK with Maven, Go and Node.js; kcat comes from apt when root runs this.
 # BLUMFELD_INTEROP_KAFKA=3.9.1 adds that version of Apache Kafka, which the tests then run as their nodes.
 set -euo pipefail
 cd "$(dirname "$0")"
 SOURCES=$PWD
 TOOLS=$(cd ../.. && pwd)/.tools
+PIP=$TOOLS/../.venv/bin/pip
 
 # install NAME COMMAND NEEDED_PROGRAM INPUT...: run COMMAND unless it succeeded before with the same INPUT files.
 # Returns 1 if the installation is impossible or fails.
@@ -52,6 +54,10 @@ js_client() {
     cd "$TOOLS/js" && npm ci --no-audit --no-fund
 }
 
+python_hosts() {
+  rm -rf "$TOOLS/hosts" && "$PIP" install --target "$TOOLS/hosts" -r "$SOURCES/hosts/requirements.txt"
+}
+
 kcat_package() {
   if command -v kcat; then
     return
@@ -72,6 +78,7 @@ install kcat kcat_package bash /dev/null & RUNNING+=($!)
 install kafka java_client mvn java/pom.xml java/*.java & RUNNING+=($!)
 install go go_clients go go/go.mod go/go.sum go/*/*.go & RUNNING+=($!)
 install js js_client npm js/package.json js/package-lock.json & RUNNING+=($!)
+install hosts python_hosts "$PIP" hosts/requirements.txt & RUNNING+=($!)
 FAILED=0
 for job in "${RUNNING[@]}"; do
   wait "$job" || FAILED=1

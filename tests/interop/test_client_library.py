@@ -15,7 +15,7 @@ import pytest
 from client import Admin, Consumer, NewTopic, OffsetAndMetadata, Producer, RebalanceListener, TopicPartition, sync
 from client.admin.groups import GroupDescription
 from client.config import Setting
-from client.producer.partitioner import partition_for_key
+from client.producer.partitioner import crc32_partitioner, partition_for_key
 from cluster.errors import ErrorCode, KafkaError
 from tests.e2e.harness import running_cluster
 from tests.interop.apache_kafka import running_kafka
@@ -532,12 +532,13 @@ def test_the_sync_api_works_without_an_event_loop(bootstrap: str) -> None:
         admin.delete_topics([topic])
 
 
-def test_ten_thousand_keys_go_where_librdkafka_puts_them(bootstrap: str) -> None:
-    """Its partitioner murmur2_random is the one that is compatible with Java's."""
+@pytest.mark.parametrize("partitioner", ["murmur2_random", "consistent_random"])
+def test_ten_thousand_keys_go_where_librdkafka_puts_them(bootstrap: str, partitioner: str) -> None:
+    """Its partitioner murmur2_random is compatible with Java's, and consistent_random is its default."""
 
     async def scenario(on: Scenario) -> None:
         producer = confluent_kafka.Producer(
-            {"bootstrap.servers": on.bootstrap, "partitioner": "murmur2_random", "linger.ms": 20}
+            {"bootstrap.servers": on.bootstrap, "partitioner": partitioner, "linger.ms": 20}
         )
         keys = [uuid.uuid4().bytes[: 1 + number % 16] for number in range(10_000)]
         placed: dict[bytes | None, int | None] = {}
@@ -547,7 +548,10 @@ def test_ten_thousand_keys_go_where_librdkafka_puts_them(bootstrap: str) -> None
             )
             producer.poll(0)
         await asyncio.to_thread(producer.flush, WAIT_S)
-        assert placed == {key: partition_for_key(key, PARTITIONS) for key in keys}
+        chosen = crc32_partitioner if partitioner == "consistent_random" else None
+        async with Producer(bootstrap_servers=on.bootstrap, partitioner=chosen) as ours:
+            deliveries = {key: await ours.send(on.topic, key=key) for key in keys}
+        assert placed == {key: (await delivery).partition for key, delivery in deliveries.items()}
 
     play(bootstrap, scenario)
 

@@ -28,7 +28,7 @@ from cluster.wire.messages.produce import (
 from cluster.wire.messages.transactions import INIT_PRODUCER_ID
 from cluster.wire.schema import Api
 from tests.fakes.clocks import FastForwardClock
-from tests.unit.client.fake_cluster import Answer, FakeBroker, FakeCluster, InjectedFault, answer_produce
+from tests.unit.client.fake_cluster import Answer, FakeBroker, FakeCluster, FakeLog, InjectedFault, answer_produce
 
 
 def run(
@@ -391,3 +391,14 @@ def test_a_delivery_that_is_no_longer_awaited_is_still_delivered() -> None:
         assert (await wait(one), await wait(other)) == (0, 1)
 
     run(scenario, linger_ms=60_000)
+
+
+def test_a_partition_that_was_just_added_takes_records_in_order() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        topic = fake.add_topic("orders")
+        await producer.send_and_wait("orders", b"v")
+        topic.logs.append(FakeLog(1))
+        sent = await asyncio.gather(*(producer.send_and_wait("orders", b"v", partition=1) for _ in range(3)))
+        assert [(each.partition, each.offset) for each in sent] == [(1, 0), (1, 1), (1, 2)]
+
+    run(scenario)

@@ -22,6 +22,9 @@ ENDINGS = {
         producer = sync.Producer(settings)
         for _ in range(10): producer.send("orders", b"x")
     """,
+    "blocking, dropped": """
+        for _ in range(10): sync.Producer(settings).send("orders", b"x")
+    """,
     "blocking, exit in the block": """
         with sync.Producer(settings) as producer:
             for _ in range(10): producer.send("orders", b"x")
@@ -196,3 +199,46 @@ def test_under_gevent_a_forked_child_leaves_the_records_and_sockets_of_its_paren
     """
     assert run(fake, program, "from gevent import monkey; monkey.patch_all()").stderr == ""
     assert stored(fake) == [b"first", b"child", b"parent"]
+
+
+def test_a_dropped_client_of_any_class_is_closed_without_a_garbage_collection(fake):
+    program = """
+        import gc, psutil, threading, time
+        gc.disable()
+        descriptors = psutil.Process().num_fds()
+        sync.Producer(settings).send("orders", b"x").result()
+        sync.Admin(bootstrap_servers=sys.argv[1]).list_topics()
+        sync.ShareConsumer(bootstrap_servers=sys.argv[1], group_id="workers")
+        for _ in range(2):
+            consumer = sync.Consumer(bootstrap_servers=sys.argv[1], group_id="g", auto_offset_reset="earliest")
+            consumer.subscribe("orders")
+            print(next(consumer).offset)
+            del consumer
+            while threading.active_count() > 1: time.sleep(0.01)
+        assert psutil.Process().num_fds() == descriptors
+    """
+    done = run(fake, program)
+    assert (done.stdout, done.stderr) == ("0\n0\n", "")
+
+
+@pytest.mark.parametrize("call", ["send('absent', b'x')", "flush()", "send_and_wait('orders', b'x')"])
+def test_a_logging_handler_may_wait_for_a_client_whose_loop_logs(fake, call):
+    fake.script(PRODUCE, *[InjectedFault.SILENCE] * 20)
+    program = f"""
+        import logging
+        producer = sync.Producer(
+            bootstrap_servers=sys.argv[1], max_block_ms=3000, request_timeout_ms=500, delivery_timeout_ms=600
+        )
+        class Handler(logging.Handler):
+            def emit(self, line):
+                print(line.name)
+                if line.name == "root":
+                    producer.send("orders", b"x", on_delivery=lambda *_: logging.getLogger("callback").error("failed"))
+                    try:
+                        producer.{call}
+                    except blumfeld.ClientError:
+                        pass
+        logging.root.addHandler(Handler())
+        logging.error("first")
+    """
+    assert set(run(fake, program).stdout.split()) == {"root", "callback", "blumfeld.client"}
