@@ -11,8 +11,11 @@ from cluster.records.batch import TimestampType
 _EXTRA_CONTROLS: Final = re.compile("[\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 
 
-def render_json(record: ConsumerRecord) -> bytes:
-    """Render a record as one JSON line. A key or value that is not UTF-8 goes in a `..._base64` field instead."""
+def render_json(record: ConsumerRecord, schemas: dict[str, Any] | None = None) -> bytes:
+    """Render a record as one JSON line. A key or value that is not UTF-8 goes in a `..._base64` field instead.
+
+    `schemas` describes the schemas with which the `key` and the `value` were decoded.
+    """
     content: dict[str, Any] = {
         "topic": record.topic,
         "partition": record.partition,
@@ -23,6 +26,8 @@ def render_json(record: ConsumerRecord) -> bytes:
     }
     if record.headers:
         content["headers"] = [{"name": name, **_text_field("value", value)} for name, value in record.headers]
+    if schemas:
+        content |= {f"{field}_schema": schema for field, schema in schemas.items()}
     return _json_line(content)
 
 

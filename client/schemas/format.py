@@ -7,10 +7,13 @@ a schema imports is passed in as text.
 from collections.abc import Mapping
 from dataclasses import dataclass
 from importlib import import_module
-from typing import Protocol, Self
+from types import ModuleType
+from typing import NamedTuple, Protocol, Self
 
 #: The values of `schemaType` in the registry's API.
 SCHEMA_TYPES = ("JSON", "PROTOBUF", "AVRO")
+#: The compatibility levels.
+LEVELS = ("NONE", "BACKWARD", "FORWARD", "FULL", "BACKWARD_TRANSITIVE", "FORWARD_TRANSITIVE", "FULL_TRANSITIVE")
 _PACKAGES = {"AVRO": "avro", "PROTOBUF": "protobuf", "JSON": "json_schema"}
 
 #: The size of one schema's text in UTF-8.
@@ -45,6 +48,15 @@ class Incompatibility:
         return text.replace("{reader}", reader).replace("{writer}", writer)
 
 
+class Links(NamedTuple):
+    """The names by which a text and other schemas refer to each other."""
+
+    #: Avro's named types, the outermost first, or a JSON Schema's ids.
+    defined: list[str]
+    #: The names of the references that the text needs.
+    imported: list[str]
+
+
 class Schema(Protocol):
     """A parsed schema, with everything that it imports. A schema never changes."""
 
@@ -55,10 +67,11 @@ class Schema(Protocol):
     def normalized(self) -> str:
         """Return the canonical text with everything sorted whose order has no meaning."""
 
-    def fingerprint(self) -> str:
+    def fingerprint(self, *, normalize: bool = False, ignore_indexes: bool = False) -> str:
         """Return a value that is equal for two spellings of one schema, even where their canonical texts differ.
 
-        Avro: a type that is imported or written inline. Protobuf: `.proto` text or a descriptor.
+        Avro: a type that is imported or written inline. Protobuf: `.proto` text or a descriptor. `normalize` also
+        ignores what `normalized` sorts, and `ignore_indexes` where the entries of Protobuf's maps are among messages.
         """
 
     def formatted(self, name: str) -> str:
@@ -82,8 +95,24 @@ def parse(schema_type: str, text: str, imports: Mapping[str, str] | None = None,
     """
     if len(text) > TEXT_BYTES_MAX or len(text.encode(errors="replace")) > TEXT_BYTES_MAX:
         raise InvalidSchema(f"the schema is larger than {TEXT_BYTES_MAX:,} bytes: move types into referenced schemas")
+    schema: Schema = _module(schema_type).parse(text, imports or {}, strict=strict)
+    return schema
+
+
+def outline(schema_type: str, text: str) -> str:
+    """Return a value that all texts with one fingerprint share. It is quick, and needs no imports.
+
+    Each name that the value has between spaces occurs in all these texts.
+    """
+    return str(_module(schema_type).outline(text))
+
+
+def links(schema_type: str, text: str) -> Links:
+    """Raises InvalidSchema."""
+    return Links(*_module(schema_type).links(text))
+
+
+def _module(schema_type: str) -> ModuleType:
     if schema_type not in SCHEMA_TYPES:
         raise InvalidSchema(f"the schema type {schema_type[:40]!r} is unknown: use AVRO, PROTOBUF or JSON")
-    module = import_module(f"{__package__}.{_PACKAGES[schema_type]}.schema")
-    schema: Schema = module.parse(text, imports or {}, strict=strict)
-    return schema
+    return import_module(f"{__package__}.{_PACKAGES[schema_type]}.schema")

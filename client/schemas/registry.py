@@ -78,6 +78,8 @@ class SchemaRegistry:
         if username is None and first.username is not None:
             username, password = unquote(first.username), unquote(first.password or "")
         self._headers = {"Accept": f"{_MEDIA_TYPE}, application/json", "Content-Type": _MEDIA_TYPE}
+        # With this header, a lookup by id also names a subject and a version.
+        self._headers["Confluent-Accept-Unknown-Properties"] = "true"
         if username is not None:
             self._headers["Authorization"] = f"Basic {base64.b64encode(f'{username}:{password}'.encode()).decode()}"
         self._tls = tls
@@ -95,10 +97,31 @@ class SchemaRegistry:
         """Return one version of a subject, by default the latest."""
         return _version_of(self._call("GET", f"/subjects/{_quoted(subject)}/versions/{version or 'latest'}", dict))
 
-    def schema(self, id: int | str) -> SchemaText:
-        """Return the schema with this id or GUID."""
-        path = f"/schemas/ids/{id}" if isinstance(id, int) else f"/schemas/guids/{_quoted(id)}"
-        return _schema_of(self._call("GET", path, dict))
+    def schema(self, id: int | str, subject: str = "") -> SchemaText:
+        """Return the schema with this id or GUID. Each context has its own ids, and `subject` selects the context."""
+        return self.find(id, subject).schema
+
+    def find(self, id: int | str, subject: str = "") -> SchemaVersion:
+        """Like `schema`, but return a version that has the schema, if possible one of `subject`.
+
+        What the registry does not tell is "" or 0.
+        """
+        if isinstance(id, str):
+            entry = self._call("GET", f"/schemas/guids/{_quoted(id)}", dict)
+        else:
+            try:
+                entry = self._call("GET", f"/schemas/ids/{id}", dict, subject=subject) | {"id": id}
+            except SchemaRegistryError as error:
+                # Some registries find only the subject's own ids.
+                if error.status not in (403, 404) or subject == context_of(subject):
+                    raise
+                return self.find(id, context_of(subject))
+        told = {name: value for name, value in entry.items() if value is not None}
+        return _version_of({"subject": context_of(subject), "version": 0, "id": 0} | told)
+
+    def referrers(self, subject: str, version: int) -> list[int]:
+        """Return the ids of the schemas that import a version."""
+        return sorted(self._call("GET", f"/subjects/{_quoted(subject)}/versions/{version}/referencedby", list))
 
     def register(self, subject: str, schema: SchemaText) -> int:
         """Add a version unless the subject has this schema already. Return the schema's id."""
@@ -116,15 +139,19 @@ class SchemaRegistry:
             return []
         return [str(each) for each in verdict.get("messages") or ["the registry gives no reason"]]
 
-    def compatibility(self, subject: str) -> str:
-        """Return the level that applies to a subject, such as BACKWARD."""
+    def compatibility(self, subject: str = "") -> str:
+        """Return the level that applies to a subject, such as BACKWARD, or without a subject the default."""
         try:
-            config = self._call("GET", f"/config/{_quoted(subject)}", dict, defaultToGlobal="true")
+            config = self._call("GET", _config_path(subject), dict, defaultToGlobal="true")
         except SchemaRegistryError as error:
             if error.status != 404:
                 raise
             config = {}
         return str(config.get("compatibilityLevel") or self._call("GET", "/config", dict).get("compatibilityLevel"))
+
+    def set_compatibility(self, subject: str, level: str) -> None:
+        """Set the level of a subject, or with "" the default."""
+        self._call("PUT", _config_path(subject), dict, {"compatibility": level})
 
     def delete(self, subject: str, version: int | None = None, *, permanent: bool = False) -> list[int]:
         """Delete one version, or else all. Return their numbers. Only what is deleted can be deleted permanently."""
@@ -132,32 +159,40 @@ class SchemaRegistry:
         deleted = self._call("DELETE", path, list if version is None else int, permanent=str(permanent).lower())
         return list(deleted) if version is None else [deleted]
 
-    def imports(self, schema: SchemaText) -> dict[str, str]:
-        """Return the texts of all direct and indirect references by name, each after those that it imports."""
+    def imports(self, schema: SchemaText, subject: str = "") -> dict[str, str]:
+        """Return the texts of all direct and indirect references by name, each after those that it imports.
+
+        References are in the context of `subject`, the schema's own, unless they name another.
+        """
         texts: dict[str, str] = {}
         seen: set[str] = set()
         size = 0
-        chain = [("", schema, iter(schema.references))]
+        chain = [("", schema, iter(schema.references), subject)]
         while chain:
             reference = next(chain[-1][2], None)
             if reference is None:
-                name, finished, _ = chain.pop()
+                name, finished, _, _ = chain.pop()
                 if chain:
                     texts[name] = finished.text
             elif reference.name not in seen:
                 seen.add(reference.name)
-                path = f"/subjects/{_quoted(reference.subject)}/versions/{reference.version}"
+                owner = ("" if context_of(reference.subject) else context_of(chain[-1][3])) + reference.subject
+                path = f"/subjects/{_quoted(owner)}/versions/{reference.version}"
                 imported = _schema_of(self._call("GET", path, dict, deleted="true"))
                 size += len(imported.text)
                 if len(seen) > IMPORTS_MAX or size > IMPORTED_BYTES_MAX:
                     raise InvalidSchema(
                         f"the schema imports more than {IMPORTS_MAX:,} schemas or {IMPORTED_BYTES_MAX:,} bytes"
                     )
-                chain.append((reference.name, imported, iter(imported.references)))
+                chain.append((reference.name, imported, iter(imported.references), owner))
         return texts
 
-    def _call(self, method: str, path: str, expected: type, schema: SchemaText | None = None, **query: str) -> Any:
-        body = None if schema is None else json.dumps(_request_of(schema)).encode()
+    def _call(
+        self, method: str, path: str, expected: type, content: SchemaText | dict[str, str] | None = None, **query: str
+    ) -> Any:
+        fields = _request_of(content) if isinstance(content, SchemaText) else content
+        body = None if fields is None else json.dumps(fields).encode()
+        query = {name: value for name, value in query.items() if value}
         path += f"?{urlencode(query)}" if query else ""
         *others, last = self._instances
         for instance in others:
@@ -189,6 +224,15 @@ class SchemaRegistry:
         finally:
             connection.close()
         return _content(address, status, data, expected)
+
+
+def context_of(subject: str) -> str:
+    """Return the prefix that names a subject's context, such as `:.dev:`, or "" if there is none."""
+    return subject[: subject.find(":", 1) + 1] if subject.startswith(":.") else ""
+
+
+def _config_path(subject: str) -> str:
+    return f"/config/{_quoted(subject)}" if subject else "/config"
 
 
 def _content(address: str, status: int, data: bytes, expected: type) -> Any:

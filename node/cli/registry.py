@@ -5,8 +5,8 @@ import socket
 import click
 
 from client.cli.options import HELP_OPTIONS, Target, target_options
+from client.schemas.format import LEVELS
 from node.cli.errors import reporting_errors
-from node.registry.configs import LEVELS
 
 
 @click.command(context_settings=HELP_OPTIONS)

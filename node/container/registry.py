@@ -5,13 +5,13 @@ from collections.abc import Mapping
 from typing import Final
 from urllib.parse import urlsplit
 
+from client.schemas.format import LEVELS
 from client.security.settings import SECURITY_KEYS
 from client.target import Target
 from cluster.config.addresses import parse_endpoint
 from cluster.config.tls import CertificateStores, Store
 from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
-from node.registry.configs import LEVELS
 from node.registry.settings import RegistrySettings
 
 log = logging.getLogger(__name__)

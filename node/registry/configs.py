@@ -2,13 +2,13 @@
 
 from typing import Any, Final
 
+from client.schemas.format import LEVELS
 from node.registry import records, subjects
 from node.registry.content import Json, check_rule_set, optional, read_metadata, read_rule_set, without_nulls
 from node.registry.errors import Code, RegistryError, no_subject
 from node.registry.records import Change, Entry, Record
 from node.registry.state import State
 
-LEVELS: Final = ("NONE", *(f"{way}{reach}" for reach in ("", "_TRANSITIVE") for way in ("BACKWARD", "FORWARD", "FULL")))
 _MODES: Final = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
 _CHOICES: Final = {"compatibilityLevel": LEVELS, "compatibilityPolicy": ("STRICT", "LENIENT")}
 _FIELDS: Final = {

@@ -5,7 +5,7 @@ Compaction compares the bytes of keys, so the order of a key's fields is part of
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from node.registry.content import Content, Json, without_nulls
@@ -38,6 +38,8 @@ class Entry:
     is_deleted: bool = False
     #: The time of the record in milliseconds since the Unix epoch; None until the record has been written.
     timestamp_ms: int | None = None
+    #: What `spellings` has computed from the schema. It stays true, as a version outlives those that refer to it.
+    digests: dict[object, bytes] = field(default_factory=dict, init=False, compare=False, repr=False)
 
 
 def schema_key(subject: str, version: int) -> bytes:

@@ -24,6 +24,7 @@ from node.registry.errors import Code, RegistryError, no_schema
 from node.registry.parsing import SchemaCache, referenced_entry
 from node.registry.queries import LATEST, versions_of
 from node.registry.records import Change, Entry
+from node.registry.spellings import find_respelling
 from node.registry.state import State
 
 #: A refusal quotes this much of the earlier version.
@@ -46,9 +47,9 @@ class Subject:
     def look_up(self, request: Content, *, deleted: bool) -> Entry:
         """Return the version that is this schema, as it was given or as registering would complete it."""
         entries = versions_of(self._state, self._name, deleted=deleted)
-        entry = self._find(self._canonical(request, strict=False), entries) if request.text else None
+        entry = self._find(self._canonical(request, strict=False), entries, is_lookup=True) if request.text else None
         if entry is None and (completed := self._completed(request, 0)) != request:
-            entry = self._find(self._canonical(completed, strict=False), entries)
+            entry = self._find(self._canonical(completed, strict=False), entries, is_lookup=True)
         if entry is None:
             raise no_schema()
         return entry
@@ -162,7 +163,13 @@ class Subject:
 
     def _check_new(self, content: Content, given_text: str) -> None:
         if self._config.get("validateNewSchemas", True):
-            self._cache.parse(self._state, self._name, replace(content, text=given_text), strict=True)
+            try:
+                self._cache.parse(self._state, self._name, replace(content, text=given_text), strict=True)
+            except InvalidSchema as error:
+                if content.schema_type != "AVRO":
+                    raise
+                cure = 'to keep a schema that an older registry accepted, set "validateNewSchemas": false in the config'
+                raise InvalidSchema(f"{error}; {cure}") from None
         for reference in content.references:
             if referenced_entry(self._state, self._name, reference).is_deleted:
                 raise InvalidSchema(
@@ -170,25 +177,15 @@ class Subject:
                     "refer to a live version"
                 )
 
-    def _find(self, content: Content, entries: list[Entry]) -> Entry | None:
+    def _find(self, content: Content, entries: list[Entry], *, is_lookup: bool = False) -> Entry | None:
         """Return the newest of `entries` that is this schema, if need be in another spelling."""
         annotations = _annotations(content)
         similar = [entry for entry in reversed(entries) if _annotations(entry.content) == annotations]
         for entry in similar:
             if (entry.content.text, entry.content.references) == (content.text, content.references):
                 return entry
-        for entry in similar:
-            if content.references in ((), entry.content.references) and self._is_respelling(content, entry):
-                return entry
-        return None
-
-    def _is_respelling(self, content: Content, entry: Entry) -> bool:
-        try:
-            if self._normalizes and self._parse(entry.content).normalized() == content.text:
-                return True
-            return self._parse(entry.content).fingerprint() == self._parse(content).fingerprint()
-        except InvalidSchema:
-            return False
+        others = (entry for entry in similar if content.references in ((), entry.content.references))
+        return find_respelling(content, others, self._parse, normalize=self._normalizes, is_lookup=is_lookup)
 
     def _check(self, content: Content, earlier: list[Entry]) -> list[str]:
         level = self._config["compatibilityLevel"]

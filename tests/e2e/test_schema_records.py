@@ -18,7 +18,8 @@ from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSe
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from google.protobuf.message_factory import GetMessageClass
 
-from blumfeld import Avro, JsonSchema, Protobuf, SchemaRegistry, SchemaRegistryError, SerializationContext
+from blumfeld import Avro, JsonSchema, Protobuf, SchemaRegistry, SchemaRegistryError, SchemaText, SerializationContext
+from blumfeld.sync import Producer
 from blumfeld.testing import local_cluster
 from client.schemas.format import parse
 from client.schemas.records.as_json import JsonDecoder
@@ -170,6 +171,103 @@ def test_a_subject_is_checked_compared_and_deleted(run):
     run("schema delete a/b")
     assert "permanently" in run("schema delete a/b --permanent --yes").stdout
     run("schema show a/b", code=3)
+
+
+def avro_record(name, **fields):
+    return json.dumps({"type": "record", "name": name, "fields": [{"name": n, "type": t} for n, t in fields.items()]})
+
+
+#: In each format, an order imports a price, which imports an amount.
+TREES = {
+    "avro": {
+        "order.avsc": avro_record("t.Order", price="Price"),
+        "parts/a.avsc": avro_record("t.Price", net="Amount"),
+        "parts/b.avsc": avro_record("t.Amount", cents="int"),
+    },
+    "protobuf": {
+        "order.proto": 'import "parts/a.proto"; import "google/type/date.proto";'
+        "message Order { optional Price price = 1; }",
+        "parts/a.proto": 'import "parts/b.proto"; message Price { optional Amount net = 1; }',
+        "parts/b.proto": "message Amount { optional int32 cents = 1; }",
+    },
+    "json": {
+        "order.json": '{"properties": {"price": {"$ref": "parts/a.json"}}}',
+        "parts/a.json": '{"properties": {"net": {"$ref": "b.json#/definitions/amount"}}}',
+        "parts/b.json": '{"definitions": {"amount": {"properties": {"cents": {"type": "integer"}}}}}',
+    },
+}
+
+
+@pytest.mark.parametrize("context", [":.trees:", ""])
+@pytest.mark.parametrize("name", TREES)
+def test_one_command_registers_a_file_with_its_imports(run, name, context):
+    topic, (root, middle, leaf) = f"tree-{name}-{len(context)}", TREES[name]
+    subject, line = f"{context}{topic}-value", '{"price":{"net":{"cents":5}}}\n'
+    Path("parts").mkdir()
+    for path in (root, middle):
+        Path(path).write_text(TREES[name][path])
+    assert re.search("add a reference.* -I ", run(f"schema register {subject} {root}", code=2).stderr)
+    assert "in no directory" in run(f"schema register {subject} {root} -I .", code=2).stderr
+    Path(leaf).write_text(TREES[name][leaf])
+    assert "register that file first" in run(f"schema check {subject} {root} -I .", code=3).stderr
+    for _ in range(2):
+        assert run(f"schema register {subject} {root} -I .").stdout.count("as version 1") == 3
+    assert "already has" in run(f"schema check {subject} {root} -I .").stdout
+
+    run(f"topic create {topic} -p 1")
+    failed = run(f"produce {topic} --subject {subject}", line + line.replace("5", "0.5"), code=1)
+    assert "$.price.net.cents" in failed.stderr
+    assert run(f"consume {topic} --from beginning -e").stdout == line
+
+
+def test_a_record_of_a_context_is_read_with_its_own_schema(cluster, run):
+    run("schema register users-value - --type avro", avro_record("User", surname="string"))
+    run("schema register :.dev:shops-value - --type avro", avro_record("Shop", city="string"))
+    for topic in ("shops", "elsewhere"):
+        run(f"topic create {topic} -p 1")
+        produced = run(f"produce {topic} --subject :.dev:shops-value", '{"city":"Bonn"}\n')
+        assert ("URL/contexts/.dev" in produced.stderr) == (topic == "elsewhere")
+    line = json.loads(run("consume shops --from beginning -e --json").stdout)
+    assert line["value"] == '{"city":"Bonn"}'
+    assert line["value_schema"] == {"id": 1, "type": "AVRO", "subject": ":.dev:shops-value", "version": 1}
+    for path, topic in (("", "shops"), ("/contexts/.dev", "elsewhere")):
+        reader, context = Avro(cluster.schema_registry_url + path), SerializationContext(topic, "value", ())
+        assert reader.deserialize(b"\0\0\0\0\1\x08Bonn", context) == {"city": "Bonn"}
+
+
+def test_a_long_is_not_taken_for_the_id_of_another_topics_schema(cluster, run):
+    schema_id = SchemaRegistry(cluster.schema_registry_url).register("others-key", SchemaText("AVRO", '"long"'))
+    number = schema_id << 24 | 0x808001
+    run("topic create longs -p 1")
+    with Producer(bootstrap_servers=cluster.bootstrap_servers) as producer:
+        producer.send("longs", b"a", key=number.to_bytes(8))
+    line = "consume longs --from beginning -e -f %k|%s"
+    assert run(line).stdout_bytes == number.to_bytes(8) + b"|a"
+    assert run(f"{line} --key-as long --value-as hex").stdout == f"{number}|61"
+    forced = run(f"{line} --key-as schema --value-as long")
+    assert (forced.stdout, "a long has 8 bytes, not 1" in forced.stderr) == ("8192|a", True)
+
+
+def test_a_protobuf_class_does_not_read_another_message_of_its_file(cluster):
+    url, context = cluster.schema_registry_url, SerializationContext("mixed", "value", ())
+    data = Protobuf(url, Line).serialize(LINE, context)
+    assert JsonDecoder(SchemaRegistry(url), "value").decode(data, ()).message == "shop.Order.Line"
+    with pytest.raises(ValueError, match=r"is a shop\.Order\.Line, not a shop\.Ping"):
+        Protobuf(url, GetMessageClass(FILE.message_types_by_name["Ping"])).deserialize(data, context)
+
+
+def test_a_level_is_set_for_one_subject(run):
+    run("schema register levels - --type avro", '"int"')
+    run("schema level --set NONE", code=2)
+    assert "was BACKWARD, and is now NONE" in run("schema level levels --set none").stdout
+    assert [run(f"schema level {each}").stdout for each in ("levels", "--default")] == ["NONE\n", "BACKWARD\n"]
+    run("schema register levels - --type avro", '"string"')
+
+
+def test_refusals_name_the_missing_option(run):
+    Path("a.json").write_text(AVRO)
+    assert "--type avro" in run("schema register misnamed a.json", code=2).stderr
+    assert re.search("decoded wrongly.*--yes", run("topic delete other _schemas", code=2).stderr)
 
 
 def test_the_examples_of_the_manual_print_what_their_comments_say(tmp_path):

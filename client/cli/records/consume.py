@@ -7,6 +7,7 @@ import click
 from client.cli.options import HELP_OPTIONS, Target, target_options
 from client.cli.schema.options import registry_options
 from client.registry_target import RegistryTarget
+from client.schemas.records.decodings import DECODINGS
 
 
 @click.command(context_settings=HELP_OPTIONS)
@@ -57,6 +58,13 @@ from client.registry_target import RegistryTarget
     help="Print keys and values that have a schema id as JSON, or as stored.  [default: decode if a registry is known; "
     "with only SCHEMA_REGISTRY_URL, on a terminal]",
 )
+@click.option(
+    "--key-as",
+    type=click.Choice(DECODINGS),
+    default="auto",
+    help="Print keys as stored text, as 8-byte integers, in hexadecimal, or by their schema id.",
+)
+@click.option("--value-as", type=click.Choice(DECODINGS), default="auto", help="The same for values.")
 @click.option("-q", "--quiet", is_flag=True, help="Print only records.")
 @target_options
 @registry_options
@@ -73,6 +81,8 @@ def consume(
     as_json: bool,
     committed: bool,
     decode: bool | None,
+    key_as: str,
+    value_as: str,
     quiet: bool,
     registry: RegistryTarget,
 ) -> None:
@@ -101,10 +111,12 @@ def consume(
         raise click.UsageError("--from and --tail cannot be combined")
     if tail is not None and group is not None:
         raise click.UsageError("--group resumes at its committed offsets: it does not take --tail")
-    needs_registry = decode is True
+    needs_registry = decode is True or "schema" in (key_as, value_as)
     if decode is None:
         # The variable may be meant for the program that reads the pipe, and that program expects the stored bytes.
         decode = registry.address() is not None and (sys.stdout.isatty() or not registry.is_from_environment)
+    chosen = {"key": key_as, "value": value_as}
+    decodings = {field: "text" if each == "auto" and not decode else each for field, each in chosen.items()}
     start(
         registry.target,
         topic,
@@ -118,7 +130,8 @@ def consume(
         as_json=as_json,
         committed=committed,
         quiet=quiet,
-        registry=registry if decode else None,
+        registry=registry,
+        decodings=decodings,
         needs_registry=needs_registry,
     )
 
@@ -140,6 +153,7 @@ def start(
     like_kcat: bool = False,
     shows_nulls: bool = False,
     registry: RegistryTarget | None = None,
+    decodings: dict[str, str] | None = None,
     needs_registry: bool = False,
 ) -> None:
     """Validate the options and run the consume command. Raises click exceptions.
@@ -174,10 +188,10 @@ def start(
         raise click.BadParameter(str(error), param_hint="-f") from None
     except PositionError as error:
         raise click.BadParameter(str(error), param_hint="-o" if like_kcat else "--from") from None
-    if registry is not None:
+    if registry is not None and decodings and set(decodings.values()) != {"text"}:
         from client.cli.records.schemas import decoding
 
-        render = decoding(render, registry, needs_registry=needs_registry)
+        render = decoding(render, registry, decodings, needs_registry=needs_registry)
     if share is not None:
         from client.cli.records import run_share
 

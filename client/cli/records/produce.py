@@ -113,7 +113,7 @@ def produce(
         from client.cli.records.schemas import encoder
 
         key_encoder = encoder(registry, f"{topic}-key") if encode_key else None
-        value_encoder = encoder(registry, schema_id or subject or f"{topic}-value", message) if encode else None
+        value_encoder = encoder(registry, f"{topic}-value", schema_id or subject, message) if encode else None
     line_format = run_produce.LineFormat(
         topic=topic,
         separator=None if key_separator is None else key_separator.encode(),

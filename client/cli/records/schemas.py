@@ -1,51 +1,71 @@
-"""What `consume` and `produce` do with a schema registry. Imported only if there is one."""
+"""How `consume` decodes keys and values, and how `produce` encodes them. Imported only if they do."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from client.cli.failures import EXIT_USAGE, CommandFailed
-from client.cli.records.record_format import Render
+from client.cli.records.record_format import Render, render_json
 from client.cli.schema.run import connected
 from client.cli.terminal import echo
 from client.consumer.record_reader import ConsumerRecord
 from client.registry_target import RegistryTarget
 from client.schemas.records.as_json import JsonDecoder, RegistryUnavailable, json_encoder
+from client.schemas.records.decodings import WITH_REGISTRY, plain_text
 
 
-def decoding(render: Render, registry: RegistryTarget, *, needs_registry: bool) -> Render:
-    """Return `render` for keys and values as JSON. What cannot be decoded stays as it is, with one warning.
+def decoding(render: Render, registry: RegistryTarget, decodings: Mapping[str, str], *, needs_registry: bool) -> Render:
+    """Return `render` with the `decodings` of key and value. What cannot be decoded stays as it is, with one warning.
 
     With `needs_registry`, a failure of the registry ends the command instead.
     """
-    with connected(registry) as client:
-        decoders = {field: JsonDecoder(client, field) for field in ("key", "value")}
+    decoders = {}
+    if fields := [field for field, chosen in decodings.items() if chosen in WITH_REGISTRY]:
+        with connected(registry) as client:
+            decoders = {field: JsonDecoder(client, field) for field in fields}
+    needs_id = set(decodings.values()) <= {"auto", "text"}
     warned: set[str] = set()
 
-    def decoded(record: ConsumerRecord, field: str, data: bytes | None) -> bytes | None:
+    def decoded(record: ConsumerRecord, field: str, data: bytes | None, origins: dict[str, Any]) -> bytes | None:
         try:
-            result = decoders[field].decode(data, record.headers)
+            if field not in decoders:
+                return None if data is None else plain_text(data, decodings[field])
+            result = decoders[field].decode(data, record.headers, record.topic, is_certain=decodings[field] == "schema")
         except ValueError as error:
             if needs_registry and isinstance(error, RegistryUnavailable):
                 raise CommandFailed(f"records cannot be decoded: {error}; --raw prints them as stored") from None
             if field not in warned:
                 warned.add(field)
                 place = f"{record.topic}/{record.partition} at offset {record.offset}"
-                echo(f"warning: {field}s that cannot be decoded are printed as stored; {place}: {error}", err=True)
+                _warn(f"{field}s that cannot be decoded are printed as stored (see --{field}-as); {place}: {error}")
             return data
-        return data if result is None else result.text.encode()
+        if result is None:
+            return data
+        origins[field] = result.origin()
+        return result.text.encode()
 
     def render_decoded(record: ConsumerRecord) -> bytes:
         key, value = record.key, record.value
-        if record.headers or (value and not value[0]) or (key and not key[0]):
-            record = record._replace(key=decoded(record, "key", key), value=decoded(record, "value", value))
-        return render(record)
+        if needs_id and not (record.headers or (value and not value[0]) or (key and not key[0])):
+            return render(record)
+        origins: dict[str, Any] = {}
+        record = record._replace(
+            key=decoded(record, "key", key, origins), value=decoded(record, "value", value, origins)
+        )
+        return render_json(record, origins) if render is render_json else render(record)
 
     return render_decoded
 
 
-def encoder(registry: RegistryTarget, source: str | int, message: str | None = None) -> Callable[[bytes], bytes]:
-    """See `json_encoder`. Raises click.ClickException."""
+def encoder(
+    registry: RegistryTarget, subject: str, source: str | int | None = None, message: str | None = None
+) -> Callable[[bytes], bytes]:
+    """See `json_encoder`. `subject` is the topic's, and the default of `source`. Raises click.ClickException."""
     with connected(registry) as client:
         try:
-            return json_encoder(client, source, message)
+            return json_encoder(client, source or subject, message, read_as=subject, warn=_warn)
         except ValueError as error:
             raise CommandFailed(str(error), EXIT_USAGE) from None
+
+
+def _warn(message: str) -> None:
+    echo(f"warning: {message}", err=True)

@@ -1,6 +1,7 @@
-"""`blumfeld schema`: list, show, register, check, diff, delete."""
+"""`blumfeld schema`: list, show, register, check, diff, level, delete."""
 
 from collections.abc import Callable
+from pathlib import Path
 from typing import IO, Any, TypeVar
 
 import click
@@ -8,6 +9,7 @@ import click
 from client.cli.options import HELP_OPTIONS, format_option, parse_assignments, target_options
 from client.cli.schema.options import registry_options
 from client.registry_target import RegistryTarget
+from client.schemas.format import LEVELS
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -25,6 +27,15 @@ def schema() -> None:
 
 def _file_arguments(command: F) -> F:
     for decorate in (
+        click.option(
+            "-I",
+            "--import-path",
+            "directories",
+            multiple=True,
+            type=click.Path(exists=True, file_okay=False, path_type=Path),
+            metavar="DIRECTORY",
+            help="Find the files that FILE imports below this directory; may be repeated.",
+        ),
         click.option(
             "--reference",
             "references",
@@ -89,18 +100,26 @@ def register(
     file: IO[bytes],
     schema_type: str | None,
     references: tuple[tuple[str, str], ...],
+    directories: tuple[Path, ...],
     registry: RegistryTarget,
 ) -> None:
     """Add a version to a subject, unless the subject has this schema already.
 
+    With -I, each imported file is registered first, under its path or the name of its Avro type.
+
     \b
       blumfeld schema register orders-value order.avsc
+      blumfeld schema register orders-value proto/shop/order.proto -I proto
       blumfeld schema register orders-value order.proto --reference money.proto=money@2
     """
     from client.cli.schema import run
 
     with run.connected(registry) as client:
-        run.register(client, subject, run.read_schema(client, file, schema_type, references))
+        run.register(
+            client,
+            subject,
+            run.with_references(client, subject, file, schema_type, references, directories, registers=True),
+        )
 
 
 @schema.command()
@@ -112,17 +131,22 @@ def check(
     file: IO[bytes],
     schema_type: str | None,
     references: tuple[tuple[str, str], ...],
+    directories: tuple[Path, ...],
     registry: RegistryTarget,
 ) -> None:
     """Check whether a subject would accept a schema, and change nothing.
 
     The exit code is 0 for a compatible schema, 12 for an incompatible or invalid one, and another if there is no
-    verdict.
+    verdict. The files that -I finds must be registered already.
     """
     from client.cli.schema import run
 
     with run.connected(registry) as client:
-        run.check(client, subject, run.read_schema(client, file, schema_type, references))
+        run.check(
+            client,
+            subject,
+            run.with_references(client, subject, file, schema_type, references, directories, registers=False),
+        )
 
 
 @schema.command()
@@ -137,6 +161,31 @@ def diff(subject: str, old: int | None, new: int | None, registry: RegistryTarge
 
     with run.connected(registry) as client:
         run.diff(client, subject, old, new)
+
+
+@schema.command()
+@click.argument("subject", required=False)
+@click.option(
+    "--set", "new", type=click.Choice(LEVELS, case_sensitive=False), metavar="LEVEL", help=f"{', '.join(LEVELS)}."
+)
+@click.option(
+    "--default", "is_default", is_flag=True, help="The level of subjects without their own, instead of SUBJECT."
+)
+@target_options
+@registry_options
+def level(subject: str | None, new: str | None, is_default: bool, registry: RegistryTarget) -> None:
+    """Print or set the compatibility level, which decides what new versions a subject accepts.
+
+    \b
+      blumfeld schema level orders-value --set FULL
+      blumfeld schema level --default
+    """
+    from client.cli.schema import run
+
+    if bool(subject) == is_default:
+        raise click.UsageError("give either SUBJECT or --default")
+    with run.connected(registry) as client:
+        run.level(client, subject or "", new)
 
 
 @schema.command()

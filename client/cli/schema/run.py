@@ -11,11 +11,18 @@ import click
 
 from client.cli.failures import EXIT_DENIED, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE, EXIT_VIOLATION, CommandFailed
 from client.cli.output import as_json, join_ids, table
+from client.cli.schema.files import ImportSearch, advice_for, read_schema
 from client.cli.terminal import echo
 from client.registry_target import LOGIN_VARIABLE, RegistryTarget
 from client.schemas.display import difference, pretty, reasons, reference_lines
-from client.schemas.format import TEXT_BYTES_MAX
-from client.schemas.registry import SchemaReference, SchemaRegistry, SchemaRegistryError, SchemaText, SchemaVersion
+from client.schemas.registry import (
+    SchemaReference,
+    SchemaRegistry,
+    SchemaRegistryError,
+    SchemaText,
+    SchemaVersion,
+    context_of,
+)
 from cluster.config.values import ConfigError
 
 _EXIT_CODES: Final = {401: EXIT_DENIED, 403: EXIT_DENIED, 404: EXIT_NOT_FOUND, 409: EXIT_VIOLATION, 422: EXIT_USAGE}
@@ -23,7 +30,6 @@ _ADVICE: Final = {
     401: f" -> set {LOGIN_VARIABLE} to USER:PASSWORD",
     40401: " -> see blumfeld schema list, or add it: blumfeld schema register SUBJECT FILE",
 }
-_TYPE_BY_SUFFIX: Final = {".avsc": "AVRO", ".avro": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
 _UNKNOWN_SUBJECT: Final = 40401
 _INVALID_SCHEMA: Final = 42201
 #: The subject or the version is deleted already, but not permanently.
@@ -43,31 +49,46 @@ def connected(registry: RegistryTarget) -> Iterator[SchemaRegistry]:
         raise CommandFailed(message, _EXIT_CODES.get(error.status, EXIT_FAILED)) from None
 
 
-def read_schema(
-    client: SchemaRegistry, file: IO[bytes], schema_type: str | None, references: Sequence[tuple[str, str]]
+def with_references(
+    client: SchemaRegistry,
+    subject: str,
+    file: IO[bytes],
+    schema_type: str | None,
+    references: Sequence[tuple[str, str]],
+    directories: Sequence[Path],
+    *,
+    registers: bool,
 ) -> SchemaText:
-    name = str(getattr(file, "name", "the input"))
-    schema_type = schema_type or _TYPE_BY_SUFFIX.get(Path(name).suffix.lower())
-    if schema_type is None:
-        raise click.UsageError(f"the format of {name} is unknown: pass --type avro, protobuf or json")
-    data = file.read(TEXT_BYTES_MAX + 1)
-    if len(data) > TEXT_BYTES_MAX:
-        raise click.UsageError(f"{name} is larger than {TEXT_BYTES_MAX:,} bytes: move types into referenced schemas")
-    try:
-        text = data.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        raise click.UsageError(f"{name} is not UTF-8") from None
-    # A registry takes an empty text for the latest version.
-    if not text.strip():
-        raise click.UsageError(f"{name} is empty")
-    return SchemaText(schema_type.upper(), text, [_reference(client, *each) for each in references])
+    """Return the schema of `file`. The files that it imports from `directories` are registered, or only looked up."""
+    schema, context = read_schema(file, schema_type), context_of(subject)
+    given = {name: _reference(client, context, name, source) for name, source in references}
+    if not directories:
+        return schema._replace(references=list(given.values()))
+    search = ImportSearch(schema.schema_type, directories, given)
+    files = search.files(Path(str(getattr(file, "name", "-"))), subject, schema)
+    versions: dict[Path, tuple[str, int]] = {}
+    for each in files:
+        found = [SchemaReference(name, *versions[path]) if path else given[name] for name, path in each.imports.items()]
+        schema = each.schema._replace(references=found)
+        if each is files[-1]:
+            break
+        if registers:
+            register(client, context + each.subject, schema)
+        try:
+            versions[each.path] = each.subject, client.look_up(context + each.subject, schema).version
+        except SchemaRegistryError as error:
+            if error.status != 404:
+                raise
+            cause = f"the import {each.path} is no version of {context}{each.subject}"
+            raise CommandFailed(f"{cause} -> check and register that file first", EXIT_NOT_FOUND) from None
+    return schema
 
 
-def _reference(client: SchemaRegistry, name: str, source: str) -> SchemaReference:
+def _reference(client: SchemaRegistry, context: str, name: str, source: str) -> SchemaReference:
     subject, at, version = source.rpartition("@")
     if at and version.isdecimal():
         return SchemaReference(name, subject, int(version))
-    return SchemaReference(name, source, client.version(source).version)
+    return SchemaReference(name, source, client.version(source if context_of(source) else context + source).version)
 
 
 def list_subjects(client: SchemaRegistry, style: str) -> None:
@@ -114,6 +135,8 @@ def register(client: SchemaRegistry, subject: str, schema: SchemaText) -> None:
     except SchemaRegistryError as error:
         if error.status == 409:
             _fail_if_refused(client, subject, schema)
+        if error.error_code == _INVALID_SCHEMA:
+            raise CommandFailed(f"{subject}: {error}{advice_for(schema)}", EXIT_USAGE) from None
         raise
     try:
         echo(f"{subject} has this schema as version {client.look_up(subject, schema).version}, with id {schema_id}")
@@ -131,7 +154,7 @@ def check(client: SchemaRegistry, subject: str, schema: SchemaText) -> None:
         client.versions(subject)
     except SchemaRegistryError as error:
         if error.error_code == _INVALID_SCHEMA:
-            raise CommandFailed(str(error), EXIT_VIOLATION) from None
+            raise CommandFailed(f"{error}{advice_for(schema)}", EXIT_VIOLATION) from None
         if error.error_code != _UNKNOWN_SUBJECT:
             raise
         echo(f"{subject} has no versions yet, so this schema would be the first")
@@ -141,7 +164,9 @@ def check(client: SchemaRegistry, subject: str, schema: SchemaText) -> None:
 
 def _fail_if_refused(client: SchemaRegistry, subject: str, schema: SchemaText) -> None:
     if messages := client.check(subject, schema):
-        raise CommandFailed("\n  ".join([f"{subject} refuses the schema:", *reasons(messages)]), EXIT_VIOLATION)
+        raise CommandFailed(
+            "\n  ".join([f"{subject} refuses the schema:", *reasons(messages)]) + advice_for(schema), EXIT_VIOLATION
+        )
 
 
 def diff(client: SchemaRegistry, subject: str, old: int | None, new: int | None) -> None:
@@ -155,6 +180,20 @@ def diff(client: SchemaRegistry, subject: str, old: int | None, new: int | None)
         echo("\n".join(lines))
     else:
         echo(f"versions {old} and {after.version} have the same text", err=True)
+
+
+def level(client: SchemaRegistry, subject: str, new: str | None) -> None:
+    old = client.compatibility(subject)
+    if subject != context_of(subject):
+        try:
+            client.versions(subject)
+        except SchemaRegistryError as error:
+            if error.error_code != _UNKNOWN_SUBJECT:
+                raise
+            echo(f"{subject} has no versions yet", err=True)
+    if new is not None:
+        client.set_compatibility(subject, new)
+    echo(old if new is None else f"the level of {subject or 'subjects without their own'} was {old}, and is now {new}")
 
 
 def delete(client: SchemaRegistry, subject: str, version: int | None, *, permanent: bool, is_confirmed: bool) -> None:

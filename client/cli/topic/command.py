@@ -7,11 +7,13 @@ import click
 
 from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options, throttle_option
 
-#: The internal topics and a description of their contents.
+#: The topics that hold the state of the cluster or of its schema registry, and what deleting them costs.
 _INTERNAL: Final = {
-    "__consumer_offsets": "the offsets of all groups",
-    "__transaction_state": "the states of all transactions",
-    "__share_group_state": "the delivery state of all share groups",
+    "__consumer_offsets": "the offsets of all groups: they would be lost",
+    "__transaction_state": "the states of all transactions: they would be lost",
+    "__share_group_state": "the delivery state of all share groups: they would be lost",
+    "_schemas": "all schemas of the registry: they would be lost and their ids given to new schemas, so existing "
+    "records would be unreadable or decoded wrongly",
 }
 _CONFIG: Final = click.option(
     "--set",
@@ -167,7 +169,7 @@ def add_partitions(name: str, total: int, target: Target) -> None:
 
 @topic.command()
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
-@click.option("-y", "--yes", is_flag=True, help="Do not ask before deleting an internal topic.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask before deleting an internal topic or _schemas.")
 @target_options
 def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
     """Delete topics and all their records.
@@ -178,9 +180,8 @@ def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
     from client.cli import failures
     from client.cli.topic import run
 
-    internal_names = [name for name in names if name in _INTERNAL]
-    if internal_names and not yes:
-        loss = f"{internal_names[0]} holds {_INTERNAL[internal_names[0]]}: they would be lost"
+    loss = "; ".join(f"{name} holds {_INTERNAL[name]}" for name in names if name in _INTERNAL)
+    if loss and not yes:
         if not sys.stdin.isatty():
             raise click.UsageError(f"{loss}; pass --yes to confirm")
         click.confirm(f"{loss}. Delete it?", abort=True)

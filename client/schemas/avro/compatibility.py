@@ -8,7 +8,7 @@ from client.schemas.avro.types import NO_DEFAULT, Type
 from client.schemas.format import INCOMPATIBILITIES_MAX, Incompatibility, InvalidSchema
 
 #: A reader's type -> the other types that it reads.
-_PROMOTIONS: Final = {
+PROMOTIONS: Final = {
     "long": ("int",),
     "float": ("int", "long"),
     "double": ("int", "long", "float"),
@@ -51,7 +51,7 @@ class _Comparison:
             for branch in writer.members:
                 yield from self.compare(reader, branch, place)
         elif reader.kind != writer.kind:
-            if writer.kind not in _PROMOTIONS.get(reader.kind, ()):
+            if writer.kind not in PROMOTIONS.get(reader.kind, ()):
                 yield Incompatibility(
                     error_type="TYPE_MISMATCH",
                     description=f"In the {{reader}} schema {place} is {reader.label}, which cannot read the "
@@ -66,7 +66,7 @@ class _Comparison:
     def _union(self, reader: Type, branches: list[Type], place: str) -> Iterator[Incompatibility]:
         candidates: dict[str, list[Type]] = {}
         for member in reader.members:
-            for key in (member.short_name or member.kind, *member.aliases, *_PROMOTIONS.get(member.kind, ())):
+            for key in (member.short_name or member.kind, *member.aliases, *PROMOTIONS.get(member.kind, ())):
                 candidates.setdefault(key, []).append(member)
         self._count(len(reader.members))
         for branch in branches:
@@ -94,8 +94,8 @@ class _Comparison:
         if reader.size != writer.size:
             yield Incompatibility(
                 error_type="FIXED_SIZE_MISMATCH",
-                description=f"{reader.name} has {reader.size} bytes in the {{reader}} schema, but {writer.size} in "
-                "the {writer} schema",
+                description=f"The type {reader.name} has {reader.size} bytes in the {{reader}} schema, but "
+                f"{writer.size} in the {{writer}} schema",
                 cure="keep the size, or add a field with another name and a default",
             )
         if reader.default_symbol is None and (missing := sorted(set(writer.symbols) - set(reader.symbols))):
@@ -125,5 +125,5 @@ class _Comparison:
                     error_type="READER_FIELD_MISSING_DEFAULT_VALUE",
                     description=f"In the {{reader}} schema {place} has no default value, and the {{writer}} schema "
                     "lacks the field",
-                    cure=f"{field.name} needs a default in the {{reader}} schema, or must be in both schemas",
+                    cure=f"the field {field.name} needs a default in the {{reader}} schema, or must be in both schemas",
                 )

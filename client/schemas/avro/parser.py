@@ -33,12 +33,8 @@ class Parser:
         self._default_steps = 0
 
     def parse(self, text: str, *, strict: bool) -> Type:
-        """Raises InvalidSchema. Without `strict`, names and defaults are not checked."""
-        self._is_strict, self._unions, self._defaults = strict, [], []
-        self._imported.update(self.named)
-        if "//" in text or "/*" in text:
-            text = _STRING_OR_COMMENT.sub(lambda match: match[1] or ("/*" if match[2] == "" else " "), text)
-        root = self._type(read_json(text), "", "the schema")
+        """Raises InvalidSchema. Without `strict`, names, defaults and the form of a type's use are not checked."""
+        root = self.declare(text, strict=strict)
         for name, named in self.named.items():
             if not named.kind:
                 raise InvalidSchema(f"the type {shown(name)} is not defined: define it, or add a reference to it")
@@ -51,6 +47,14 @@ class Parser:
                     f"its type, {field.type.label}"
                 )
         return root
+
+    def declare(self, text: str, *, strict: bool) -> Type:
+        """Add the text's types to `named`. One that is used but not defined has no kind. Raises InvalidSchema."""
+        self._is_strict, self._unions, self._defaults = strict, [], []
+        self._imported.update(self.named)
+        if "//" in text or "/*" in text:
+            text = _STRING_OR_COMMENT.sub(lambda match: match[1] or ("/*" if match[2] == "" else " "), text)
+        return self._type(read_json(text), "", "the schema")
 
     def _type(self, node: Any, namespace: str, place: str) -> Type:
         if isinstance(node, str):
@@ -71,6 +75,9 @@ class Parser:
             return Type(kind, members=[self._type(member, namespace, place)], properties=_properties(node, _RESERVED))
         if kind in ("record", "error", "enum", "fixed"):
             return self._define(node, kind, namespace, place)
+        if not self._is_strict and (self.named.keys() & {kind, _full_name(kind, namespace)}):
+            # Avro up to 1.11 accepts this form.
+            return self._use(kind, namespace)
         raise InvalidSchema(
             f'{place} has "type": {shown(kind)}: expected a primitive type, record, enum, fixed, array or map; '
             "a named type is used by its name alone, without an object around it"

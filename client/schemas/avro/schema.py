@@ -1,5 +1,6 @@
 """The Avro implementation of `client.schemas.format`."""
 
+import json
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Self
@@ -8,7 +9,7 @@ from client.schemas.avro.compatibility import incompatibilities
 from client.schemas.avro.parser import Parser
 from client.schemas.avro.printer import print_type
 from client.schemas.avro.types import Type
-from client.schemas.format import Incompatibility, InvalidSchema
+from client.schemas.format import Incompatibility, InvalidSchema, Links
 
 
 class AvroSchema:
@@ -23,9 +24,9 @@ class AvroSchema:
         with _limited_depth():
             return print_type(self._root, self._imported, is_sorted=True)
 
-    def fingerprint(self) -> str:
+    def fingerprint(self, *, normalize: bool = False, ignore_indexes: bool = False) -> str:
         with _limited_depth():
-            return print_type(self._root) if self._imported else self.text
+            return print_type(self._root, is_sorted=normalize) if self._imported or normalize else self.text
 
     def formatted(self, name: str) -> str:
         return self.fingerprint() if name == "resolved" else self.text
@@ -46,6 +47,22 @@ def parse(text: str, imports: Mapping[str, str], *, strict: bool) -> AvroSchema:
                 raise InvalidSchema(f"the reference {name}: {error}") from None
         imported = frozenset(parser.named)
         return AvroSchema(parser.parse(text, strict=strict), imported)
+
+
+def links(text: str) -> Links:
+    parser = Parser()
+    with _limited_depth():
+        parser.declare(text, strict=False)
+    named = parser.named
+    return Links([name for name in named if named[name].kind], [name for name in named if not named[name].kind])
+
+
+def outline(text: str) -> str:
+    """Return the names of a record's own fields."""
+    try:
+        return " ".join(field["name"] for field in json.loads(text)["fields"])
+    except (ValueError, TypeError, KeyError, RecursionError):
+        return ""
 
 
 @contextmanager

@@ -76,6 +76,8 @@ class Loader:
         self._scopes: dict[int, tuple[str, bool]] = {}
         self._loaded: dict[int, Constraint] = {}
         self._unresolved: list[Constraint] = []
+        #: The documents that a `$ref` names and that were not given, spelled as in the `$ref`.
+        self.missing: set[str] = set()
 
     def load(self, document: Any) -> Constraint:
         """Raises InvalidSchema, RecursionError, and ValueError for a malformed URI."""
@@ -113,6 +115,8 @@ class Loader:
         target = self._resources.get(document, self._imports.get(reference.partition("#")[0]))
         if target is None and document.startswith(("http://json-schema.org/", "https://json-schema.org/")):
             return Constraint("metaschema")
+        if target is None:
+            self.missing.add(reference.partition("#")[0])
         if fragment and not fragment.startswith("/"):
             target = self._resources.get(uri)
         for token in unquote(fragment).split("/")[1:]:

@@ -41,8 +41,8 @@ class Field:
     type: str
     label: str | None = None
     key_type: str | None = None
-    #: For a map, the index of the entry message among the nested messages, unless it follows the declared ones.
-    #: A record names its message by such indexes, so a schema that arrives as a descriptor must keep them.
+    #: The index of a group's body among the nested messages, unless it follows the declared ones. In texts that
+    #: releases up to 0.5.4 have stored, a map may have the index of its entry message here.
     entry_index: int | None = None
     #: The body of a proto2 group.
     group: "Message | None" = None

@@ -33,7 +33,12 @@ _SCALAR_NAMES: Final = {number: name for name, number in SCALAR_TYPES.items()}
 
 
 def from_descriptor(proto: FileDescriptorProto, pool: DescriptorPool, *, keeps_indexes: bool) -> File:
-    """`pool` explains the custom options. `keeps_indexes` sets `Field.entry_index`. Raises ValueError."""
+    """`pool` explains the custom options. Raises ValueError.
+
+    A record names its message by indexes, and in text the entry messages of maps and the bodies of groups count after
+    the declared messages. With `keeps_indexes`, an entry that precedes a declared message therefore stays a message,
+    as in Confluent's registry, and such a group gets its `Field.entry_index`.
+    """
     return _Reader(proto, pool, keeps_indexes).file()
 
 
@@ -90,16 +95,21 @@ class _Reader:
     def _message(self, proto: DescriptorProto, scope: str) -> Message:
         message = Message(name=proto.name, reserved=_reserved(proto, end_offset=1))
         nested = self._nested(proto.nested_type, scope)
-        entries = {f"{scope}.{each.name}": index for index, each in enumerate(proto.nested_type) if _is_entry(each)}
-        last_declared = max((index for index, each in enumerate(proto.nested_type) if not _is_entry(each)), default=-1)
+        entries = {f"{scope}.{each.name}" for each in proto.nested_type if _is_entry(each)}
+        groups = {each.type_name for each in (*proto.field, *proto.extension) if each.type == FieldProto.TYPE_GROUP}
+        indexes = {name: index for index, name in enumerate(nested)} if self._keeps_indexes else {}
+        last_declared = max((indexes[name] for name in indexes.keys() - entries - groups), default=-1)
         oneofs = [Oneof(name=each.name, options=read_options(each, self._pool)) for each in proto.oneof_decl]
         for each in proto.field:
             field = self._field(each, nested)
-            if field.label == "repeated" and field.type in entries and field.type == f"{scope}.{entry_name(each.name)}":
-                index = entries.pop(field.type)
+            if indexes.get(field.type, last_declared) < last_declared:
+                field.entry_index = indexes[field.type] if field.group else None
+            elif (
+                field.label == "repeated" and field.type in entries and field.type == f"{scope}.{entry_name(each.name)}"
+            ):
+                entries.remove(field.type)
                 field.key_type, field.type = (part.type for part in nested.pop(field.type).fields)
                 field.label = None
-                field.entry_index = index if self._keeps_indexes and index < last_declared else None
             member_of = oneof_index(each)
             (message.fields if member_of is None else oneofs[member_of].fields).append(field)
         message.oneofs = [oneof for oneof in oneofs if oneof.fields]

@@ -56,8 +56,16 @@ class _Linker:
         self._pool = DescriptorPool()
         self._descriptors: dict[str, FileDescriptorProto] = {}
         self._fault: str | None = None
+        self._missing_import: InvalidSchema | None = None
 
     def link(self, text: str) -> Linked:
+        try:
+            return self._link(text)
+        except InvalidSchema as error:
+            # Without `strict`, a missing import shows only as the unknown types that it causes.
+            raise self._missing_import or error from None
+
+    def _link(self, text: str) -> Linked:
         source = _read(text)
         # The chain of files whose imports are being loaded. It may be longer than Python's stack allows.
         chain = {ROOT: (source, _imported_names(source))}
@@ -80,10 +88,12 @@ class _Linker:
         if name in WELL_KNOWN:
             return well_known_descriptor(name)
         text = self._imports.get(name, TEXTS.get(name))
-        if text is None and self._strict:
-            raise InvalidSchema(
+        if text is None:
+            self._missing_import = InvalidSchema(
                 f"the imported file {name[:200]!r} is unknown: register it, and add a reference with this name"
             )
+            if self._strict:
+                raise self._missing_import
         with _naming(name):
             return _read(text or "")
 

@@ -158,6 +158,7 @@ class _Parser:
         field = Field(name=name, number=number, type=type_name, label=label, key_type=key_type)
         field.options = self._bracketed_options()
         if type_name == "group" and not key_type and tokens.text == "{":
+            field.entry_index = tokens.entry_index()
             field.name, field.type, field.group = name.lower(), name, self._message(name)
         else:
             field.entry_index = tokens.entry_index() if key_type else None

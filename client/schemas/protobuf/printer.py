@@ -126,11 +126,14 @@ class _Printer:
             declared = f"group {field.group.name}" if field.group else f"{type_name} {field.name}"
             self._write(f"{label}{declared} = {field.number}")
             self._bracketed_options(sorted(field.options, key=lambda option: _LAST_OPTIONS.get(option.name, 0)))
+            comment = "" if field.entry_index is None else f" {ENTRY_COMMENT}{field.entry_index}"
             if field.group:
                 with self._block(""):
+                    if comment:
+                        self._write(f"{comment}\n")
                     self._message_body(field.group)
             else:
-                self._write(";\n" if field.entry_index is None else f"; {ENTRY_COMMENT}{field.entry_index}\n")
+                self._write(f";{comment}\n")
 
     def _extends(self, extends: list[Extend]) -> None:
         for extend in self._section(extends if self._with_extensions else []):

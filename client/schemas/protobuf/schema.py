@@ -1,27 +1,43 @@
 """A Protobuf schema, as `client.schemas.format.Schema` describes it."""
 
 import base64
-import hashlib
+import re
 import sys
 from collections.abc import Mapping
-from functools import cached_property
-from typing import Self
+from typing import Final, Self
 
 from google.protobuf.descriptor import FileDescriptor
 
-from client.schemas.format import Incompatibility, InvalidSchema
+from client.schemas.format import Incompatibility, InvalidSchema, Links
+from client.schemas.protobuf.built_in import TEXTS, WELL_KNOWN
 from client.schemas.protobuf.compatibility import incompatibilities
 from client.schemas.protobuf.elements import File
 from client.schemas.protobuf.from_descriptor import from_descriptor
 from client.schemas.protobuf.linker import ROOT, Linked, link
-from client.schemas.protobuf.normalize import normalize
+from client.schemas.protobuf.normalize import normalize as sort_file
 from client.schemas.protobuf.parser import parse_file
 from client.schemas.protobuf.printer import print_file
+from client.schemas.protobuf.tokens import ENTRY_COMMENT
+
+#: Matches a whole string or comment, or captures the name before a field's or an enum value's number.
+_NUMBERED_NAME: Final = re.compile(
+    r""""(?:[^"\\\n]++|\\.)*+"?|'(?:[^'\\\n]++|\\.)*+'?|//.*|/\*(?s:.*?)(?:\*/|\Z)"""
+    r"|(?<![\w.])(\w++)\s*+=\s*+-?\d\w*+\s*+[;\[{]"
+)
 
 
 def parse(text: str, imports: Mapping[str, str], *, strict: bool = True) -> "ProtobufSchema":
     """`text` is `.proto` text, or a `FileDescriptorProto` in base64. Raises InvalidSchema."""
     return ProtobufSchema(link(text, imports, strict=strict))
+
+
+def links(text: str) -> Links:
+    return Links([], [name for _, name in parse_file(text).imports if name not in TEXTS and name not in WELL_KNOWN])
+
+
+def outline(text: str) -> str:
+    """Return the names of the fields and enum values, without those that the entry message of a map has."""
+    return " ".join(sorted(set(_NUMBERED_NAME.findall(text)) - {"", "key", "value"}))
 
 
 class ProtobufSchema:
@@ -38,12 +54,13 @@ class ProtobufSchema:
         return self._text
 
     def normalized(self) -> str:
-        file = self._resolved()
-        normalize(file)
-        return print_file(file)
+        return print_file(self._resolved(normalize=True, keeps_indexes=True))
 
-    def fingerprint(self) -> str:
-        return self._fingerprint
+    def fingerprint(self, *, normalize: bool = False, ignore_indexes: bool = False) -> str:
+        # Full names make the text longer; `Symbols` limits by how much.
+        text = print_file(self._resolved(normalize, not ignore_indexes), size_bytes_max=sys.maxsize)
+        # A map whose index is only in a comment has another index for readers of the text.
+        return text if ignore_indexes or f"; {ENTRY_COMMENT}" not in self._text else text + ENTRY_COMMENT
 
     def formatted(self, name: str) -> str:
         if name == "serialized":
@@ -60,10 +77,8 @@ class ProtobufSchema:
         descriptor: FileDescriptor = self._pool.FindFileByName(ROOT)
         return descriptor
 
-    @cached_property
-    def _fingerprint(self) -> str:
-        # Full names make the text longer; `Symbols` limits by how much.
-        return hashlib.sha256(print_file(self._resolved(), size_bytes_max=sys.maxsize).encode()).hexdigest()
-
-    def _resolved(self) -> File:
-        return from_descriptor(self._descriptors[ROOT], self._pool, keeps_indexes=False)
+    def _resolved(self, normalize: bool, keeps_indexes: bool) -> File:
+        file = from_descriptor(self._descriptors[ROOT], self._pool, keeps_indexes=keeps_indexes)
+        if normalize:
+            sort_file(file)
+        return file

@@ -173,16 +173,17 @@ class _Builder:
 
 def _with_map_entries(message: Message) -> list[Message]:
     """Return all nested messages in the order of their indexes."""
-    nested = nested_messages(message)
-    maps = [field for field in message.fields if field.key_type]
-    for field in sorted(maps, key=lambda field: (field.entry_index is None, field.entry_index or 0)):
-        entry = Message(name=entry_name(field.name), options=[Option(("map_entry",), Constant("true"))])
-        entry.fields += [
-            Field(name="key", number=1, type=field.key_type or ""),
-            Field(name="value", number=2, type=field.type),
-        ]
-        nested.insert(len(nested) if field.entry_index is None else field.entry_index, entry)
+    placed = [field for field in message.all_fields() if field.key_type or field.entry_index is not None]
+    groups = {id(field.group) for field in placed if field.group}
+    nested = [each for each in nested_messages(message) if id(each) not in groups]
+    for field in sorted(placed, key=lambda field: (field.entry_index is None, field.entry_index or 0)):
+        nested.insert(len(nested) if field.entry_index is None else field.entry_index, field.group or _entry(field))
     return nested
+
+
+def _entry(field: Field) -> Message:
+    fields = [Field(name="key", number=1, type=field.key_type or ""), Field(name="value", number=2, type=field.type)]
+    return Message(name=entry_name(field.name), fields=fields, options=[Option(("map_entry",), Constant("true"))])
 
 
 def _add_optional_oneofs(message: DescriptorProto) -> None:

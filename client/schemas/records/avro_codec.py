@@ -1,92 +1,75 @@
-"""Avro's binary encoding, by fastavro."""
+"""The codec of Avro. A value passes from its notation to a bare value, and from there to bytes."""
 
-import json
-from collections.abc import Mapping
-from io import BytesIO
+from collections.abc import Callable, Mapping
 from typing import Any, Final
-
-import fastavro
-from fastavro import _read_py
-from fastavro.schema import SchemaParseException
 
 from client.schemas.avro.parser import Parser
 from client.schemas.avro.types import Type
 from client.schemas.format import InvalidSchema, parse
-from client.schemas.records.avro_json import from_json, to_json
-from client.schemas.records.avro_values import check_value
-from client.schemas.records.codec import dump_json, load_json
+from client.schemas.records.avro_binary import Binary
+from client.schemas.records.avro_json import JsonNotation
+from client.schemas.records.avro_python import PythonNotation
+from client.schemas.records.avro_reader import Reader
+from client.schemas.records.avro_writer import Notation, Writer
+from client.schemas.records.codec import dump_json, load_exact_json, log_warning
 
-#: The values that a record without any bytes may contain.
-_EMPTY_VALUES_MAX: Final = 1_000
+_JSON: Final = JsonNotation()
+_PYTHON: Final = PythonNotation()
 
 
 class AvroCodec:
-    """See `Codec`. Values are dicts, lists and scalars; logical types are `datetime`, `Decimal` and `UUID`."""
+    """See `Codec`. `warn` is called once for each set of named branches that a written value does not tell apart."""
 
-    def __init__(self, text: str, imports: Mapping[str, str]) -> None:
-        resolved = parse("AVRO", text, imports, strict=False).formatted("resolved")
-        self._root = Parser().parse(resolved, strict=False)
+    def __init__(self, text: str, imports: Mapping[str, str], warn: Callable[[str], None] = log_warning) -> None:
+        self._root = Parser().parse(parse("AVRO", text, imports, strict=False).formatted("resolved"), strict=False)
         try:
-            shape = _Shape(self._root)
-            self._schema = fastavro.parse_schema(json.loads(resolved), _ignore_default_error=True)
-        except (SchemaParseException, RecursionError) as error:
-            raise InvalidSchema(f"the Avro schema cannot be used: {error}") from None
-        # The compiled reader does not check its depth, so a deeply nested value would end the process.
-        self._read: Any = _read_py.schemaless_reader if shape.is_recursive else fastavro.schemaless_reader
+            self._binary = Binary(self._root)
+        except RecursionError:
+            raise InvalidSchema("the types of the Avro schema are nested too deeply") from None
+        self._readers: dict[tuple[Notation, Type], Reader] = {}
+        self._warn = warn
+        self._warned: set[tuple[Type, ...]] = set()
 
     def encode(self, value: Any) -> bytes:
-        out = BytesIO()
         try:
-            check_value(self._root, value)
-            fastavro.schemaless_writer(out, self._schema, value)
-        except Exception as error:
-            # fastavro has no exception class of its own for a value that does not fit.
+            return self._write(_PYTHON, value, '("%s", value)')
+        except (ValueError, TypeError) as error:
             raise ValueError(f"the value does not fit the Avro schema: {error}") from None
-        return out.getvalue()
 
     def decode(self, data: bytes, reader: "AvroCodec | None" = None) -> Any:
         """With `reader`, return the value as that schema sees it: with its defaults, and without unknown fields."""
-        source = BytesIO(data)
-        try:
-            value = self._read(source, self._schema, None if reader is None else reader._schema)
-        except Exception as error:
-            raise ValueError(f"the bytes do not fit the Avro schema: {str(error) or 'they end too early'}") from None
-        if source.tell() < len(data):
-            raise ValueError("the bytes do not fit the Avro schema: extra bytes follow the value")
-        return value
+        return self._read(_PYTHON, data, (reader or self)._root, "strict")
 
     def encode_json(self, text: bytes) -> bytes:
-        try:
-            return self.encode(from_json(self._root, load_json(text)))
-        except RecursionError:
-            raise ValueError("the value is nested too deeply") from None
+        return self._write(_JSON, load_exact_json(text), '{"%s": value}')
 
     def decode_json(self, data: bytes) -> str:
+        return dump_json(self._read(_JSON, data, self._root, "surrogateescape"))
+
+    def message_name(self, data: bytes) -> None:
+        return None
+
+    def _write(self, notation: Notation, value: Any, named_form: str) -> bytes:
+        writer = Writer(notation)
         try:
-            return dump_json(to_json(self.decode(data)))
+            data = self._binary.write(writer.bare(self._root, value))
         except RecursionError:
             raise ValueError("the value is nested too deeply") from None
+        if writer.alike and tuple(writer.alike) not in self._warned:
+            self._warned.add(tuple(writer.alike))
+            first, second = (each.name for each in writer.alike[:2])
+            self._warn(
+                f"a value fits both {first} and {second}, and is written as the first -> name its branch: "
+                + named_form % second
+            )
+        return data
 
-
-class _Shape:
-    """Finds recursion, and refuses types with which a few bytes can stand for any number of values."""
-
-    def __init__(self, root: Type) -> None:
-        self.is_recursive = False
-        #: None while a type's members are being visited.
-        self._counts: dict[Type, int | None] = {}
-        self._empty_values(root)
-
-    def _empty_values(self, type: Type) -> int:
-        """Return how many values `type` has if it takes no bytes, and else 0. Raises InvalidSchema."""
-        if type in self._counts:
-            self.is_recursive |= self._counts[type] is None
-            return self._counts[type] or 0
-        self._counts[type] = None
-        inner = [self._empty_values(each) for each in (*type.members, *(each.type for each in type.fields.values()))]
-        is_empty = type.kind == "null" or (type.kind == "fixed" and not type.size)
-        count = 1 + sum(inner) if is_empty or (type.kind == "record" and all(inner)) else 0
-        if count > _EMPTY_VALUES_MAX or (type.kind == "array" and inner[0]):
-            raise InvalidSchema("the Avro schema repeats a type that takes no bytes, so a value's size has no bound")
-        self._counts[type] = count
-        return count
+    def _read(self, notation: Notation, data: bytes, wanted: Type, unicode_errors: str) -> Any:
+        try:
+            if (notation, wanted) not in self._readers:
+                self._readers[notation, wanted] = Reader(notation, self._root, wanted)
+            return self._readers[notation, wanted].read(self._binary.read(data, unicode_errors))
+        except ValueError as error:
+            raise ValueError(f"the bytes do not fit the Avro schema: {error}") from None
+        except RecursionError:
+            raise ValueError("the value is nested too deeply") from None

@@ -1,122 +1,76 @@
 """Avro values as the JSON that people read and type. No I/O.
 
-A union is its plain value; `{"string": "a"}`, as in Avro's own JSON encoding, is accepted too. Times, decimals and
-UUIDs are strings. Bytes are a string with one character from U+0000 to U+00FF for each.
+`{"string": "a"}` names a branch, as in Avro's own JSON encoding. Times, decimals and UUIDs are strings; a time that has
+no ISO form is its number. Bytes are a string with one character from U+0000 to U+00FF for each.
 """
 
-import math
-from contextlib import suppress
+import re
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from typing import Any, Final
 from uuid import UUID
 
-from client.schemas.avro.types import NO_DEFAULT, Type
-from client.schemas.json_text import shown
-from client.schemas.records.avro_values import INTEGER_BITS
+from client.schemas.avro.types import Type
+from client.schemas.records.avro_scalars import (
+    UNITS_NS,
+    from_decimal,
+    from_time,
+    logical_type,
+    plain_scalar,
+    to_decimal,
+    to_time,
+)
+from client.schemas.records.avro_writer import Fit, Notation
+from client.schemas.records.codec import json_float
 
-_NOT_FINITE: Final = {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}
-_EXPONENT_MAX: Final = 1_000
-
-
-def to_json(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: to_json(each) for key, each in value.items()}
-    if isinstance(value, list):
-        return [to_json(each) for each in value]
-    if isinstance(value, bytes):
-        return value.decode("latin-1")
-    if isinstance(value, date | time):
-        return value.isoformat()
-    if isinstance(value, Decimal | UUID):
-        return str(value)
-    return _NOT_FINITE[str(value)] if isinstance(value, float) and not math.isfinite(value) else value
+#: The digits of a second that `fromisoformat` drops.
+_BELOW_MICROSECONDS: Final = re.compile(r"[.,]\d{6}(\d+)")
 
 
-def from_json(type: Type, value: Any, path: str = "$", *, is_default: bool = False) -> Any:
-    """Return the value for fastavro. Raises ValueError, which names the place. A default ignores logical types."""
-    kind = type.kind
-    if kind == "union":
-        return _union(type, value, path, is_default)
-    if kind == "record" and isinstance(value, dict):
-        return _record(type, value, path, is_default)
-    if kind == "array" and isinstance(value, list):
-        items = enumerate(value)
-        return [from_json(type.members[0], each, f"{path}[{at}]", is_default=is_default) for at, each in items]
-    if kind == "map" and isinstance(value, dict):
-        return {key: from_json(type.members[0], value[key], f"{path}.{key}", is_default=is_default) for key in value}
-    logical = "" if is_default else str(type.properties.get("logicalType", ""))
-    with suppress(ValueError, ArithmeticError):
-        return _scalar(type, logical, value)
-    expected = f"one of {', '.join(type.symbols)}" if kind == "enum" else logical or type.label
-    raise ValueError(f"{path}: expected {expected}, not {shown(value)}")
-
-
-def _record(type: Type, value: dict[str, Any], path: str, is_default: bool) -> dict[str, Any]:
-    if unknown := value.keys() - type.fields.keys():
-        raise ValueError(f"{path}: {type.name} has no field {shown(min(unknown))}")
-    record = {}
-    for name, field in type.fields.items():
-        if name in value:
-            record[name] = from_json(field.type, value[name], f"{path}.{name}", is_default=is_default)
-        elif field.default is NO_DEFAULT:
-            raise ValueError(f"{path}: the field {name} is missing, and has no default")
+class JsonNotation(Notation):
+    def to_bare(self, type: Type, value: Any) -> tuple[Any, Fit]:
+        logical, is_text = logical_type(type), isinstance(value, str)
+        if logical == "decimal":
+            bare: Any = from_decimal(type, Decimal(str(value)))
+        elif logical in UNITS_NS and is_text:
+            bare = plain_scalar(type, _units(logical, value))
+        elif logical == "uuid" and is_text and value:
+            usual = str(UUID(value))
+            bare = value if value.lower() == usual else usual
         else:
-            record[name] = from_json(field.type, field.default, f"{path}.{name}", is_default=True)
-    return record
+            bare, _ = super().to_bare(type, value)
+        if isinstance(bare, float) and not is_text:
+            if isinstance(value, int):
+                return bare, Fit.EQUIVALENT if bare == value else Fit.ROUNDED
+            return bare, Fit.EXACT if Decimal(repr(bare)) == Decimal(str(value)) else Fit.ROUNDED
+        return bare, Fit.EQUIVALENT if logical and self.from_bare(type, logical, bare) != value else Fit.EXACT
 
-
-def _union(type: Type, value: Any, path: str, is_default: bool) -> Any:
-    attempts = [(branch, value) for branch in type.members]
-    if isinstance(value, dict) and len(value) == 1:
-        attempts += [(branch, value[branch.label]) for branch in type.members if branch.label in value]
-    errors = []
-    for branch, candidate in attempts:
+    def from_bare(self, type: Type, logical: str, bare: Any) -> Any:
         try:
-            converted = from_json(branch, candidate, path, is_default=is_default)
-        except ValueError as error:
-            errors += [error] if branch.kind != "null" else []
-        else:
-            return (branch.name, converted) if branch.name else converted
-    if len(errors) == 1:
-        raise errors[0]
-    raise ValueError(f"{path}: expected {' or '.join(each.label for each in type.members)}, not {shown(value)}")
+            if logical == "decimal":
+                return f"{to_decimal(type, bare):f}"
+            if logical in UNITS_NS:
+                return to_time(logical, bare).isoformat()
+        except (ValueError, ArithmeticError):
+            pass
+        if isinstance(bare, bytes):
+            return bare.decode("latin-1")
+        return json_float(bare) if isinstance(bare, float) else bare
+
+    def named(self, label: str, value: Any) -> Any:
+        return {label: value}
+
+    def name_in(self, value: Any) -> tuple[str, Any] | None:
+        return next(iter(value.items())) if isinstance(value, dict) and len(value) == 1 else None
 
 
-def _scalar(type: Type, logical: str, value: Any) -> Any:
-    """Raises ValueError or ArithmeticError."""
-    kind, is_text = type.kind, isinstance(value, str)
-    is_number = isinstance(value, int | float | Decimal) and not isinstance(value, bool)
-    if kind in ("bytes", "fixed") and logical == "decimal":
-        number = Decimal(str(value))
-        if number.is_finite() and abs(number.adjusted()) <= _EXPONENT_MAX:
-            return number
-    elif kind in ("bytes", "fixed"):
-        if is_text and (kind == "bytes" or len(value) == type.size):
-            return value.encode("latin-1")
-    elif kind in INTEGER_BITS:
-        if is_text:
-            return _time(logical, value)
-        limit = 1 << INTEGER_BITS[kind] - 1
-        if is_number and isinstance(value, int) and -limit <= value < limit:
-            return value
-    elif kind in ("float", "double"):
-        if is_number or value in _NOT_FINITE.values():
-            return float(value)
-    elif kind == "string":
-        if is_text:
-            return str(UUID(value)) if logical == "uuid" else value
-    elif value in type.symbols or (kind, value) == ("null", None) or (kind == "boolean" and isinstance(value, bool)):
-        return value
-    raise ValueError
-
-
-def _time(logical: str, text: str) -> date | time:
-    if logical == "date":
-        return date.fromisoformat(text)
-    if logical in ("time-millis", "time-micros"):
-        return time.fromisoformat(text)
-    if logical.removeprefix("local-") not in ("timestamp-millis", "timestamp-micros"):
+def _units(logical: str, text: str) -> int:
+    """Raises ValueError, also for a time with more digits than the type has, or with a zone that the type lacks."""
+    value = (date if logical == "date" else time if logical.startswith("time-") else datetime).fromisoformat(text)
+    if isinstance(value, datetime) and value.tzinfo is None:
+        value = value.replace(tzinfo=UTC)
+    digits = "".join(_BELOW_MICROSECONDS.findall(text)).rstrip("0")
+    units, is_whole = from_time(logical, value, int(digits.ljust(3, "0")))
+    if len(digits) > 3 or not is_whole:
         raise ValueError
-    moment = datetime.fromisoformat(text)
-    return moment if moment.tzinfo or logical.startswith("local-") else moment.replace(tzinfo=UTC)
+    return units

@@ -1,11 +1,26 @@
 """What the codecs of the three formats have in common. A format's library is imported when its first codec is made."""
 
 import json
-from collections.abc import Mapping
-from typing import Any, NoReturn, Protocol
+import logging
+import math
+import struct
+from collections import Counter
+from collections.abc import Callable, Mapping
+from decimal import Decimal
+from typing import Any, Final, NoReturn, Protocol
 
 from client.schemas.format import InvalidSchema
+from client.schemas.json_text import shown
 from client.schemas.registry import SchemaText
+
+log_warning: Final = logging.getLogger("blumfeld.client").warning
+
+_NOT_FINITE: Final = {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}
+_SINGLE: Final = struct.Struct("<f")
+#: Exact arithmetic takes too long beyond this many digits, or with such an exponent.
+_DIGITS_MAX: Final = 20_000
+_SHOWN_CHARS_MAX: Final = 80
+_encode_json: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode
 
 
 class Codec(Protocol):
@@ -20,8 +35,37 @@ class Codec(Protocol):
     def decode_json(self, data: bytes) -> str:
         """Return one line of JSON, which `encode_json` accepts."""
 
+    def message_name(self, data: bytes) -> str | None:
+        """Return the full name of the Protobuf message that `data` is."""
 
-def codec_of(schema: SchemaText, imports: Mapping[str, str], message: str | None = None) -> Codec:
+
+class Misfit(ValueError):
+    """A part of a value does not fit its type. `path` leads to that part, such as `.items[0]`."""
+
+    def __init__(self, cause: str, path: str = "") -> None:
+        self.cause = cause
+        self.path = path
+
+    @staticmethod
+    def expected(expected: str, value: Any) -> "Misfit":
+        if isinstance(value, dict | list):
+            return Misfit(f"expected {expected}, not {'an array' if isinstance(value, list) else 'this object'}")
+        text = shown(value) if isinstance(value, str | bool | None) else repr(value)[:_SHOWN_CHARS_MAX]
+        return Misfit(f"expected {expected}, not {text}")
+
+    def below(self, step: str | int) -> "Misfit":
+        return Misfit(self.cause, (f"[{step}]" if isinstance(step, int) else f".{step}") + self.path)
+
+    def __str__(self) -> str:
+        return f"${self.path}: {self.cause}"
+
+
+def codec_of(
+    schema: SchemaText,
+    imports: Mapping[str, str],
+    message: str | None = None,
+    warn: Callable[[str], None] = log_warning,
+) -> Codec:
     """`message` names the Protobuf message that `encode_json` writes; by default the first. Raises ValueError."""
     if schema.schema_type == "PROTOBUF":
         from client.schemas.records.protobuf_codec import ProtobufCodec
@@ -32,7 +76,7 @@ def codec_of(schema: SchemaText, imports: Mapping[str, str], message: str | None
     if schema.schema_type == "AVRO":
         from client.schemas.records.avro_codec import AvroCodec
 
-        return AvroCodec(schema.text, imports)
+        return AvroCodec(schema.text, imports, warn)
     if schema.schema_type == "JSON":
         from client.schemas.records.json_codec import JsonCodec
 
@@ -40,18 +84,57 @@ def codec_of(schema: SchemaText, imports: Mapping[str, str], message: str | None
     raise InvalidSchema(f"the schema type {schema.schema_type[:40]!r} is unknown")
 
 
-def load_json(text: bytes) -> Any:
-    """Raises ValueError."""
+def load_json(text: bytes, **hooks: Any) -> Any:
+    """`hooks` are those of `json.loads`. Raises ValueError."""
     try:
-        return json.loads(text, parse_constant=_refuse_constant)
-    except (ValueError, RecursionError) as error:
+        return json.loads(text, parse_constant=_refuse_constant, **hooks)
+    except (ValueError, ArithmeticError, RecursionError) as error:
         raise ValueError(f"the text is not JSON: {error}") from None
+
+
+def load_exact_json(text: bytes) -> Any:
+    """Read fractions as `Decimal`, and refuse a key that an object repeats. Raises ValueError."""
+    return load_json(text, parse_float=exact_fraction, object_pairs_hook=_without_repetition)
+
+
+def exact_fraction(text: str) -> Decimal:
+    number = _Fraction(text)
+    if max(len(text), abs(number.adjusted())) > _DIGITS_MAX:
+        raise ValueError(f"a number has more than {_DIGITS_MAX:,} digits")
+    return number
 
 
 def dump_json(value: Any) -> str:
     """Return one line that can be encoded in UTF-8. Raises ValueError and TypeError."""
-    text = json.dumps(value, ensure_ascii=False, separators=(",", ":"), allow_nan=False)
-    return text.encode(errors="backslashreplace").decode()
+    return _encode_json(value).encode(errors="backslashreplace").decode()
+
+
+def json_float(number: float) -> float | str:
+    return number if math.isfinite(number) else _NOT_FINITE[str(number)]
+
+
+def to_float(value: Any, *, is_single: bool) -> float:
+    """Round a number, or a result of `json_float`, to 32 or 64 bits. Raises ValueError and OverflowError."""
+    if isinstance(value, bool) or not (isinstance(value, int | float | Decimal) or value in _NOT_FINITE.values()):
+        raise ValueError
+    number = float(value)
+    if math.isinf(number) and Decimal(value).is_finite():
+        raise OverflowError
+    return _SINGLE.unpack(_SINGLE.pack(number))[0] if is_single else number
+
+
+class _Fraction(Decimal):
+    """Messages show it as JSON does."""
+
+    def __repr__(self) -> str:
+        return str(self)
+
+
+def _without_repetition(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    content = dict(pairs)
+    if len(content) < len(pairs):
+        raise ValueError(f"the key {shown(Counter(key for key, _ in pairs).most_common(1)[0][0])} is repeated")
+    return content
 
 
 def _refuse_constant(name: str) -> NoReturn:

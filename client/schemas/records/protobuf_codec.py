@@ -1,27 +1,33 @@
 """Protobuf's binary encoding, with message classes that are made from the schema."""
 
 from collections.abc import Iterator, Mapping
-from typing import Any
+from contextlib import suppress
+from typing import Any, Final
 
-from google.protobuf import json_format
 from google.protobuf.descriptor import Descriptor, FileDescriptor
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.message import DecodeError, EncodeError, Message
 from google.protobuf.message_factory import GetMessageClass
+from google.protobuf.unknown_fields import UnknownFieldSet
 
 from client.schemas.protobuf.schema import parse
-from client.schemas.records.codec import dump_json
+from client.schemas.records.codec import Misfit, dump_json, load_exact_json
+from client.schemas.records.protobuf_json import TYPE_KEY, from_json, to_json
 from client.schemas.records.wire import split_path, write_path
+
+_FIRST: Final = (0,)
 
 
 class ProtobufCodec:
-    """See `Codec`. Values are messages. Their JSON is Protobuf's, with the field names of the schema."""
+    """See `Codec`. Values are messages. In JSON, `@type` names one that could be taken for the file's first."""
 
     def __init__(self, text: str, imports: Mapping[str, str], message: str | None) -> None:
         self._file = parse(text, imports, strict=False).file_descriptor()
         self._messages = dict(_messages(self._file))
         self._paths = {each.full_name: write_path(path) for path, each in self._messages.items()}
-        self._written = (0,) if message is None else self._path_of(message)
+        # The well-known types have JSON forms of their own, in which `@type` has no place or another meaning.
+        self._names_messages = self._file.package != "google.protobuf"
+        self._written = None if message is None else self._path_of(message)
 
     def encode(self, value: Any) -> bytes:
         if not isinstance(value, Message):
@@ -33,23 +39,56 @@ class ProtobufCodec:
             raise ValueError(str(error)) from None
 
     def decode(self, data: bytes) -> Message:
-        path, payload = split_path(data)
-        return parse_message(self._class_at(path), payload)
+        return parse_message(*self._split(data))
 
     def encode_json(self, text: bytes) -> bytes:
+        value, path = load_exact_json(text), self._written
+        if isinstance(value, dict) and TYPE_KEY in value and self._names_messages:
+            path = self._path_of(str(value.pop(TYPE_KEY)))
+            if self._written not in (None, path):
+                raise ValueError(f"the {TYPE_KEY} is {self._messages[path].full_name}, but another message was chosen")
         try:
-            message = json_format.Parse(text, self._class_at(self._written)(), descriptor_pool=self._file.pool)
-        except (json_format.Error, TypeError, RecursionError) as error:
-            raise ValueError(" ".join(str(error).split())) from None
-        return self.encode(message)
+            return self.encode(from_json(value, self._class_at(path or _FIRST)()))
+        except Misfit as error:
+            if path or error.path or len(self._messages) == 1:
+                raise
+            raise ValueError(f'{error} -> for another message than the first, add "{TYPE_KEY}": "NAME"') from None
+        except RecursionError:
+            raise ValueError("the value is nested too deeply") from None
 
     def decode_json(self, data: bytes) -> str:
-        message, pool = self.decode(data), self._file.pool
+        message, first = self.decode(data), self._class_at(_FIRST)
         try:
-            # The first flag includes fields with default values. Its name differs between releases of protobuf.
-            return dump_json(json_format.MessageToDict(message, True, True, descriptor_pool=pool))
-        except (json_format.Error, DecodeError, TypeError, RecursionError) as error:
-            raise ValueError(f"the message has no JSON form: {error}") from None
+            value, name = to_json(message), message.DESCRIPTOR.full_name
+            if name != first.DESCRIPTOR.full_name and self._names_messages:
+                with suppress(Misfit):
+                    from_json(value, first())
+                    value = {TYPE_KEY: name, **value}
+            return dump_json(value)
+        except RecursionError:
+            raise ValueError("the value is nested too deeply") from None
+
+    def message_name(self, data: bytes) -> str:
+        return str(self._split(data)[0].DESCRIPTOR.full_name)
+
+    def payload_for(self, kind: type[Message], data: bytes) -> bytes:
+        """Return the bytes after the indexes. Raises ValueError if the schema has `kind`, but as another message."""
+        written, payload = self._split(data)
+        found, wanted = written.DESCRIPTOR.full_name, kind.DESCRIPTOR.full_name
+        if found != wanted and wanted in self._paths:
+            raise ValueError(f"the record is a {found}, not a {wanted} -> to read all messages, pass no class")
+        return payload
+
+    def _split(self, data: bytes) -> tuple[type[Message], bytes]:
+        try:
+            path, payload = split_path(data)
+            return self._class_at(path), payload
+        except ValueError:
+            # kafkajs's serializer writes the first message without indexes.
+            with suppress(ValueError):
+                if not len(UnknownFieldSet(parse_message(self._class_at(_FIRST), data))):
+                    return self._class_at(_FIRST), data
+            raise
 
     def _class_at(self, path: tuple[int, ...]) -> type[Message]:
         if path not in self._messages:
@@ -69,6 +108,12 @@ def parse_message(kind: type[Message], payload: bytes) -> Message:
         return kind.FromString(payload)
     except DecodeError:
         raise ValueError(f"the bytes are not a Protobuf message {kind.DESCRIPTOR.full_name}") from None
+
+
+def indexes_of(kind: type[Message]) -> bytes:
+    """Return the indexes of a class in its own file, as records have them."""
+    descriptor: Any = kind.DESCRIPTOR
+    return next(write_path(path) for path, each in _messages(descriptor.file) if each.full_name == descriptor.full_name)
 
 
 def _messages(file: FileDescriptor) -> Iterator[tuple[tuple[int, ...], Descriptor]]:

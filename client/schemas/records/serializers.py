@@ -9,8 +9,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast, overload
 
 from client.schemas.records.codec import Codec, codec_of
-from client.schemas.records.wire import id_prefix, split_id, split_path
-from client.schemas.registry import SchemaReference, SchemaRegistry, SchemaText
+from client.schemas.records.wire import id_prefix, split_id
+from client.schemas.registry import SchemaReference, SchemaRegistry, SchemaText, context_of
 from client.serializers import SerializationContext
 
 if TYPE_CHECKING:
@@ -41,25 +41,28 @@ class _RegistrySerializer:
         self._registers = register
         self._given: SchemaText | None = None
         self._writers: dict[str, tuple[bytes, Codec]] = {}
-        self._readers: dict[int | str, Codec] = {}
+        self._readers: dict[tuple[str, int | str], Codec] = {}
 
     def _set_schema(self, schema: str | Mapping[str, Any] | None, references: Sequence[SchemaReference]) -> None:
         if schema is not None:
             self._given = SchemaText(self._type, schema if isinstance(schema, str) else json.dumps(schema), references)
 
-    def _own_schema(self) -> SchemaText | None:
+    def _own_schema(self, subject: str) -> SchemaText | None:
         return self._given
 
-    def _encode(self, value: Any, context: SerializationContext) -> bytes:
+    def _subject_of(self, context: SerializationContext) -> str:
         subject = self._subject(context) if callable(self._subject) else self._subject
-        subject = subject or f"{context.topic}-{context.field}"
+        return subject or f"{context.topic}-{context.field}"
+
+    def _encode(self, value: Any, context: SerializationContext) -> bytes:
+        subject = self._subject_of(context)
         if subject not in self._writers:
             self._writers[subject] = self._writer(subject)
         prefix, codec = self._writers[subject]
         return prefix + codec.encode(value)
 
     def _writer(self, subject: str) -> tuple[bytes, Codec]:
-        schema = self._own_schema()
+        schema = self._own_schema(subject)
         if schema is None:
             _, _, schema_id, schema = self._registry.version(subject)
         elif self._registers:
@@ -67,7 +70,7 @@ class _RegistrySerializer:
         else:
             schema_id = self._registry.look_up(subject, schema).id
         # Readers get the registry's text, in which Protobuf's messages may have other indexes.
-        return id_prefix(schema_id), self._codec(schema_id)
+        return id_prefix(schema_id), self._codec(schema_id, subject)
 
     def _split(self, data: bytes, context: SerializationContext) -> tuple[int | str, bytes]:
         parts = split_id(data, context.field, context.headers)
@@ -75,13 +78,13 @@ class _RegistrySerializer:
             raise ValueError("there is no schema id: the record was written without a schema registry")
         return parts
 
-    def _codec(self, schema_id: int | str) -> Codec:
-        if schema_id not in self._readers:
-            schema = self._registry.schema(schema_id)
+    def _codec(self, schema_id: int | str, subject: str) -> Codec:
+        if (subject, schema_id) not in self._readers:
+            owner, _, _, schema = self._registry.find(schema_id, subject)
             if schema.schema_type != self._type:
                 raise ValueError(f"the type of schema {schema_id} is {schema.schema_type}, not {self._type}")
-            self._readers[schema_id] = codec_of(schema, self._registry.imports(schema))
-        return self._readers[schema_id]
+            self._readers[subject, schema_id] = codec_of(schema, self._registry.imports(schema, owner))
+        return self._readers[subject, schema_id]
 
 
 class Avro(_RegistrySerializer):
@@ -110,9 +113,10 @@ class Avro(_RegistrySerializer):
 
     def deserialize(self, data: bytes, context: SerializationContext, /) -> Any:
         schema_id, payload = self._split(data, context)
+        subject = self._subject_of(context)
         if self._given is not None and self._own_codec is None:
-            self._own_codec = cast("AvroCodec", codec_of(self._given, self._registry.imports(self._given)))
-        return cast("AvroCodec", self._codec(schema_id)).decode(payload, self._own_codec)
+            self._own_codec = cast("AvroCodec", codec_of(self._given, self._registry.imports(self._given, subject)))
+        return cast("AvroCodec", self._codec(schema_id, subject)).decode(payload, self._own_codec)
 
 
 class JsonSchema(_RegistrySerializer):
@@ -136,7 +140,7 @@ class JsonSchema(_RegistrySerializer):
 
     def deserialize(self, data: bytes, context: SerializationContext, /) -> Any:
         schema_id, payload = self._split(data, context)
-        return self._codec(schema_id).decode(payload)
+        return self._codec(schema_id, self._subject_of(context)).decode(payload)
 
 
 class Protobuf(_RegistrySerializer, Generic[T]):
@@ -174,6 +178,7 @@ class Protobuf(_RegistrySerializer, Generic[T]):
             raise TypeError(f"message must be a class that protoc has generated, not {type(message).__name__}")
         super().__init__("PROTOBUF", registry, subject, register)
         self._message = message
+        self._indexes = b""
         self._imported: dict[str, SchemaReference] = {}
 
     def serialize(self, value: T, context: SerializationContext, /) -> bytes:
@@ -184,24 +189,33 @@ class Protobuf(_RegistrySerializer, Generic[T]):
     def deserialize(self, data: bytes, context: SerializationContext, /) -> T:
         schema_id, rest = self._split(data, context)
         if self._message is None:
-            return cast("T", self._codec(schema_id).decode(rest))
-        from client.schemas.records.protobuf_codec import parse_message
+            return cast("T", self._codec(schema_id, self._subject_of(context)).decode(rest))
+        from client.schemas.records.protobuf_codec import ProtobufCodec, indexes_of, parse_message
 
-        return cast("T", parse_message(self._message, split_path(rest)[1]))
+        self._indexes = self._indexes or indexes_of(self._message)
+        if rest.startswith(self._indexes):
+            return cast("T", parse_message(self._message, rest[len(self._indexes) :]))
+        codec = cast("ProtobufCodec", self._codec(schema_id, self._subject_of(context)))
+        return cast("T", parse_message(self._message, codec.payload_for(self._message, rest)))
 
-    def _own_schema(self) -> SchemaText | None:
-        return None if self._message is None else self._schema_of(cast("FileDescriptor", self._message.DESCRIPTOR.file))
+    def _own_schema(self, subject: str) -> SchemaText | None:
+        if self._message is None:
+            return None
+        return self._schema_of(cast("FileDescriptor", self._message.DESCRIPTOR.file), context_of(subject))
 
-    def _schema_of(self, file: "FileDescriptor") -> SchemaText:
-        references = [self._reference(each) for each in file.dependencies if not each.name.startswith(_BUILT_IN)]
+    def _schema_of(self, file: "FileDescriptor", context: str) -> SchemaText:
+        references = [
+            self._reference(each, context) for each in file.dependencies if not each.name.startswith(_BUILT_IN)
+        ]
         return SchemaText("PROTOBUF", base64.b64encode(file.serialized_pb).decode(), references)
 
-    def _reference(self, file: "FileDescriptor") -> SchemaReference:
+    def _reference(self, file: "FileDescriptor", context: str) -> SchemaReference:
         """An imported file's subject is its path, as with Confluent's serializers."""
-        if file.name not in self._imported:
-            schema = self._schema_of(file)
+        subject = context + file.name
+        if subject not in self._imported:
+            schema = self._schema_of(file, context)
             if self._registers:
-                self._registry.register(file.name, schema)
-            version = self._registry.look_up(file.name, schema).version
-            self._imported[file.name] = SchemaReference(file.name, file.name, version)
-        return self._imported[file.name]
+                self._registry.register(subject, schema)
+            version = self._registry.look_up(subject, schema).version
+            self._imported[subject] = SchemaReference(file.name, file.name, version)
+        return self._imported[subject]

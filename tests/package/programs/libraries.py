@@ -7,6 +7,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from blumfeld.broker.security.tokens import SignedTokens, read_key_set
 from blumfeld.client.schemas.records.avro_codec import AvroCodec
+from blumfeld.client.schemas.records.json_codec import JsonCodec
+from blumfeld.client.schemas.records.protobuf_codec import ProtobufCodec
 from blumfeld.cluster.config.sasl import TokenSettings
 from blumfeld.cluster.records.compression import CompressionType, compress
 
@@ -39,3 +41,13 @@ for following, value in (("long", 7), ("Link", {"next": None})):
     link = {"type": "record", "name": "Link", "fields": [{"name": "next", "type": ["null", following]}]}
     codec = AvroCodec(json.dumps(link), {})
     assert codec.decode(codec.encode({"next": value})) == {"next": value}
+
+# The codecs use parts of protobuf and jsonschema that differ between their releases.
+PROTO = 'syntax = "proto3"; message A { map<int32, E> a = 1; } enum E { Z = 0; }'
+DRAFT = {"$schema": "http://json-schema.org/draft-07/schema#", "items": {"$ref": "#"}}
+for codec, text in (
+    (AvroCodec('["int", "long"]', {}), '{"long":7}'),
+    (ProtobufCodec(PROTO, {}, None), '{"a":{"1":7},"@base64":"eAE="}'),
+    (JsonCodec(json.dumps(DRAFT | {"pattern": r"^\p{L}+$", "multipleOf": 0.01}), {}), '["Zoë",19.99]'),
+):
+    assert codec.decode_json(codec.encode_json(text.encode())) == text

@@ -6,7 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from node.registry import app
+from client.schemas import format
+from node.registry import app, records
+from node.registry.content import Content
+from node.registry.parsing import SchemaCache
+from node.registry.registration import Subject
 from node.registry.state import State
 
 RULE = {"name": "positive", "kind": "CONDITION", "mode": "WRITE", "type": "CEL", "expr": "message > 0"}
@@ -167,3 +171,62 @@ def test_a_request_ends_at_its_cap_on_processor_time(call, monkeypatch):
     new = old | {"properties": {"a" * 60 + "!": {"type": "string"}}}
     assert call("POST /subjects/s/versions", schema=json.dumps(new), schemaType="JSON") == 42209
     assert call("GET /subjects/s/versions") == [1]
+
+
+HISTORIES = {
+    "fields": ("PROTOBUF", "message A { optional int32 field_NUMBER = NUMBER; }"),
+    "options": ("PROTOBUF", 'option java_package = "vNUMBER"; message A { optional int32 a = 1; }'),
+    "docs": ("AVRO", '{"type": "record", "name": "A", "doc": "NUMBER", "fields": []}'),
+    "titles": ("JSON", '{"title": "NUMBER"}'),
+}
+
+
+@pytest.mark.parametrize("normalize", [False, True])
+@pytest.mark.parametrize("name", HISTORIES)
+def test_after_a_start_version_1000_needs_no_more_parsing_than_version_10(name, normalize, monkeypatch):
+    (schema_type, text), parse, counts = HISTORIES[name], format.parse, []
+
+    def counted(*arguments, **options):
+        counts[-1] += 1
+        return parse(*arguments, **options)
+
+    def content(number):
+        return Content(schema_type=schema_type, text=text.replace("NUMBER", str(number)))
+
+    monkeypatch.setattr(format, "parse", counted)
+    for version in (10, 1000):
+        state = State()
+        for each in range(1, version):
+            state.replay(
+                records.schema_record(records.Entry(subject="s", version=each, id=each, content=content(each))), 0
+            )
+        counts.append(0)
+        subject = Subject(state, SchemaCache(), "s", normalize=normalize)
+        assert subject.decide_register(content(version), id=None, version=0, force=False).result.version == version
+    assert counts[0] == counts[1]
+    # The history is not in the canonical spelling.
+    assert subject.look_up(content(980), deleted=False).version == 980
+
+
+@pytest.mark.parametrize("query", ["", "?normalize=true"])
+def test_spellings_with_other_indexes_get_other_ids_but_are_still_looked_up(call, query):
+    text = 'syntax = "proto3"; message A { map<int32, A> a = 1;%s\n message B {} }'
+    as_stored_by_0_5_4 = text % " // entry message at index 0"
+    descriptor = format.parse("PROTOBUF", as_stored_by_0_5_4).formatted("serialized")
+    for subject, stored in (("text", text % ""), ("old", as_stored_by_0_5_4)):
+        first = call(f"POST /subjects/{subject}/versions", schemaType="PROTOBUF", schema=stored)["id"]
+        found, registered, found_again = (
+            call(f"POST /subjects/{subject}{path}{query}", schemaType="PROTOBUF", schema=descriptor)["id"]
+            for path in ("", "/versions", "")
+        )
+        assert first == found != registered == found_again
+        assert "message AEntry" in call(f"GET /schemas/ids/{registered}")["schema"]
+
+
+@pytest.mark.parametrize(("namespace", "use"), [("my-db.public", "A"), ("db", {"type": "A"})])
+def test_what_older_avro_accepted_is_registered_without_validation(call, namespace, use):
+    fields = [{"name": "next", "type": ["null", use]}]
+    text = json.dumps({"type": "record", "name": "A", "namespace": namespace, "fields": fields})
+    assert call("POST /subjects/s/versions", schema=text) == 42201
+    call("PUT /config/s", validateNewSchemas=False)
+    assert call("POST /subjects/s/versions", schema=text) == {"id": 1}

@@ -2,13 +2,14 @@
 
 import base64
 import re
+from itertools import permutations
 
 import pytest
 from google.protobuf import descriptor_pb2, struct_pb2
 from hypothesis import given
 from hypothesis import strategies as st
 
-from client.schemas.format import InvalidSchema, parse
+from client.schemas.format import InvalidSchema, outline, parse
 from client.schemas.protobuf.built_in import TEXTS, WELL_KNOWN
 
 ORDER = """syntax = "proto3";
@@ -52,14 +53,18 @@ def test_a_descriptor_of_protoc_survives_as_text(module):
     assert parse("PROTOBUF", schema.text).fingerprint() == schema.fingerprint()
 
 
-def test_the_indexes_of_nested_messages_survive_as_text():
-    file = descriptor_pb2.FileDescriptorProto.FromString(
-        base64.b64decode(parse("PROTOBUF", ORDER).formatted("serialized"))
+@pytest.mark.parametrize("order", list(permutations(["B", "G", "MEntry"])), ids="-".join)
+def test_the_indexes_of_nested_messages_survive_as_text(order):
+    given = proto(
+        "message A { map<int32, B> m = 1; optional group G = 2 { optional B b = 3; } message B {} }", "proto2"
     )
-    file.message_type[0].nested_type.reverse()
-    stored = parse("PROTOBUF", base64.b64encode(file.SerializeToString()).decode()).text
-    order = parse("PROTOBUF", stored).file_descriptor().message_types_by_name["Order"]
-    assert [each.name for each in order.nested_types] == ["LinesEntry", "Line"]
+    file = descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(given.formatted("serialized")))
+    file.message_type[0].nested_type.sort(key=lambda each: order.index(each.name))
+    stored = parse("PROTOBUF", base64.b64encode(file.SerializeToString()).decode())
+    for text in (stored.text, stored.normalized()):
+        nested = parse("PROTOBUF", text).file_descriptor().message_types_by_name["A"].nested_types
+        assert nested[order.index("B")].name == "B"
+        assert outline("PROTOBUF", text) == outline("PROTOBUF", given.text)
 
 
 def test_normalizing_sorts_fields_and_resolves_names():
@@ -116,7 +121,7 @@ def is_refused_or_stable(text):
     except InvalidSchema:
         return True
     again = parse("PROTOBUF", schema.text)
-    parse("PROTOBUF", schema.normalized())
+    assert outline("PROTOBUF", parse("PROTOBUF", schema.normalized()).text) == outline("PROTOBUF", schema.text)
     return (again.text, again.fingerprint(), again.incompatibilities(schema)) == (schema.text, schema.fingerprint(), [])
 
 

@@ -1,12 +1,16 @@
 """The codecs with JSON that people type, and with records that are damaged or built to exhaust a reader."""
 
 import json
+import pickle
 import socket
+from datetime import UTC, datetime
+from decimal import Decimal
 
 import pytest
 
 from client.schemas.records.as_json import JsonDecoder
 from client.schemas.records.codec import codec_of
+from client.schemas.records.samples import sample
 from client.schemas.records.wire import id_prefix, split_path, write_path
 from client.schemas.registry import SchemaRegistryError, SchemaText
 
@@ -19,9 +23,28 @@ def record(name, **fields):
     return {"type": "record", "name": name, "fields": [{"name": key, "type": each} for key, each in fields.items()]}
 
 
+def logical(name, type="long", **properties):
+    return {"type": type, "logicalType": name, **properties}
+
+
+def protobuf(text):
+    return codec_of(SchemaText("PROTOBUF", f'import "google/protobuf/duration.proto"; {text}'), {})
+
+
+EVENT = [record("Placed", id="long"), record("Cancelled", id="long")]
+PRICE = logical("decimal", "bytes", precision=4, scale=2)
+UPPER_UUID = "123E4567-E89B-12D3-A456-426614174000"
+
+
 @pytest.mark.parametrize(
     ("type", "given", "shown"),
     [
+        (EVENT, {"Cancelled": {"id": 7}}, {"Cancelled": {"id": 7}}),
+        (["null", "double", "long"], {"long": 2**53 + 1}, 2**53 + 1),
+        (["null", logical("date", "int"), "string"], "hello", "hello"),
+        (logical("decimal", "bytes", precision=38, scale=9), 0, "0.000000000"),
+        (logical("timestamp-nanos"), "1970-01-01T00:00:01.000000001Z", 10**9 + 1),
+        (logical("uuid", "string"), UPPER_UUID, UPPER_UUID),
         (["null", "string"], {"string": "a"}, "a"),
         (["null", {"type": "long", "logicalType": "timestamp-micros"}], "2026-03-01", "2026-03-01T00:00:00+00:00"),
         ({"type": "int", "logicalType": "date"}, 1, "1970-01-02"),
@@ -99,6 +122,107 @@ def test_avro_refuses_bytes_that_are_endless_or_left_over(type, data):
         avro(type).decode_json(data)
 
 
+@pytest.mark.parametrize(
+    ("type", "text"),
+    [
+        (PRICE, "1.001"),
+        (PRICE, "100"),
+        (PRICE, '"1e999999999"'),
+        (PRICE, '"NaN"'),
+        ("double", "1e400"),
+        ("float", "1e39"),
+        ("string", r'"\udc80"'),
+        (logical("uuid", "string"), '"abc"'),
+        (logical("timestamp-millis"), '"2026-03-01T00:00:00.0001"'),
+        (logical("timestamp-micros"), '"2026-03-01T00:00:00.0000001"'),
+        (logical("local-timestamp-millis"), '"2026-03-01T00:00:00+02:00"'),
+    ],
+    ids=str,
+)
+def test_avro_refuses_by_its_field_what_it_cannot_keep(type, text):
+    with pytest.raises(ValueError, match=r"^\$\.a: expected"):
+        avro(record("A", a=type)).encode_json(b'{"a": %s}' % text.encode())
+
+
+def test_avro_shows_a_stored_value_that_breaks_its_type():
+    codec = avro(record("A", a=PRICE, b=logical("uuid", "string"), c="string"))
+    assert codec.decode_json(b"\6\1\xe2\x40\2x\2\xff") == r'{"a":"1234.56","b":"x","c":"\udcff"}'
+
+
+def test_a_python_value_keeps_its_branch_and_equals_the_plain_one(caplog):
+    codec = avro(EVENT)
+    value = codec.decode(b"\2\x0e")
+    assert (value, value.branch, json.dumps(value)) == ({"id": 7}, "Cancelled", '{"id": 7}')
+    for each in (value.copy(), value | {}, pickle.loads(pickle.dumps(value)), {"-type": "Cancelled", "id": 7}):
+        assert codec.encode(each) == b"\2\x0e"
+    assert not caplog.messages
+    assert codec.encode({"id": 7}) == codec.encode({"id": 7}) == b"\0\x0e"
+    assert ["fits both Placed and Cancelled" in each for each in caplog.messages] == [True]
+
+
+def test_avro_resolves_a_readers_schema():
+    enum = {"type": "enum", "name": "E", "symbols": ["A", "B"]}
+    writer = avro(record("Old", n="int", e=enum, gone=["null", "int"], at=logical("timestamp-millis")))
+    wanted = record("New", n=["null", "double"], e=enum | {"symbols": ["A"], "default": "A"}) | {"aliases": ["Old"]}
+    wanted["fields"].append({"name": "time", "aliases": ["at"], "type": logical("timestamp-micros")})
+    wanted["fields"].append({"name": "price", "type": PRICE, "default": "\1"})
+    moment = datetime(2026, 3, 1, tzinfo=UTC)
+    data = writer.encode({"n": 1, "e": "B", "at": moment.replace(microsecond=999)})
+    assert repr(writer.decode(data, avro(wanted))) == repr(
+        {"n": 1.0, "e": "A", "time": moment, "price": Decimal("0.01")}
+    )
+    with pytest.raises(ValueError, match=r"\$\.n: the reader's string cannot read int"):
+        writer.decode(data, avro(record("Old", n="string")))
+
+
+@pytest.mark.parametrize(
+    ("text", "outcome"),
+    [
+        ('{"n": 9007199254740993.0}', '{"n":"9007199254740993"}'),
+        ('{"[x]": 1, "e": 1, "n": null}', '{"e":"ONE","[x]":1}'),
+        ('{"@type": "B", "n": "1e3"}', '{"@type":"B","n":"1000"}'),
+        ('{"n": 1.00000000000000000001}', "$.n: expected int64"),
+        ('{"e": 2}', "$.e: expected one of ONE"),
+        ('{"b": "a*b"}', "$.b: expected base64"),
+        ('{"d": "0.0000000001s"}', "$.d: expected google.protobuf.Duration"),
+        ('{"n": 1, "e": 1}', "only one of n and e"),
+        ('{"n": 1, "n": 2}', 'the key "n" is repeated'),
+    ],
+)
+def test_protobuf_keeps_a_value_or_names_its_field(text, outcome):
+    codec = protobuf(
+        "message A { oneof o { int64 n = 1; E e = 2; bytes b = 3; google.protobuf.Duration d = 4; } extensions 9; }"
+        "message B { optional int64 n = 1; } enum E { ONE = 1; } extend A { optional int32 x = 9; }"
+    )
+    try:
+        result = codec.decode_json(codec.encode_json(text.encode()))
+    except ValueError as error:
+        result = str(error)
+    assert outcome in result
+
+
+def test_protobuf_without_indexes_is_the_first_message_if_it_fits():
+    codec = protobuf("message A { optional string a = 1; }")
+    assert codec.decode_json(b"\x0a\4anna") == '{"a":"anna"}'
+    with pytest.raises(ValueError):
+        codec.decode_json(b"\x12\4anna")
+
+
+@pytest.mark.parametrize(
+    ("schema_type", "text"),
+    [
+        ("AVRO", json.dumps(record("A", a=EVENT, b=PRICE, c=["A", "null"], d="double"))),
+        ("PROTOBUF", 'syntax = "proto3"; message A { int32 a = 1; A b = 2; }'),
+        ("JSON", '{"properties": {"a": {"enum": [0.5]}, "b": {"$ref": "#"}, "c": {"type": ["string", "null"]}}}'),
+    ],
+    ids=range(3),
+)
+def test_a_sample_can_be_written(schema_type, text):
+    schema = SchemaText(schema_type, text)
+    codec = codec_of(schema, {})
+    assert '"a":' in codec.decode_json(codec.encode_json(sample(schema, {}).encode()))
+
+
 def test_json_schema_follows_references_and_opens_no_url():
     codec = codec_of(SchemaText("JSON", '{"items": {"$ref": "id.json"}}'), {"id.json": '{"type": "integer"}'})
     with pytest.raises(ValueError, match=r"\$\[1\]: 'a' is not of type 'integer'"):
@@ -123,7 +247,7 @@ def test_binary_keys_and_a_stopped_registry_cause_few_lookups(status, lookups):
     asked = []
 
     class Registry:
-        def schema(self, id):
+        def find(self, id, subject):
             asked.append(id)
             raise SchemaRegistryError("failed", status)
 
