@@ -51,6 +51,10 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("GET", "subjects"): schemas.list_subjects,
     ("GET", "subject"): schemas.describe_subject,
     ("POST", "subject/check"): schemas.check,
+    ("GET", "subject/sample"): schemas.sample_value,
+    ("POST", "subject/register"): schemas.register,
+    ("POST", "subject/level"): schemas.set_level,
+    ("POST", "subject/delete"): schemas.delete,
     ("GET", "groups"): groups.list_groups,
     ("GET", "group"): groups.describe_group,
     ("POST", "group/seek"): groups.seek,
@@ -106,7 +110,7 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
         return _error(_STATUSES[kind_of(error)], session.format_error(error))
     except SchemaRegistryError as error:
         # The page takes 401 to be about its own token.
-        return _error(error.status if error.status in (403, 404, 422) else 502, str(error))
+        return _error(error.status if error.status in (403, 404, 409, 422) else 502, str(error))
     except TimeoutError:
         return _error(504, f"the request took more than {_REQUEST_TIMEOUT_S:.0f} s; check the cluster's status")
 

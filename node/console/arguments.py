@@ -1,6 +1,6 @@
 """Typed access to the arguments of an API request. No I/O."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 INT32_MAX: Final = 2**31 - 1
@@ -32,6 +32,17 @@ class Arguments:
         if not self.has(name) and default is not None:
             return default
         return _number(name, self._values.get(name), low, high)
+
+    def choice(self, name: str, choices: Sequence[str], default: str | None = None) -> str:
+        if (value := self.text(name, default)) not in choices:
+            raise BadRequest(f"{name} must be one of {', '.join(choices)}")
+        return value
+
+    def objects(self, name: str) -> list["Arguments"]:
+        items = self._values.get(name) or []
+        if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
+            raise BadRequest(f"{name} must be a list of objects")
+        return [Arguments(item) for item in items]
 
     def flag(self, name: str) -> bool:
         return self._values.get(name) in (True, "true")

@@ -9,10 +9,22 @@ from typing import Final, NamedTuple
 from client.consumer.record_reader import ConsumerRecord
 from client.registry_target import RegistryTarget
 from client.schemas.records.as_json import Decoded, JsonDecoder
-from cluster.records.record import Headers
+from client.schemas.records.decodings import DECODINGS, WITH_REGISTRY, plain_text
+from node.console.arguments import Arguments
+
+
+class Plain(NamedTuple):
+    """The result of a decoding that needs no registry."""
+
+    decoding: str
+    text: bytes
+
 
 #: A decoded key or value, the reason why it cannot be decoded, or None if it has no schema id.
-Outcome = Decoded | str | None
+Outcome = Decoded | Plain | str | None
+#: The decodings of key and value.
+Decodings = tuple[str, str]
+AUTOMATIC: Final = ("auto", "auto")
 
 
 class DecodedRecord(NamedTuple):
@@ -25,8 +37,14 @@ NOT_DECODED: Final = DecodedRecord()
 _KEPT_S: Final = 30.0
 
 
+def decodings_of(arguments: Arguments) -> Decodings:
+    return arguments.choice("key_as", DECODINGS, "auto"), arguments.choice("value_as", DECODINGS, "auto")
+
+
 def readable(data: bytes | None, outcome: Outcome) -> bytes | None:
     """Return the decoded text of a key or value if there is one, and else its bytes."""
+    if isinstance(outcome, Plain):
+        return outcome.text
     return outcome.text.encode() if isinstance(outcome, Decoded) else data
 
 
@@ -40,29 +58,33 @@ class RecordDecoding:
         self._expires_s = 0.0
         self._lock = threading.Lock()
 
-    async def decode(self, records: Sequence[ConsumerRecord]) -> list[DecodedRecord]:
+    async def decode(self, records: Sequence[ConsumerRecord], decodings: Decodings = AUTOMATIC) -> list[DecodedRecord]:
         """Return one result for each record. Raises ConfigError."""
-        return await asyncio.to_thread(self._decode_all, records) if records else []
+        return await asyncio.to_thread(self._decode_all, records, *decodings) if records else []
 
-    def _decode_all(self, records: Sequence[ConsumerRecord]) -> list[DecodedRecord]:
+    def _decode_all(self, records: Sequence[ConsumerRecord], key_as: str, value_as: str) -> list[DecodedRecord]:
         with self._lock:
             # A local cluster's registry may get its address after the console has started.
             address = self._registry.address()
             if address is None:
-                return [NOT_DECODED] * len(records)
-            if address != self._address or time.monotonic() > self._expires_s:
+                self._address, self._decoders = None, {}
+            elif address != self._address or time.monotonic() > self._expires_s:
                 client = self._registry.open()
                 self._decoders = {field: JsonDecoder(client, field) for field in DecodedRecord._fields}
                 self._address, self._expires_s = address, time.monotonic() + _KEPT_S
             return [
-                DecodedRecord(
-                    self._decode("key", each.key, each.headers), self._decode("value", each.value, each.headers)
-                )
+                DecodedRecord(self._decode(each, "key", key_as), self._decode(each, "value", value_as))
                 for each in records
             ]
 
-    def _decode(self, field: str, data: bytes | None, headers: Headers) -> Outcome:
+    def _decode(self, record: ConsumerRecord, field: str, decoding: str) -> Outcome:
+        if (data := getattr(record, field)) is None:
+            return None
         try:
-            return self._decoders[field].decode(data, headers)
+            if decoding not in WITH_REGISTRY:
+                return Plain(decoding, plain_text(data, decoding))
+            if not self._decoders:
+                return "no schema registry is known" if decoding == "schema" else None
+            return self._decoders[field].decode(data, record.headers, record.topic, is_certain=decoding == "schema")
         except ValueError as error:
             return str(error)

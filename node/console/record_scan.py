@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
 from cluster.ids import TopicPartition
-from node.console.decoding import DecodedRecord, RecordDecoding
+from node.console.decoding import AUTOMATIC, DecodedRecord, Decodings, RecordDecoding
 from node.console.record_filter import RecordFilter
 from node.console.record_views import record_view
 
@@ -74,6 +74,7 @@ class Scanner:
     consumer: Consumer
     decoding: RecordDecoding
     wanted: RecordFilter
+    decodings: Decodings = AUTOMATIC
 
     async def forward(self, starts: Offsets, ends: Offsets, *, keep_newest: bool) -> Page:
         """Return the first matches from `starts` on, or with `keep_newest` the last ones."""
@@ -112,7 +113,7 @@ class Scanner:
         while unfinished and time.monotonic() < deadline_s:
             polled = await consumer.poll(100, max_records=2000)
             records = [each for each in polled if each.offset < ends[TopicPartition(each.topic, each.partition)]]
-            for record, decoded in zip(records, await self.decoding.decode(records), strict=True):
+            for record, decoded in zip(records, await self.decoding.decode(records, self.decodings), strict=True):
                 partition = TopicPartition(record.topic, record.partition)
                 page.scanned[partition] += 1
                 page.cursor[partition] = record.offset + 1

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from client.consumer.record_reader import ConsumerRecord
 from cluster.printable import printable
-from node.console.decoding import NOT_DECODED, DecodedRecord, Outcome
+from node.console.decoding import NOT_DECODED, DecodedRecord, Outcome, Plain
 
 #: A list of records has at most this much of a value, and of a key or a header.
 VALUE_BYTES_MAX: Final = 16 * 1024
@@ -41,9 +41,13 @@ def field_view(data: bytes | None, outcome: Outcome, size_max: int) -> dict[str,
         return view
     if isinstance(outcome, str):
         return view | {"problem": printable(outcome[:_FIELD_BYTES_MAX])}
-    schema = {"id": outcome.schema_id, "type": outcome.schema_type}
+    if isinstance(outcome, Plain):
+        stored = {"size": view["size"], "truncated": view["truncated"]}
+        if outcome.decoding == "hex":
+            return stored | {"hex": outcome.text[: 2 * size_max].decode()}
+        return stored | _text_view(outcome.text[:size_max].decode(errors="backslashreplace"))
     sizes = {"size": view["size"], "truncated": len(outcome.text) > size_max}
-    return sizes | _text_view(outcome.text[:size_max].replace("\t", " ")) | {"schema": schema}
+    return sizes | _text_view(outcome.text[:size_max].replace("\t", " ")) | {"schema": outcome.origin()}
 
 
 def bytes_view(data: bytes | None, bytes_max: int) -> dict[str, Any] | None:

@@ -14,13 +14,13 @@ from client.offset_search import offsets_at
 from client.positions import AtOffset, Position, Since
 from client.producer.producer import Producer
 from client.reports.records import render_json
-from client.schemas.records.as_json import json_encoder
+from client.schemas.records.as_json import Decoded, json_encoder
 from client.wording import count, join_ids
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition, format_uuid
 from cluster.records.record import Headers
 from node.console.arguments import INT32_MAX, Arguments, BadRequest
-from node.console.decoding import readable
+from node.console.decoding import NOT_DECODED, DecodedRecord, decodings_of, readable
 from node.console.groups import position_of
 from node.console.record_filter import RecordFilter
 from node.console.record_scan import RESULTS_MAX, Offsets, Page, Scanner
@@ -71,7 +71,8 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         unconfirmed = {key: silent for key, silent in unconfirmed.items() if key.partition in numbers}
         beginnings, ends = await consumer.beginning_offsets(keys), await consumer.end_offsets(keys)
         high_watermarks = await uncommitted.end_offsets(keys)
-        page = await _read_page(Scanner(consumer, session.decoding, wanted), arguments, position, beginnings, ends)
+        scanner = Scanner(consumer, session.decoding, wanted, decodings_of(arguments))
+        page = await _read_page(scanner, arguments, position, beginnings, ends)
         # An end that has moved meanwhile would look like an open transaction, so the stable ends are read last.
         has_gap = any(high_watermarks[key] > end for key, end in ends.items())
         stable = await consumer.end_offsets(keys) if has_gap else ends
@@ -143,7 +144,7 @@ def _consumer_settings(session: Session, *, uncommitted: bool) -> dict[str, Sett
 async def long_value(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return a longer view of one record's value than a search does."""
     record = await _record_at(session, arguments)
-    [decoded] = await session.decoding.decode([record])
+    [decoded] = await session.decoding.decode([record], decodings_of(arguments))
     return {"value": field_view(record.value, decoded.value, _SHOWN_BYTES_MAX)}
 
 
@@ -151,12 +152,17 @@ async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return whole records as the JSON lines of `blumfeld consume`, decoded unless `raw` is set."""
     positions = arguments.positions("records")
     records = await _records_at(session, arguments, positions)
-    if not arguments.flag("raw"):
-        records = [
-            record._replace(key=readable(record.key, decoded.key), value=readable(record.value, decoded.value))
-            for record, decoded in zip(records, await session.decoding.decode(records), strict=True)
-        ]
-    return {"text": b"".join(map(render_json, records)).decode(), "missing": len(positions) - len(records)}
+    if arguments.flag("raw"):
+        decoded = [NOT_DECODED] * len(records)
+    else:
+        decoded = await session.decoding.decode(records, decodings_of(arguments))
+    return {"text": b"".join(map(_json_line, records, decoded)).decode(), "missing": len(positions) - len(records)}
+
+
+def _json_line(record: ConsumerRecord, decoded: DecodedRecord) -> bytes:
+    record = record._replace(key=readable(record.key, decoded.key), value=readable(record.value, decoded.value))
+    schemas = {field: each.origin() for field, each in decoded._asdict().items() if isinstance(each, Decoded)}
+    return render_json(record, schemas)
 
 
 async def _record_at(session: Session, arguments: Arguments) -> ConsumerRecord:
@@ -214,14 +220,16 @@ async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
     except ValueError:
         raise BadRequest("the value is not hexadecimal: write pairs of digits, such as 00 ff 1a") from None
     key = arguments.text("key").encode() if arguments.has("key") else None
+    warnings: list[str] = []
     if arguments.flag("encode") and not arguments.flag("tombstone"):
-        value = await asyncio.to_thread(_encode, session, topic, "value", value)
+        value = await asyncio.to_thread(_encode, session, topic, "value", value, warnings)
     if arguments.flag("encode_key") and key is not None:
-        key = await asyncio.to_thread(_encode, session, topic, "key", key)
+        key = await asyncio.to_thread(_encode, session, topic, "key", key, warnings)
     headers = tuple((name, None if each is None else each.encode()) for name, each in arguments.pairs("headers"))
     high = await _partition_count(session, topic) - 1
     partition = arguments.number("partition", high=high) if arguments.has("partition") else None
-    return await _produce(session, topic, partition, key, None if arguments.flag("tombstone") else value, headers)
+    written = await _produce(session, topic, partition, key, None if arguments.flag("tombstone") else value, headers)
+    return written | ({"warning": "; ".join(warnings)} if warnings else {})
 
 
 async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -250,8 +258,8 @@ async def _produce(
     return {"partition": written.partition, "offset": written.offset}
 
 
-def _encode(session: Session, topic: str, field: str, text: bytes) -> bytes:
+def _encode(session: Session, topic: str, field: str, text: bytes, warnings: list[str]) -> bytes:
     try:
-        return json_encoder(session.registry.open(), f"{topic}-{field}")(text)
+        return json_encoder(session.registry.open(), f"{topic}-{field}", warn=warnings.append)(text)
     except ValueError as error:
         raise BadRequest(f"the {field} cannot be encoded: {error}") from None

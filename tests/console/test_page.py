@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blumfeld import Avro
+from blumfeld import Avro, SchemaRegistry, SchemaText
 from blumfeld.sync import Producer, ShareConsumer
 from tests.e2e.consoles import cluster_with_console, standalone_console
 from tests.e2e.harness import blumfeld, wait_for
@@ -104,7 +104,7 @@ def test_a_topic_is_created_and_written_by_keyboard_and_its_records_stay_text(la
 
     button(page, "Send record").press("Enter")
     value = f'{{"id":12345678901234567890,"note":"{MARKUP}"}}'
-    for text in (MARKUP, "", value, "", "", "", "", f"{MARKUP}={MARKUP}", ""):
+    for text in (MARKUP, "", value, "", "", "", "", "", f"{MARKUP}={MARKUP}", ""):
         page.keyboard.type(text)
         page.keyboard.press("Tab")
     page.keyboard.press("Enter")
@@ -312,7 +312,7 @@ def test_records_with_a_schema_are_decoded_searched_and_sent_and_their_subject_i
     expect(page.locator(".record")).to_contain_text("Avro, id 2")
     expect(page.locator(".record pre")).to_contain_text("\\u0085")
 
-    page.get_by_role("link", name="Schemas").click()
+    page.get_by_role("link", name="Schemas", exact=True).click()
     page.get_by_role("link", name="invoices-value").click()
     expect(page.get_by_text("A new version must read the data of the version before it.")).to_be_visible()
     expect(page.locator(".added", has_text=MARKUP)).to_be_visible()
@@ -321,9 +321,88 @@ def test_records_with_a_schema_are_decoded_searched_and_sent_and_their_subject_i
     button(page, "Check a change").click()
     button(page, "Check").click()
     expect(page.get_by_role("dialog")).to_contain_text("The schema is compatible")
-    page.locator("textarea").fill('"string"')
+    page.locator("textarea[name=text]").fill('"string"')
     button(page, "Check").click()
     expect(page.get_by_role("dialog")).to_contain_text("cannot read")
+
+
+def test_subjects_are_paged_registered_compared_linked_and_deleted(lab, page):
+    cluster, console = lab
+    registry = SchemaRegistry(cluster.local.schema_registry_url)
+    for number in range(55):
+        registry.register(f"part/{number:02}", SchemaText("AVRO", '{"type": "enum", "name": "Size", "symbols": ["S"]}'))
+    page.goto(f"{console.url}#/schemas")
+    page.get_by_label("Filter subjects").fill("PART/")
+    expect(page.get_by_text("1–50 of 55")).to_be_visible()
+    button(page, "Next").click()
+    expect(page.get_by_role("row", name="part/54")).to_contain_text("BACKWARD")
+
+    def register(*names):
+        fields = [{"name": name, "type": "Size", "doc": MARKUP} for name in names]
+        page.locator("textarea[name=text]").fill(json.dumps({"type": "record", "name": "Shop", "fields": fields}))
+        button(page, "Register").click()
+
+    button(page, "Register schema").click()
+    page.get_by_label("Subject", exact=True).fill("shops")
+    page.locator("textarea[name=references]").fill("Size=part/54@1")
+    register("first")
+    button(page, "New version").click()
+    register("town")
+    expect(page.get_by_role("dialog")).to_contain_text("The field town needs a default")
+    button(page, "Cancel").click()
+    button(page, "Set level").click()
+    page.locator("select[name=level]").select_option("NONE")
+    button(page, "Set").click()
+    expect(page.locator(".pill", has_text="NONE")).to_be_visible()
+    for name in ("second", "third"):
+        button(page, "New version").click()
+        register(name)
+        expect(page.locator(".added", has_text=name)).to_be_visible()
+    page.get_by_label("Compared with").select_option("1")
+    expect(page.locator(".removed", has_text="first")).to_be_visible()
+
+    page.get_by_role("link", name="part/54, version 1").click()
+    page.get_by_role("link", name="shops, version 2").click()
+    expect(page.locator(".added", has_text="second")).to_be_visible()
+    button(page, "Delete version").click()
+    button(page, "Delete").click()
+    expect(page.locator(".added", has_text="third")).to_be_visible()
+    assert registry.versions("shops") == [1, 3]
+    button(page, "Delete subject").click()
+    page.get_by_label("Type the name").fill("shops")
+    button(page, "Delete").click()
+    expect(page.get_by_text("Deleted shops")).to_be_visible()
+    assert "shops" not in registry.subjects()
+
+
+def test_records_have_decodings_columns_a_sample_and_links_to_their_schema(lab, page):
+    cluster, console = lab
+    cluster.create_topic("counts")
+    fields = [{"name": "sums", "type": {"type": "array", "items": "long"}}]
+    counts = Avro(cluster.local.schema_registry_url, {"type": "record", "name": "Count", "fields": fields})
+    with Producer(bootstrap_servers=cluster.bootstrap, value_serializer=counts) as producer:
+        for key in (299, 300):
+            producer.send("counts", {"sums": [1, 2**53 + key]}, key=key.to_bytes(8))
+    page.goto(f"{console.url}#/topics/counts")
+    page.get_by_label("Key contains").fill("299")
+    page.get_by_label("Columns").fill("sums.1, none")
+    page.get_by_label("Keys as").select_option("long")
+    expect(page.locator(".record code")).to_have_text(["299", str(2**53 + 299), "–"])
+    with page.expect_download() as download:
+        button(page, "Export").click()
+    line = json.loads(Path(download.value.path()).read_text())
+    assert (line["key"], line["value_schema"]["subject"]) == ("299", "counts-value")
+
+    page.locator(".record summary").click()
+    page.get_by_role("link", name="counts-value, version 1").click()
+    page.get_by_role("region", name="Schema").get_by_role("link", name="counts").click()
+    button(page, "Send record").click()
+    button(page, "Sample of the schema").click()
+    expect(page.locator("textarea[name=value]")).to_have_value(re.compile("sums"))
+    button(page, "Send").click()
+    expect(page.locator(".record").first).to_contain_text('{"sums":[]}')
+    page.get_by_role("link", name="schemas", exact=True).click()
+    expect(page.locator("tbody a")).to_have_text(["counts-value"])
 
 
 def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, page):

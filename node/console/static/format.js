@@ -89,3 +89,27 @@ export function jsonTokens(text) {
     return [words[index + 1] === ":" ? "json-key" : word[0] === '"' ? "json-string" : "json-literal", word];
   });
 }
+
+/** Return the texts at paths such as `user.city` or `items.0` in a JSON object or array, or null for other text. */
+export function jsonFields(text, paths) {
+  const words = jsonTokens(text)?.map(([, word]) => word.trim());
+  if (!words) return null;
+  return paths.map((path) => {
+    const found = path.split(".").reduce(memberOf, words).join("");
+    return found.startsWith('"') ? found.slice(1, -1) : found || UNKNOWN;
+  });
+}
+
+/** Return the words of one member of an object or array; none if it is missing. */
+function memberOf(words, name) {
+  const members = [[]];
+  let depth = 0;
+  for (const word of words.slice(1, -1)) {
+    if (word === "{" || word === "[") depth++;
+    if (word === "}" || word === "]") depth--;
+    if (word === "," && depth === 0) members.push([]);
+    else members.at(-1).push(word);
+  }
+  if (words[0] !== "{") return members[Number(name)] ?? [];
+  return members.findLast(([key]) => JSON.parse(key) === name)?.slice(2) ?? [];
+}

@@ -3,21 +3,27 @@
 import { get, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { typeName } from "./schemas.js";
-import { changeButton, dialog, field, toast } from "./widgets.js";
+import { typeName, versionLink } from "./schema_text.js";
+import { changeButton, copy, dialog, field, toast } from "./widgets.js";
 
 const PREVIEW_LENGTH = 240;
 
-export const recordHeadings = () =>
+/** `columns` are paths in JSON values, which take the place of the whole value. */
+export const recordHeadings = (columns) =>
   h(
     "div.record-headings",
     { "data-key": "headings" },
-    ["Partition @ offset", `Time (${format.ZONE})`, "Key", "Value", "Size"].map((title) => h("span", title)),
+    ["Partition @ offset", `Time (${format.ZONE})`, "Key"].map((title) => h("span", title)),
+    h(
+      "span.columns",
+      (columns.length > 0 ? columns : ["Value"]).map((title) => h("span", title)),
+    ),
+    h("span", "Size"),
   );
 
 /** The row keeps its state in `record`, and calls `render` when that changes. */
-export function recordRow(topic, record, render) {
-  const { partition, offset, topic_id } = record;
+export function recordRow(topic, record, columns, render) {
+  const { partition, offset, topic_id, decodings } = record;
   const ontoggle = (event) => {
     record.isOpen = event.target.open;
     render();
@@ -36,7 +42,9 @@ export function recordRow(topic, record, render) {
   }
 
   async function showMore() {
-    Object.assign(record, await get("record/value", { topic, topic_id, partition, offset }), { isLong: true });
+    Object.assign(record, await get("record/value", { topic, topic_id, partition, offset, ...decodings }), {
+      isLong: true,
+    });
     render();
   }
 
@@ -60,7 +68,10 @@ export function recordRow(topic, record, render) {
       h("span.muted", `${partition} @ ${offset}`),
       h("time.muted", format.time(record.timestamp)),
       h("code.key", preview(record.key)),
-      h("code", preview(record.value)),
+      h(
+        "span.columns",
+        cells(record.value, columns).map((cell) => h("code", cell)),
+      ),
       h("span.muted", format.bytes((record.key?.size ?? 0) + (record.value?.size ?? 0))),
     ),
     record.isOpen &&
@@ -95,14 +106,9 @@ const fetchLines = (topic, records, options) =>
     topic,
     topic_id: records[0].topic_id,
     records: records.map((each) => [each.partition, each.offset]),
+    ...records[0].decodings,
     ...options,
   });
-
-async function copy(text, name) {
-  if (!navigator.clipboard) throw new Error("Browsers copy only on pages with HTTPS or on localhost; download instead");
-  await navigator.clipboard.writeText(text);
-  toast(`Copied ${name}`);
-}
 
 function save(name, content) {
   const href = URL.createObjectURL(new Blob([content], { type: "application/octet-stream" }));
@@ -116,13 +122,26 @@ function part(label, payload) {
     payload.truncated && "shortened",
     payload.escaped && "control characters are escaped",
     payload.schema && `${typeName(payload.schema.type)}, id ${payload.schema.id}`,
+    payload.schema?.message,
   ];
   return h(
     "div",
-    h("h3", label, notes && h("span.muted", ` ${notes.filter(Boolean).join(", ")}`)),
+    h(
+      "h3",
+      label,
+      notes && h("span.muted", ` ${notes.filter(Boolean).join(", ")}`),
+      payload?.schema?.version && [" · ", versionLink(payload.schema.subject, payload.schema.version)],
+    ),
     payload?.problem && h("p.muted", `Not decoded: ${payload.problem}`),
     payloadView(payload),
   );
+}
+
+/** A value that is not whole JSON is shown across all columns. */
+function cells(payload, columns) {
+  if (!payload?.text || columns.length === 0) return [preview(payload)];
+  payload.cells ??= format.jsonFields(payload.text, columns) ?? [preview(payload)];
+  return payload.cells;
 }
 
 function preview(payload) {

@@ -1,13 +1,26 @@
 // A topic's records: search, follow and send.
 
-import { poll, post } from "./api.js";
+import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { exportRecords, recordHeadings, recordRow } from "./record.js";
-import { card, changeButton, checkbox, dialog, empty, field, notice, pairs, toast, valuesOf } from "./widgets.js";
+import {
+  card,
+  changeButton,
+  checkbox,
+  dialog,
+  empty,
+  field,
+  notice,
+  pairs,
+  select,
+  toast,
+  valuesOf,
+} from "./widgets.js";
 
 /** When newer records arrive, the page keeps this many, and drops the oldest. */
 const RECORDS_MAX = 500;
+const DECODINGS = Object.entries({ "": "automatic", text: "text", long: "long", hex: "hex", schema: "schema" });
 
 export function recordsTab({ show, signal, query }, topic) {
   /**
@@ -16,6 +29,8 @@ export function recordsTab({ show, signal, query }, topic) {
    */
   let search;
   let following = false;
+  /** On a phone, the form is behind a button. */
+  let showsForm = Object.keys(query).length > 0;
 
   startSearch(query);
   poll(signal, 1000, async () => {
@@ -46,7 +61,8 @@ export function recordsTab({ show, signal, query }, topic) {
     const from = format.withZone(current.values.from);
     const response = await post("records/search", { ...current.values, topic, from, ...place });
     current.scanned += response.scanned;
-    for (const record of response.records) record.topic_id = response.topic_id;
+    const decodings = { key_as: current.values.key_as ?? "", value_as: current.values.value_as ?? "" };
+    for (const record of response.records) Object.assign(record, { topic_id: response.topic_id, decodings });
     if (!current.response || current.response.topic_id === response.topic_id) return response;
     if (current === search) startSearch(current.values, "the topic was deleted and created again; this is the new one");
   }
@@ -92,10 +108,12 @@ export function recordsTab({ show, signal, query }, topic) {
     const input = (label, name, attributes) =>
       field(label, h("input", { name, value: values[name], autocomplete: "off", ...attributes }));
     const flag = (label, name) => checkbox(label, { name, checked: String(values[name]) === "true" });
+    const onchange = (event) => event.target.form.requestSubmit();
+    const decoding = (label, name) => field(label, select(name, DECODINGS, values[name], { onchange }));
     const positions = ["newest", "beginning", "10m", "1h", `${format.day(new Date())} 00:00`];
     return h(
       "form.fields",
-      { onsubmit, "data-key": "form" },
+      { onsubmit, "data-key": "form", class: !showsForm && "secondary" },
       input("From", "from", {
         placeholder: "newest",
         list: "positions",
@@ -111,6 +129,9 @@ export function recordsTab({ show, signal, query }, topic) {
       input("Header", "header", { placeholder: "name=value" }),
       input("Text contains", "text"),
       input("JSON field", "field", { placeholder: "user.city=Bonn" }),
+      input("Columns", "columns", { placeholder: "id, user.city" }),
+      decoding("Keys as", "key_as"),
+      decoding("Values as", "value_as"),
       h("div.tools", flag("Ignore case", "ignore_case"), flag("Uncommitted too", "uncommitted"), h("button", "Search")),
     );
   }
@@ -120,13 +141,22 @@ export function recordsTab({ show, signal, query }, topic) {
     const { rows, response, error, busy, values } = search;
     const records = rows.filter(isRecord);
     const onExport = () => exportRecords(topic, records).catch((failure) => toast(failure.message));
+    const columns = (values.columns ?? "")
+      .split(",")
+      .map((each) => each.trim())
+      .filter(Boolean);
+    const toggleForm = () => {
+      showsForm = !showsForm;
+      render();
+    };
     const tools = [
+      h("button.phone", { onclick: toggleForm, "aria-expanded": String(showsForm) }, "Filters"),
       checkbox("Follow", { onchange: (event) => (following = event.target.checked) }),
       h("button", { disabled: !records.length, onclick: onExport }, "Export"),
       changeButton("Send record", sendRecord, "primary"),
     ];
     const newestFirst = ["", "newest"].includes(values.from ?? "");
-    const row = (each) => (isRecord(each) ? recordRow(topic, each, render) : h("p.record-gap", each.gap));
+    const row = (each) => (isRecord(each) ? recordRow(topic, each, columns, render) : h("p.record-gap", each.gap));
     const more = (label, step) =>
       h("button", { "data-key": label, "aria-disabled": busy && "true", onclick: () => read(search, step) }, label);
     const heldBack = response?.held_back > 0 && format.count(response.held_back, "offset");
@@ -144,7 +174,7 @@ export function recordsTab({ show, signal, query }, topic) {
         response?.warning && notice("warn", response.warning),
         notes.length > 0 && notice("plain", ...notes),
         response && !records.length && !response.remaining && !heldBack && emptyResult(search, newestFirst),
-        records.length > 0 && recordHeadings(),
+        records.length > 0 && recordHeadings(columns),
         h("div.records", { "data-key": "records" }, (newestFirst ? rows.toReversed() : rows).map(row)),
         h(
           "div.pager",
@@ -159,13 +189,26 @@ export function recordsTab({ show, signal, query }, topic) {
 
   function sendRecord() {
     const newest = search.rows.at(-1);
+    const value = h("textarea", { name: "value", rows: 5 });
+    const problem = h("span.muted");
+    async function fillSample() {
+      const { text } = await get("subject/sample", { name: `${topic}-value` });
+      value.value =
+        format
+          .jsonTokens(text)
+          ?.map(([, word]) => word)
+          .join("") ?? text;
+      value.form.elements.encode.checked = true;
+    }
+    const onclick = () => fillSample().catch((error) => problem.replaceChildren(error.message));
     const fields = [
       h(
         "div.fields",
         field("Key", h("input", { name: "key", placeholder: "none" })),
         field("Partition", h("input", { name: "partition", type: "number", min: 0, placeholder: "by key" })),
       ),
-      field("Value", h("textarea", { name: "value", rows: 5 })),
+      field("Value", value),
+      h("div.tools", h("button", { type: "button", onclick }, "Sample of the schema"), problem),
       h(
         "div.tools",
         checkbox("The value is hexadecimal", { name: "hex" }),
@@ -185,8 +228,12 @@ export function recordsTab({ show, signal, query }, topic) {
       field("Headers, one name=value per line", h("textarea", { name: "headers", rows: 2 })),
     ];
     dialog(`Send a record to ${topic}`, "Send", fields, async (values) => {
-      const { partition, offset } = await post("records/send", { ...values, topic, headers: pairs(values.headers) });
-      toast(`Written to partition ${partition} at offset ${offset}`);
+      const { partition, offset, warning } = await post("records/send", {
+        ...values,
+        topic,
+        headers: pairs(values.headers),
+      });
+      toast(`Written to partition ${partition} at offset ${offset}${warning ? `; ${warning}` : ""}`);
       startSearch(search.values);
     });
   }

@@ -1,110 +1,144 @@
 // The subjects of the schema registry, and one subject with its versions.
 
-import { get, poll, post } from "./api.js";
+import { get, poll } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { card, dialog, empty, field, heading, link, notice, pill, search, sorting, table } from "./widgets.js";
+import { checkChange, deleteSubject, deleteVersion, registerSchema, setLevel } from "./schema_changes.js";
+import { colored, levelInWords, typeName, versionAddress, versionLink } from "./schema_text.js";
+import { card, changeButton, copy, empty, heading, link, pager, pill, search, table, toast } from "./widgets.js";
 
-const TYPES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
-const LEVELS = {
-  BACKWARD: "A new version must read the data of",
-  FORWARD: "The data of a new version must be readable with",
-  FULL: "A new version must be compatible in both directions with",
-};
+export const subjectsPage = (page) => subjectsList(page, "");
 
-export const typeName = (type) => TYPES[type] ?? type;
+/** List all subjects, or on a topic's page those of `topic`. */
+export function subjectsList({ show, guard, signal }, topic) {
+  const query = { filter: "", page: 0, topic };
+  const refresh = poll(signal, 5000, () => guard(async () => render(await get("subjects", query))));
+  const ask = (changes) => {
+    Object.assign(query, changes);
+    refresh();
+  };
 
-export function subjectsPage({ show, guard, signal }) {
-  let filter = "";
-  const order = sorting(
-    {
-      Subject: (each) => each.name,
-      Format: (each) => each.type,
-      "Latest version": (each) => each.version,
-      Id: (each) => each.id,
-    },
-    () => refresh(),
-  );
-  const refresh = poll(signal, 5000, () => guard(async () => render(await get("subjects", { filter }))));
-
-  function render({ has_registry: hasRegistry, subjects, total }) {
-    if (!hasRegistry) {
+  function render(list) {
+    if (!list.has_registry) {
       const advice = ["Start the console with ", h("code", "--registry URL"), "."];
-      return show(heading("Schemas"), card("Subjects", null, empty("No schema registry is known", advice)));
+      return show(!topic && heading("Schemas"), card("Subjects", null, empty("No schema registry is known", advice)));
     }
-    const onFilter = (text) => {
-      filter = text;
-      refresh();
-    };
-    const row = ({ name, type, version, id }) => [name, link("schemas", name), typeName(type), version, id];
+    const row = (each) => [
+      each.name,
+      link("schemas", each.name),
+      typeName(each.type),
+      pill(each.compatibility),
+      each.version,
+      each.id,
+    ];
+    const register = changeButton(
+      "Register schema",
+      () => registerSchema({ name: topic && `${topic}-value` }),
+      "primary",
+    );
     show(
-      heading("Schemas"),
+      !topic &&
+        heading(
+          "Schemas",
+          changeButton("Default level", () => setLevel("", list.compatibility, refresh)),
+          register,
+        ),
       card(
         "Subjects",
-        search("Filter subjects", onFilter),
-        subjects.length > 0
-          ? table(["Subject", "Format", "#Latest version", "#Id"], order.sorted(subjects).map(row), order)
-          : filter
+        topic ? register : search("Filter subjects", (filter) => ask({ filter, page: 0 })),
+        list.subjects.length > 0
+          ? table(["Subject", "Format", "~Level", "#Latest version", "~#Id"], list.subjects.map(row))
+          : query.filter
             ? empty("No subject matches", "Change the filter.")
-            : empty("No subjects yet", "Add one: ", h("code", "blumfeld schema register TOPIC-value FILE")),
-        total > subjects.length &&
-          h("div.pager", `${subjects.length} of ${format.count(total, "subject")}; filter to find the others`),
+            : empty(
+                "No subjects yet",
+                "Add one: ",
+                h("code", `blumfeld schema register ${topic || "TOPIC"}-value FILE`),
+              ),
+        pager(list, (page) => ask({ page })),
       ),
     );
   }
 }
 
-export function subjectPage({ show, guard, signal }, name, version = "") {
-  poll(signal, 5000, () => guard(async () => render(await get("subject", { name, version }))));
+export function subjectPage({ show, guard, signal, query }, name, version = "") {
+  const compare = query.compare ?? "";
+  const refresh = poll(signal, 5000, () => guard(async () => render(await get("subject", { name, version, compare }))));
 
   function render(subject) {
-    const onchange = (event) => (location.hash = versionAddress(name, event.target.value));
-    const option = (value) => h("option", { value, selected: value === subject.version }, `Version ${value}`);
-    const line = (text) => h("span", { class: { "+": "added", "-": "removed", "@": "muted" }[text[0]] }, `${text}\n`);
-    const reference = (each) =>
+    const choice = (label, chosen, addressOf) =>
       h(
-        "p",
-        `Imports ${each.name} from `,
-        h("a", { href: versionAddress(each.subject, each.version) }, `${each.subject}, version ${each.version}`),
+        "select",
+        { "aria-label": label, onchange: (event) => (location.hash = addressOf(event.target.value)) },
+        !chosen && h("option", { selected: true, disabled: true }, "Choose a version"),
+        subject.versions
+          .toReversed()
+          .map((value) => h("option", { value, selected: value === chosen }, `Version ${value}`)),
       );
+    const onCopy = () => copy(subject.text, "the schema").catch((error) => toast(error.message));
     show(
-      heading(name, h("button.primary", { onclick: () => checkChange(subject) }, "Check a change")),
+      heading(
+        [h("a", { href: "#/schemas" }, "Subjects"), h("span.muted", " / "), name],
+        h("button", { onclick: () => checkChange(subject) }, "Check a change"),
+        changeButton("Set level", () => setLevel(name, subject.compatibility, refresh)),
+        changeButton("Delete subject", () => deleteSubject(name), "danger"),
+        changeButton("New version", () => registerSchema(subject), "primary"),
+      ),
       h("p", pill(subject.compatibility), " ", levelInWords(subject.compatibility)),
-      subject.previous &&
-        card(
-          `Changes since version ${subject.previous}`,
-          null,
-          subject.difference.length > 0
-            ? h("pre", { tabindex: 0 }, subject.difference.map(line))
-            : h("p.muted", "The text is the same."),
-        ),
       card(
         "Schema",
         [
           h("span.muted", `${typeName(subject.type)}, id ${subject.id}`),
-          h("select", { onchange, "aria-label": "Version" }, subject.versions.toReversed().map(option)),
+          choice("Version", subject.version, (value) => versionAddress(name, value, compare)),
+          h("button", { onclick: onCopy }, "Copy"),
+          changeButton("Delete version", () => deleteVersion(subject), "danger"),
         ],
-        subject.references.map(reference),
-        h("pre", { tabindex: 0 }, subject.text),
+        relations(subject),
+        h("pre", { tabindex: 0 }, colored(subject.text)),
       ),
+      subject.versions.length > 1 &&
+        card(
+          "Changes",
+          [
+            h("span.muted", "Compared with"),
+            choice("Compared with", subject.previous, (value) => versionAddress(name, subject.version, value)),
+          ],
+          subject.previous && (subject.sides.length > 0 ? sideBySide(subject) : h("p.muted", "The text is the same.")),
+        ),
     );
-  }
-
-  function checkChange(subject) {
-    const fields = field("Schema", h("textarea", { name: "text", rows: 16, spellcheck: "false" }, subject.text));
-    dialog(`Check a change of ${name}`, "Check", fields, async ({ text }) => {
-      const { reasons } = await post("subject/check", { name, text });
-      return reasons.length > 0
-        ? notice("bad", ...reasons)
-        : notice("good", "the schema is compatible -> add it with blumfeld schema register");
-    });
   }
 }
 
-const versionAddress = (name, version) => `#/schemas/${encodeURIComponent(name)}/${version}`;
+function relations({ name, topic, references, referrers, referrer_count: referrerCount }) {
+  const context = /^:\.[^:]*:/.exec(name)?.[0] ?? "";
+  const qualified = (subject) => (subject.startsWith(":.") ? subject : context + subject);
+  const lines = [
+    topic && ["Describes records of the topic ", link("topics", topic)],
+    ...references.map((each) => [`Imports ${each.name} from `, versionLink(qualified(each.subject), each.version)]),
+    ...referrers.map((each) => ["Imported by ", each.version ? versionLink(each.name, each.version) : `id ${each.id}`]),
+    referrerCount > referrers.length && `Imported by ${format.count(referrerCount - referrers.length, "more schema")}`,
+  ].filter(Boolean);
+  return (
+    lines.length > 0 &&
+    h(
+      "div.relations",
+      lines.map((line) => h("p", line)),
+    )
+  );
+}
 
-function levelInWords(level) {
-  const [direction, transitive] = level.split("_");
-  if (!LEVELS[direction]) return level === "NONE" && "Any new version is accepted.";
-  return `${LEVELS[direction]} ${transitive ? "all earlier versions" : "the version before it"}.`;
+function sideBySide({ sides, previous, version }) {
+  const cells = (line, change, sign) => [
+    h("span.muted.numeric", { class: line && change }, line && `${line[0]} ${change ? sign : " "}`),
+    h("span", { class: line && change }, line?.[1]),
+  ];
+  const row = (each) => [
+    cells(each.old, each.changed && "removed", "−"),
+    cells(each.new, each.changed && "added", "+"),
+  ];
+  return h(
+    "div.sides",
+    [previous, version].map((number) => h("b", `Version ${number}`)),
+    sides.map((rows) => [h("hr"), rows.map(row)]),
+  );
 }

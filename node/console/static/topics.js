@@ -5,6 +5,7 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import { groupsCard } from "./groups.js";
 import { recordsTab } from "./records.js";
+import { subjectsList } from "./schemas.js";
 import {
   card,
   changeButton,
@@ -31,10 +32,12 @@ import {
 } from "./widgets.js";
 
 const PAGE_SIZE = 50;
+const SCHEMAS_TOPIC = "_schemas";
 const TABS = {
   records: recordsTab,
   partitions: partitionsTab,
   groups: groupsCard,
+  schemas: subjectsList,
   configuration: configurationTab,
   history: historyTab,
 };
@@ -66,7 +69,7 @@ export function topicsPage({ show, guard, signal }) {
     );
     const row = (topic) => [
       topic.name,
-      link("topics", topic.name),
+      [link("topics", topic.name), topic.name === SCHEMAS_TOPIC && [" ", pill("schema registry")]],
       format.number(topic.partitions),
       topic.replicas,
       format.bytes(topic.size_bytes),
@@ -138,7 +141,10 @@ function topicChanges(name) {
       toast(`The topic ${name} has ${format.count(Number(partitions), "partition")}`);
     });
   };
-  const risk = name === "_schemas" ? " The registry loses all schemas, and gives their ids to new ones." : "";
+  const risk =
+    name === SCHEMAS_TOPIC
+      ? " The registry loses all schemas, and gives their ids to new ones: existing records become unreadable or are decoded wrongly."
+      : "";
   const clear = () =>
     confirmByName("Empty", name, `All records are deleted. The topic and its configuration stay.${risk}`, async () => {
       await post("topic/empty", { name });

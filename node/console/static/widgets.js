@@ -156,6 +156,14 @@ export const field = (label, input) => h("label.field", h("span", label), input)
 
 export const checkbox = (label, attributes) => h("label.check", h("input", { type: "checkbox", ...attributes }), label);
 
+/** `options` are [value, text]. */
+export const select = (name, options, chosen, attributes) =>
+  h(
+    "select",
+    { name, ...attributes },
+    options.map(([value, text]) => h("option", { value, selected: value === chosen }, text)),
+  );
+
 export const search = (label, onchange) =>
   h("input", {
     type: "search",
@@ -224,6 +232,12 @@ export function toast(text) {
   element.textContent = format.sentence(text);
   clearTimeout(toastTimer);
   toastTimer = setTimeout(() => element.replaceChildren(), 6000);
+}
+
+export async function copy(text, name) {
+  if (!navigator.clipboard) throw new Error("Browsers copy only on pages with HTTPS or on localhost");
+  await navigator.clipboard.writeText(text);
+  toast(`Copied ${name}`);
 }
 
 /** The server sorts partitions, as the page has only some of them. */
