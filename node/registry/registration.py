@@ -84,6 +84,9 @@ class Subject:
             raise InvalidSchema(f"Version is not one more than previous version: the next is {self._next_version()}")
         self._check_new(content, request.text or content.text)
         if not force and (messages := self._check(content, self._live)):
+            # A writer of an earlier version must go on, even if its spelling cannot become a new version.
+            if (existing := self._find(content, candidates, is_lookup=True)) is not None:
+                return Change(existing)
             raise RegistryError(
                 Code.INCOMPATIBLE,
                 f'Schema being registered is incompatible with an earlier schema for subject "{self._name}", '

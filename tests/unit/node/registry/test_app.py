@@ -230,3 +230,11 @@ def test_what_older_avro_accepted_is_registered_without_validation(call, namespa
     assert call("POST /subjects/s/versions", schema=text) == 42201
     call("PUT /config/s", validateNewSchemas=False)
     assert call("POST /subjects/s/versions", schema=text) == {"id": 1}
+
+
+def test_a_writer_of_an_earlier_version_is_not_refused_for_its_indexes(call):
+    text = 'syntax = "proto3"; message A { map<int32, A> a = 1; // entry message at index 0\n message B {} }'
+    descriptor = format.parse("PROTOBUF", text).formatted("serialized")
+    schemas = (text, f"{text} message Added {{}}", descriptor)
+    responses = [call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=each) for each in schemas]
+    assert responses == [{"id": 1}, {"id": 2}, {"id": 1}]
