@@ -13,7 +13,14 @@ from cluster.config.resource_keys import KEYS_BY_RESOURCE_TYPE
 from cluster.config.values import ConfigError, ConfigType, Key, did_you_mean
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
-from cluster.metadata.mirroring import MIRROR_KEY_PREFIX, MIRROR_SOURCE, MIRROR_SWITCH, SOURCE_FORMAT, SWITCH_FORMAT
+from cluster.metadata.mirroring import (
+    MIRROR_KEY_PREFIX,
+    MIRROR_PARTITIONS,
+    MIRROR_SOURCE,
+    MIRROR_SWITCH,
+    SOURCE_FORMAT,
+    SWITCH_FORMAT,
+)
 from cluster.metadata.records import ResourceType
 
 #: The current version of the validation rules. Increment it whenever the set of accepted commands changes, and keep
@@ -27,10 +34,12 @@ from cluster.metadata.records import ResourceType
 #: - 5: the feature `kraft.version`.
 #: - 6: the retry delay of share groups.
 #: - 7: the last known leader is elected only after its log was compared with the others; mirrored topics.
-RULES: Final = 7
+#: - 8: a change of configs keeps the state of a mirror; a copy gets no more partitions than its source has.
+RULES: Final = 8
 SECURITY_RULES: Final = 3
 RESTORE_RULES: Final = 4
 CRASH_ELECTION_RULES: Final = 7
+MIRROR_STATE_RULES: Final = 8
 _MIRROR_RULES: Final = 7
 _SHARE_RULES: Final = 4
 _RETRY_DELAY_RULES: Final = 6
@@ -124,6 +133,8 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every broker is newer than 0.3.0")
     if key is not None and rules < _MIRROR_RULES and name.startswith(MIRROR_KEY_PREFIX):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.4.0")
+    if key is not None and rules < MIRROR_STATE_RULES and name == MIRROR_PARTITIONS:
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.5.4")
     if rules == 0 and resource_type is ResourceType.BROKER and (key is None or name in _STATIC_UNDER_RULES_0):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name[:200]} is not a dynamic config")
     if key is None:

@@ -23,7 +23,7 @@ from cluster.metadata.features import BALANCING_MIN_LEVEL
 from cluster.metadata.image import ConfigKey, MetadataImage, TopicImage
 from cluster.metadata.records import CausedRecord, ConfigRecord, ResourceType
 from cluster.metadata.results import AlteredConfigs, ConfigsAltered
-from controller.config_rules import check_consistency, key_definition, list_elements, validate
+from controller.config_rules import MIRROR_STATE_RULES, check_consistency, key_definition, list_elements, validate
 from controller.decision import (
     MIN_INSYNC_REPLICAS,
     UNCLEAN_ELECTION,
@@ -130,8 +130,10 @@ def _decide(
             if occurrences[(kind, name)] > 1:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "duplicate resource in the request")
             _check_resource(context.image, kind, name)
-            old = context.image.configs.get((kind, name), {})
+            old = context.image.recorded_values(kind, name)
             new = request.values(rules, kind, old)
+            if kind is ResourceType.TOPIC and rules >= MIRROR_STATE_RULES:
+                new = {**context.image.mirror_state(name), **new}
             if new != old:
                 check_consistency(rules, kind, new)
             _check_min_insync(kind, name, old, new)

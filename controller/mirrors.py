@@ -1,18 +1,17 @@
-"""The life of a mirrored topic: created with a source, switched once, and then free of both configs. No I/O."""
+"""The life of a mirrored topic: created with a source, and switched once. No I/O."""
 
 from collections.abc import Mapping
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.features import MIRROR_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, TopicImage
-from cluster.metadata.mirroring import MIRROR_SOURCE, MIRROR_SWITCH, is_read_only, switch_of
-from cluster.metadata.records import ResourceType
+from cluster.metadata.mirroring import MIRROR_PARTITIONS, MIRROR_SOURCE, MIRROR_SWITCH, is_read_only, switch_of
 from cluster.topic_names import INTERNAL_TOPICS
 
 
 def has_mirrors(image: MetadataImage) -> bool:
     """Return whether any topic is a copy, switched or not."""
-    return any(kind is ResourceType.TOPIC and MIRROR_SOURCE in config for (kind, _), config in image.configs.items())
+    return any(MIRROR_SOURCE in state for state in image.mirrors.values())
 
 
 def check_new_mirror(image: MetadataImage, name: str, config: Mapping[str, str]) -> None:
@@ -25,9 +24,20 @@ def check_new_mirror(image: MetadataImage, name: str, config: Mapping[str, str])
         raise KafkaError(ErrorCode.INVALID_CONFIG, "a topic can be mirrored only once every broker is newer than 0.4.0")
 
 
+def check_partition_count(image: MetadataImage, name: str, count: int) -> None:
+    """Partitions cannot be removed, so a copy with too many would have to be copied again. Raises KafkaError."""
+    state = image.mirror_state(name)
+    if is_read_only(state) and count > int(state.get(MIRROR_PARTITIONS, count)):
+        raise KafkaError(
+            ErrorCode.POLICY_VIOLATION,
+            f"{name} is a read-only copy: add the partitions at its source, or after `blumfeld mirror --switch`",
+        )
+
+
 def check_mirror_change(topic: TopicImage, old: Mapping[str, str], new: Mapping[str, str]) -> None:
     """Check a change of a topic's config. Raises KafkaError."""
     before, after = ((config.get(MIRROR_SOURCE), config.get(MIRROR_SWITCH)) for config in (old, new))
+    # Only the rules before version 8 let a change remove the state of a switched topic.
     if before == after or (after == (None, None) and not is_read_only(old)):
         return
     switch = switch_of(new)

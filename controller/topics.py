@@ -51,7 +51,7 @@ from controller.decision import (
     reject,
     with_cause,
 )
-from controller.mirrors import check_new_mirror
+from controller.mirrors import check_new_mirror, check_partition_count
 from controller.placement import Candidate, place
 
 REPLICAS_MAX = 32_767
@@ -208,6 +208,7 @@ def _extend_topic(context: Context, topic: NewPartitions, seed: bytes) -> list[C
             ErrorCode.INVALID_PARTITIONS,
             f"The topic {topic.name} currently has {current} partition(s); {topic.count} would not be an increase.",
         )
+    check_partition_count(context.image, topic.name, topic.count)
     replication_factor = len(existing.partitions[0].replicas) - len(existing.partitions[0].removing_replicas)
     event = "a client added partitions"
     if topic.assignments:

@@ -81,7 +81,7 @@ class TopicConfigs:
             if shared != (self._broker_keys, self._batch_bytes_max):
                 self._broker_keys, self._batch_bytes_max = shared
                 self._cache.clear()
-        own = frozenset(image.topic_config(topic).items())
+        own = frozenset((*image.topic_config(topic).items(), *image.mirror_state(topic).items()))
         cached = self._cache.get(own)
         if cached is None:
             if len(self._cache) >= CACHE_SIZE_MAX:
@@ -93,7 +93,7 @@ class TopicConfigs:
         values = _Values(self, image, topic)
         codec = values.string("compression.type")
         # The log start offset of a copy follows that of its source.
-        is_copy = is_read_only(image.topic_config(topic))
+        is_copy = is_read_only(image.mirror_state(topic))
         return LogConfig(
             segment_bytes=values.integer("segment.bytes"),
             segment_ms=values.integer("segment.ms"),
@@ -124,8 +124,8 @@ class TopicConfigs:
             min_insync_replicas=values.integer("min.insync.replicas"),
             group_commit=values.integer("flush.messages") == 1,
             replica_lag_time_max_ms=self._properties.integer("replica.lag.time.max.ms"),
-            is_read_only=is_read_only(image.topic_config(topic)),
-            mirror_switch=switch_of(image.topic_config(topic)),
+            is_read_only=is_read_only(image.mirror_state(topic)),
+            mirror_switch=switch_of(image.mirror_state(topic)),
         )
 
 

@@ -19,7 +19,7 @@ from cluster.metadata import records
 from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
 from cluster.metadata.commands import UserCredential
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.mirroring import MIRROR_SOURCE, MIRROR_SWITCH
+from cluster.metadata.mirroring import MIRROR_PARTITIONS, MIRROR_SOURCE, MIRROR_SWITCH
 
 T = TypeVar("T")
 
@@ -35,6 +35,7 @@ _LOCAL_KEYS: Final = (
     "follower.replication.throttled.replicas",
     DRAINED_BROKERS,
     JOINED_BROKERS,
+    MIRROR_PARTITIONS,
     MIRROR_SOURCE,
     MIRROR_SWITCH,
 )

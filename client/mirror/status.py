@@ -5,13 +5,13 @@ from contextlib import suppress
 from time import time
 from typing import NamedTuple
 
-from client.admin.admin import Admin
+from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.mirror.checkpoints import Checkpoint, read_checkpoints
 from client.reports.topics import OPTIONAL_TIMEOUT_MS, TopicView
 from client.wording import count
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
-from cluster.metadata.mirroring import is_read_only, source_of
+from cluster.metadata.mirroring import MIRROR_SOURCE, MIRROR_SWITCH, is_read_only, source_of
 
 
 class MirrorView(NamedTuple):
@@ -31,8 +31,14 @@ class MirrorView(NamedTuple):
 
 
 async def describe_mirrors(admin: Admin, topics: Sequence[TopicView]) -> dict[str, MirrorView]:
-    """Return a view of each topic that is a read-only copy."""
-    copies = [(view, source_of(view.own_configs)) for view in topics if is_read_only(view.own_configs)]
+    """Return a view of each topic that is a read-only copy. Raises KafkaError."""
+    resources = {ConfigResource(ResourceType.TOPIC, view.topic.name): view for view in topics}
+    copies = []
+    described = await admin.describe_configs(list(resources), names=(MIRROR_SOURCE, MIRROR_SWITCH))
+    for resource, entries in described.items():
+        state = {} if isinstance(entries, KafkaError) else {entry.name: entry.value or "" for entry in entries}
+        if is_read_only(state):
+            copies.append((resources[resource], source_of(state)))
     checkpoints: dict[TopicPartition, Checkpoint] = {}
     if copies:
         with suppress(KafkaError):

@@ -109,14 +109,14 @@ async def force_switch(
 
 async def _copies_of(destination: BackupAdmin, options: MirrorOptions) -> list[TopicImage]:
     _, image = await destination.export_metadata()
-    origins = {each.name: origin for each in user_topics(image) if (origin := source_of(image.topic_config(each.name)))}
+    origins = {each.name: origin for each in user_topics(image) if (origin := source_of(image.mirror_state(each.name)))}
     servers = set(options.servers.split(","))
     clusters = {origin.cluster_id for origin in origins.values() if servers & set(origin.servers.split(","))}
     names = {name for name, origin in origins.items() if origin.cluster_id in clusters and options.topics.matches(name)}
     if not names:
         known = some_of({origin.servers for origin in origins.values()}) or "none"
         raise MirrorError(f"no selected topic is a copy from {options.servers}; the sources of copies are: {known}")
-    return [each for each in user_topics(image) if each.name in names and is_read_only(image.topic_config(each.name))]
+    return [each for each in user_topics(image) if each.name in names and is_read_only(image.mirror_state(each.name))]
 
 
 async def _check_not_copied(destination: BackupAdmin, ends: _Offsets) -> None:
@@ -235,7 +235,7 @@ async def _make_writable(admin: BackupAdmin, topics: list[TopicImage], ends: _Of
     async def check_brokers() -> None:
         for broker in (await admin.describe_cluster()).brokers:
             _, seen = await admin.export_metadata(broker.node_id)
-            if any(is_read_only(seen.topic_config(topic.name)) for topic in topics):
+            if any(is_read_only(seen.mirror_state(topic.name)) for topic in topics):
                 raise failure(
                     ErrorCode.BROKER_NOT_AVAILABLE, f"broker {broker.node_id}", "its metadata lacks the switch"
                 )

@@ -54,13 +54,13 @@ def plan_topics(source: MetadataImage, destination: MetadataImage, options: Mirr
         name = topic.name
         if not options.topics.matches(name):
             continue
-        copy, config = destination.topic(name), destination.topic_config(name)
-        origin = source_of(config)
+        copy, state = destination.topic(name), destination.mirror_state(name)
+        origin = source_of(state)
         if copy is None:
             plan.missing.append(topic)
         elif origin is None or origin.cluster_id != source.cluster_id:
             plan.taken.add(name)
-        elif not is_read_only(config):
+        elif not is_read_only(state):
             plan.switched.append(name)
         elif origin.topic_id != format_uuid(topic.topic_id):
             plan.problems[name] = f"the source has deleted and recreated the topic {name} -> delete the copy"
@@ -69,10 +69,10 @@ def plan_topics(source: MetadataImage, destination: MetadataImage, options: Mirr
         else:
             plan.mirrored.append((topic, copy))
     for copy in user_topics(destination):
-        name, config = copy.name, destination.topic_config(copy.name)
-        origin = source_of(config)
+        name, state = copy.name, destination.mirror_state(copy.name)
+        origin = source_of(state)
         is_ours = origin is not None and origin.cluster_id == source.cluster_id and options.topics.matches(name)
-        if is_ours and is_read_only(config) and source.topic(name) is None:
+        if is_ours and is_read_only(state) and source.topic(name) is None:
             plan.problems[name] = (
                 f"the source has deleted the topic {name}, or this user may not describe it -> delete the copy, or "
                 f"keep it with --switch --force --topic {name}"

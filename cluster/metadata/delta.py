@@ -53,7 +53,7 @@ class MetadataDelta:
     to_stop: tuple[RemovedReplica, ...] = ()
     #: Partitions of deleted topics.
     to_delete: tuple[RemovedReplica, ...] = ()
-    #: Existing topics whose config overrides changed.
+    #: Existing topics whose config overrides or mirror state changed.
     topic_configs: tuple[str, ...] = ()
     #: Whether the dynamic config of this broker, or the cluster-wide default, changed.
     broker_config: bool = False
@@ -89,13 +89,14 @@ def delta_of(broker_id: int, old: MetadataImage, new: MetadataImage) -> Metadata
         for number, partition in enumerate(topic.partitions):
             if broker_id in partition.replicas:
                 to_delete.append(RemovedReplica(topic.topic_id, topic.name, number, partition))
+    reconfigured = {*topics_with_changed_configs(old, new), *_changed_mirrors(old, new)}
     return MetadataDelta(
         to_lead=tuple(to_lead),
         to_follow=tuple(to_follow),
         updated=tuple(updated),
         to_stop=tuple(to_stop),
         to_delete=tuple(to_delete),
-        topic_configs=tuple(sorted(name for name in topics_with_changed_configs(old, new) if name in new.topic_ids)),
+        topic_configs=tuple(sorted(name for name in reconfigured if name in new.topic_ids)),
         broker_config=_broker_config_changed(broker_id, old, new),
         brokers=_changed_brokers(old, new),
     )
@@ -130,6 +131,13 @@ def topics_with_changed_configs(old: MetadataImage, new: MetadataImage) -> list[
     keys = [key for key, values in new.configs.items() if before(key) is not values]
     keys += [key for key in old.configs if key not in new.configs]
     return [name for kind, name in keys if kind is ResourceType.TOPIC]
+
+
+def _changed_mirrors(old: MetadataImage, new: MetadataImage) -> list[str]:
+    if old.mirrors is new.mirrors:
+        return []
+    changed = [name for name, state in new.mirrors.items() if old.mirrors.get(name) is not state]
+    return [*changed, *(old.mirrors.keys() - new.mirrors.keys())]
 
 
 def _broker_config_changed(broker_id: int, old: MetadataImage, new: MetadataImage) -> bool:

@@ -1,7 +1,7 @@
 """Cluster-wide feature levels (KIP-584) that both controllers and brokers use.
 
 A broker registers with the level of its release, `feature_level_max`: 1 for the first 0.1.0 (66422b8), 4 for the second
-(a4c0d31), 7 for 0.3.0, 8 for 0.4.0 and 9 for 0.5.0. No release has one of the levels between.
+(a4c0d31), 7 for 0.3.0, 8 for 0.4.0, 9 for 0.5.0 and 10 for 0.6.0. No release has one of the levels between.
 """
 
 from typing import Final, NamedTuple
@@ -29,8 +29,10 @@ VOTER_CHANGES_MIN_LEVEL: Final = 7
 RETRY_DELAY_MIN_LEVEL: Final = 8
 #: The lowest `feature_level_max` of a broker that keeps mirrored topics read-only.
 MIRROR_MIN_LEVEL: Final = 9
+#: The lowest `feature_level_max` of a broker that keeps the state of a mirror apart from the topic's configs.
+MIRROR_STATE_MIN_LEVEL: Final = 10
 #: The `feature_level_max` of this release's brokers. From 9 on, reports of logs include the high watermark.
-BROKER_LEVEL: Final = 9
+BROKER_LEVEL: Final = 10
 
 #: Level 1 enables changes of the voters (KIP-853).
 KRAFT_VERSION: Final = "kraft.version"

@@ -6,11 +6,12 @@ controller wrote always apply; a record that does not fit the image is a program
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
-from typing import assert_never
+from typing import TypeVar, assert_never
 
 from cluster.eviction import evict_oldest
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.features import TRANSACTION_VERSION
+from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import (
     NO_LEADER,
     AclRecord,
@@ -37,6 +38,8 @@ from cluster.security.acls import Acl
 from cluster.security.quotas import QuotaEntity
 from cluster.security.scram import ScramCredential, ScramMechanism
 from cluster.value_class import value_class
+
+K = TypeVar("K")
 
 #: How many names of deleted topics are kept with their last leader epoch. The oldest is evicted first.
 REMOVED_TOPICS_MAX = 1000
@@ -143,6 +146,8 @@ class MetadataImage:
     topic_ids: Mapping[str, Uuid] = field(default_factory=dict)
     #: The explicitly set config keys of each resource. Resources without any are omitted.
     configs: Mapping[ConfigKey, Mapping[str, str]] = field(default_factory=dict)
+    #: The state of each topic that is or was a copy, by name; see `mirroring`.
+    mirrors: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     next_producer_id: int = 0
     #: For each recently deleted topic name, its highest leader epoch plus one. A topic recreated under that name starts
     #: at this epoch, because clients ignore metadata with a lower leader epoch.
@@ -185,6 +190,14 @@ class MetadataImage:
         """Return the topic's config overrides, without defaults."""
         return self.configs.get((ResourceType.TOPIC, name), {})
 
+    def mirror_state(self, topic: str) -> Mapping[str, str]:
+        return self.mirrors.get(topic, {})
+
+    def recorded_values(self, kind: ResourceType, name: str) -> Mapping[str, str]:
+        """Return all that config records have set for a resource: its configs, and the state of a mirror."""
+        values = self.configs.get((kind, name), {})
+        return {**values, **self.mirrors[name]} if kind is ResourceType.TOPIC and name in self.mirrors else values
+
     def broker_config(self, broker_id: int) -> Mapping[str, str]:
         """Return a broker's dynamic config: the cluster-wide defaults, overridden by the broker's own keys."""
         default = self.configs.get((ResourceType.BROKER, ""), {})
@@ -206,6 +219,22 @@ class MetadataImage:
         return builder.build(offset, controller_epoch)
 
 
+def is_mirror_state(record: ConfigRecord) -> bool:
+    return record.resource_type is ResourceType.TOPIC and record.key.startswith(MIRROR_KEY_PREFIX)
+
+
+def _set_value(table: dict[K, Mapping[str, str]], owner: K, record: ConfigRecord) -> None:
+    values = dict(table.get(owner, {}))
+    if record.value is None:
+        values.pop(record.key, None)
+    else:
+        values[record.key] = record.value
+    if values:
+        table[owner] = values
+    else:
+        table.pop(owner, None)
+
+
 class _Builder:
     """Builds the next image from a base image, copying each mapping on its first write."""
 
@@ -219,6 +248,7 @@ class _Builder:
         self._topics: dict[Uuid, TopicImage] | None = None
         self._topic_ids: dict[str, Uuid] | None = None
         self._configs: dict[ConfigKey, Mapping[str, str]] | None = None
+        self._mirrors: dict[str, Mapping[str, str]] | None = None
         self._removed: dict[str, int] | None = None
         self._removed_ids: dict[Uuid, None] | None = None
         self._acls: set[Acl] | None = None
@@ -279,6 +309,7 @@ class _Builder:
             topics=base.topics if self._topics is None else self._topics,
             topic_ids=base.topic_ids if self._topic_ids is None else self._topic_ids,
             configs=base.configs if self._configs is None else self._configs,
+            mirrors=base.mirrors if self._mirrors is None else self._mirrors,
             next_producer_id=self._next_producer_id,
             removed_topics=base.removed_topics if self._removed is None else self._removed,
             removed_topic_ids=base.removed_topic_ids if self._removed_ids is None else self._removed_ids,
@@ -311,6 +342,8 @@ class _Builder:
         del self._writable_topic_ids()[topic.name]
         if (ResourceType.TOPIC, topic.name) in (self._configs if self._configs is not None else self._base.configs):
             del self._writable_configs()[(ResourceType.TOPIC, topic.name)]
+        if topic.name in (self._mirrors if self._mirrors is not None else self._base.mirrors):
+            del self._writable_mirrors()[topic.name]
         highest = max((p.leader_epoch for p in partitions or topic.partitions), default=NO_LEADER)
         if self._removed is None or self._removed_ids is None:
             self._removed = dict(self._base.removed_topics)
@@ -355,17 +388,10 @@ class _Builder:
         )
 
     def _apply_config(self, record: ConfigRecord) -> None:
-        configs = self._writable_configs()
-        key = (record.resource_type, record.resource_name)
-        values = dict(configs.get(key, {}))
-        if record.value is None:
-            values.pop(record.key, None)
+        if is_mirror_state(record):
+            _set_value(self._writable_mirrors(), record.resource_name, record)
         else:
-            values[record.key] = record.value
-        if values:
-            configs[key] = values
-        else:
-            configs.pop(key, None)
+            _set_value(self._writable_configs(), (record.resource_type, record.resource_name), record)
 
     def _apply_scram_credential(self, record: ScramCredentialRecord) -> None:
         if self._scram_credentials is None:
@@ -412,6 +438,11 @@ class _Builder:
         if self._topic_ids is None:
             self._topic_ids = dict(self._base.topic_ids)
         return self._topic_ids
+
+    def _writable_mirrors(self) -> dict[str, Mapping[str, str]]:
+        if self._mirrors is None:
+            self._mirrors = dict(self._base.mirrors)
+        return self._mirrors
 
     def _writable_configs(self) -> dict[ConfigKey, Mapping[str, str]]:
         if self._configs is None:

@@ -8,8 +8,14 @@ from dataclasses import replace
 
 from cluster.ids import Uuid
 from cluster.metadata.history import HistoryBlock
-from cluster.metadata.image import BrokerImage, ConfigKey, MetadataImage, TopicImage
-from cluster.metadata.records import ClientQuotaRecord, ConfigRecord, FeatureLevelRecord, ScramCredentialRecord
+from cluster.metadata.image import BrokerImage, ConfigKey, MetadataImage, TopicImage, is_mirror_state
+from cluster.metadata.records import (
+    ClientQuotaRecord,
+    ConfigRecord,
+    FeatureLevelRecord,
+    ResourceType,
+    ScramCredentialRecord,
+)
 from cluster.metadata.serde import codec
 from cluster.security.acls import Acl
 from cluster.security.quotas import QuotaEntity
@@ -79,9 +85,9 @@ def snapshot_of(image: MetadataImage) -> MetadataSnapshot:
         brokers=tuple(image.brokers[broker_id] for broker_id in sorted(image.brokers)),
         topics=tuple(image.topics[image.topic_ids[name]] for name in sorted(image.topic_ids)),
         configs=tuple(
-            ConfigRecord(resource_type=kind, resource_name=name, key=key, value=values[key])
-            for (kind, name), values in sorted(image.configs.items(), key=lambda item: item[0])
-            for key in sorted(values)
+            ConfigRecord(resource_type=kind, resource_name=name, key=key, value=value)
+            for kind, name in sorted({*image.configs, *((ResourceType.TOPIC, name) for name in image.mirrors)})
+            for key, value in sorted(image.recorded_values(kind, name).items())
         ),
         next_producer_id=image.next_producer_id,
         removed_topics=tuple(
@@ -122,10 +128,14 @@ def encode_image(image: MetadataImage) -> Steps[bytes]:
 def image_of(snapshot: MetadataSnapshot) -> MetadataImage:
     """Build an image from a snapshot. Raises ValueError if a broker or topic appears twice or a value is missing."""
     configs: dict[ConfigKey, dict[str, str]] = {}
+    mirrors: dict[str, dict[str, str]] = {}
     for config in snapshot.configs:
         if config.value is None:
             raise ValueError(f"config {config.key} of {config.resource_name!r} has no value in the snapshot")
-        configs.setdefault((config.resource_type, config.resource_name), {})[config.key] = config.value
+        if is_mirror_state(config):
+            mirrors.setdefault(config.resource_name, {})[config.key] = config.value
+        else:
+            configs.setdefault((config.resource_type, config.resource_name), {})[config.key] = config.value
     quotas: dict[QuotaEntity, dict[str, float]] = {}
     for quota in snapshot.client_quotas:
         if quota.value is None:
@@ -140,6 +150,7 @@ def image_of(snapshot: MetadataSnapshot) -> MetadataImage:
         topics={topic.topic_id: topic for topic in snapshot.topics},
         topic_ids={topic.name: topic.topic_id for topic in snapshot.topics},
         configs=configs,
+        mirrors=mirrors,
         next_producer_id=snapshot.next_producer_id,
         removed_topics={removed.name: removed.leader_epoch for removed in snapshot.removed_topics},
         removed_topic_ids=dict.fromkeys(map(Uuid, snapshot.removed_topic_ids)),

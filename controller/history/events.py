@@ -58,7 +58,7 @@ class PendingEvents:
             elif isinstance(record, PartitionRecord | RemoveTopicRecord) and record.topic_id in before.topics:
                 self._topic_names[record.topic_id] = before.topics[record.topic_id].name
             elif isinstance(record, ConfigRecord):
-                values = before.configs.get((record.resource_type, record.resource_name), {})
+                values = before.recorded_values(record.resource_type, record.resource_name)
                 self._config_values[record.resource_type, record.resource_name, record.key] = values.get(record.key)
 
     def events(self) -> Iterator[HistoryEvent]:

@@ -48,9 +48,9 @@ class Side:
         return getattr(self.admin.list_offsets({key: -1})[key], "offset", None)
 
 
-def side(tmp_path_factory):
+def side(tmp_path_factory, settings=None):
     with (
-        running_cluster(tmp_path_factory.mktemp("cluster"), nodes=1) as cluster,
+        running_cluster(tmp_path_factory.mktemp("cluster"), nodes=1, settings=settings) as cluster,
         Admin(bootstrap_servers=cluster.bootstrap) as admin,
     ):
         yield Side(cluster, admin)

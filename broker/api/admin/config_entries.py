@@ -15,6 +15,7 @@ from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import CLIENT_METRICS_KEYS, GROUP_KEYS
 from cluster.config.values import ConfigType, Key
+from cluster.metadata.features import MIRROR_STATE_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import ResourceType
@@ -83,8 +84,8 @@ class ConfigEntries:
     def of_topic(self, image: MetadataImage, topic: str, keys: Collection[str] = ()) -> Iterable[ConfigEntry]:
         """Return the entries of a topic, sorted by name: those of `keys`, or all if there are none.
 
-        Topics that do not set a key share one entry for it. The keys of a mirror appear only where they are set, as
-        Kafka's internal keys do.
+        Topics that do not set a key share one entry for it. The state of a mirror is returned only if `keys` names
+        it, or while an earlier release could lose it to a tool that writes back all that it has read.
         """
         if image.configs is not self._default_source:
             self._default_source = image.configs
@@ -95,6 +96,10 @@ class ConfigEntries:
             entries = {name: entries[name] for name in sorted(entries.keys() & keys)}
         names = [name for name in image.topic_config(topic) if name in TOPIC_KEYS and (not keys or name in keys)]
         merged = entries | {name: self._topic_entry(image, topic, name) for name in names}
+        for name, value in image.mirror_state(topic).items():
+            if name in keys or not (keys or image.supports(MIRROR_STATE_MIN_LEVEL)):
+                synonyms = [Synonym(name, value, ConfigSource.TOPIC)]
+                merged[name] = _entry(TOPIC_KEYS[name], value, synonyms, read_only=False)
         return merged.values() if len(merged) == len(entries) else [merged[name] for name in sorted(merged)]
 
     def _topic_entry(self, image: MetadataImage, topic: str, name: str) -> ConfigEntry:

@@ -282,6 +282,7 @@ def cluster_image(
     brokers: Sequence[BrokerImage] | None = None,
     topic_configs: Mapping[str, Mapping[str, str]] | None = None,
     broker_configs: Mapping[str, Mapping[str, str]] | None = None,
+    mirrors: Mapping[str, Mapping[str, str]] | None = None,
     offset: int = 1,
 ) -> MetadataImage:
     """Return a metadata image, by default with three brokers."""
@@ -300,6 +301,7 @@ def cluster_image(
         },
         topic_ids={name: topic_id(name) for name in topics},
         configs=configs,
+        mirrors=mirrors or {},
     )
 
 

@@ -26,7 +26,7 @@ def test_a_copy_follows_only_the_topic_that_it_began_with():
     configs = {"copy": origin("copy"), "done": origin("done") | {MIRROR_SWITCH: "1:0"}, "anew": origin("earlier")}
     configs |= {"foreign": origin("foreign", "other"), "gone": origin("gone")}
     options = MirrorOptions(servers="old:2", topics=Patterns(excluded=("tmp.*",)))
-    plan = plan_topics(source, image("own", *configs, topic_configs=configs), options)
+    plan = plan_topics(source, image("own", *configs, mirrors=configs), options)
     assert ([each.name for each in plan.missing], [each.name for each, _ in plan.mirrored]) == (["new"], ["copy"])
     assert (plan.switched, plan.taken, set(plan.problems)) == (["done"], {"own", "foreign"}, {"anew", "gone"})
 

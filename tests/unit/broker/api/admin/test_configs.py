@@ -20,7 +20,7 @@ from cluster.metadata.commands import (
     IncrementalAlterConfigs,
     ReplaceConfigs,
 )
-from cluster.metadata.mirroring import MIRROR_SOURCE, MIRROR_SWITCH
+from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import ResourceType
 from cluster.metadata.results import AlteredConfigs, ConfigsAltered
 from cluster.wire.messages.configs import (
@@ -95,7 +95,9 @@ def broker_with(
 @pytest.mark.parametrize("keys", [None, []])
 def test_null_and_empty_key_lists_both_mean_all_keys(tmp_path: Path, keys: list[str] | None) -> None:
     result = described(broker_with(tmp_path), TOPIC, "t", keys)
-    assert [config.name for config in result.configs] == sorted(TOPIC_KEYS.keys() - {MIRROR_SOURCE, MIRROR_SWITCH})
+    assert [config.name for config in result.configs] == sorted(
+        name for name in TOPIC_KEYS if not name.startswith(MIRROR_KEY_PREFIX)
+    )
 
 
 def test_cleanup_policy_is_described_as_kafka_connect_expects(tmp_path: Path) -> None:

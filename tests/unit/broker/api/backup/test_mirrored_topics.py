@@ -57,8 +57,9 @@ def test_only_a_mirror_changes_a_copy_and_only_until_the_switch(tmp_path):
 
 
 def test_retention_begins_with_the_switch():
-    copy = {MIRROR_SOURCE: "c/t@host:1", "retention.ms": "5", "retention.bytes": "6"}
-    cluster = cluster_image(topic_configs={"copy": copy, "switched": {**copy, MIRROR_SWITCH: "9:1,2"}})
+    copy, retention = {MIRROR_SOURCE: "c/t@host:1"}, {"retention.ms": "5", "retention.bytes": "6"}
+    mirrors = {"copy": copy, "switched": {**copy, MIRROR_SWITCH: "9:1,2"}}
+    cluster = cluster_image(topic_configs=dict.fromkeys(mirrors, retention), mirrors=mirrors)
     configs = TopicConfigs(BrokerProperties.of({}), 1)
     logs = [configs.log_config(cluster, name) for name in ("copy", "switched")]
     assert [(each.retention_ms, each.retention_bytes) for each in logs] == [(-1, -1), (5, 6)]
