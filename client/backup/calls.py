@@ -30,6 +30,7 @@ from cluster.wire.messages.backup import (
 )
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from cluster.wire.messages.offsets import OffsetFetchRequest, OffsetFetchRequestGroup
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from cluster.wire.messages.share_groups import DescribeShareGroupOffsetsRequest, ShareOffsetsQuery
 
 GROUPS_PER_PAGE: Final = 500
@@ -130,17 +131,22 @@ class BackupAdmin(Admin):
         return next((each for each in unreadable_offsets([topic], log_dirs) if each.partition == key), None)
 
     async def all_group_offsets(
-        self, *, skip_offline: bool = False, is_selected: Callable[[str], bool] = lambda _: True
+        self,
+        *,
+        skip_offline: bool = False,
+        with_unstarted: bool = False,
+        is_selected: Callable[[str], bool] = lambda _: True,
     ) -> Mapping[str, GroupOffsets]:
         """Return the offsets of every selected group that has some.
 
-        With `skip_offline`, the partitions of a share group whose start offset is unavailable are left out.
+        With `skip_offline`, the partitions of a share group whose start offset is unavailable are left out. With
+        `with_unstarted`, a share group is returned also if it has only partitions without a start offset.
         """
         listed = [each for each in await self.list_groups() if is_selected(each.group_id)]
         groups = await self.offsets_of_groups([each.group_id for each in listed if each.type.lower() != "share"])
         share_ids = [each.group_id for each in listed if each.type.lower() == "share"]
         groups |= await self._in_pages(share_ids, partial(self._start_offsets, skip_offline))
-        return {name: group for name, group in groups.items() if group.offsets}
+        return {name: group for name, group in groups.items() if group.offsets or (with_unstarted and group.unstarted)}
 
     async def offsets_of_groups(self, group_ids: Collection[str]) -> dict[str, GroupOffsets]:
         """Return the committed offsets of these groups, none of which is a share group."""
@@ -195,15 +201,17 @@ class BackupAdmin(Admin):
         groups = {}
         for group in (await self._call(node_id, request, deadline)).groups:
             _check_group(group.error_code, group.group_id)
-            offsets = {}
+            offsets, unstarted = {}, set()
             for topic in group.topics:
                 for item in topic.partitions:
                     if item.error_code in _READ_RETRIABLE and not skip_offline:
                         raise failure(item.error_code, group.group_id)
+                    key = TopicPartition(topic.topic_name, item.partition_index)
                     if item.start_offset >= 0 and not item.error_code:
-                        key = TopicPartition(topic.topic_name, item.partition_index)
                         offsets[key] = OffsetAndMetadata(item.start_offset)
-            groups[group.group_id] = GroupOffsets(is_share=True, offsets=offsets)
+                    elif not item.error_code:
+                        unstarted.add(key)
+            groups[group.group_id] = GroupOffsets(is_share=True, offsets=offsets, unstarted=frozenset(unstarted))
         return groups
 
     async def fetch_batches(
@@ -270,6 +278,24 @@ class BackupAdmin(Admin):
             for topic in response.responses
             for data in topic.partitions
         }
+
+    async def append_batch(self, key: TopicPartition, topic_id: Uuid, batch: Buffer) -> None:
+        """Produce a batch with acks=all. A retry may store it twice."""
+        deadline = self._cluster.deadline()
+        partition = PartitionProduceData(index=key.partition, records=batch)
+        topic = TopicProduceData(name=key.topic, topic_id=topic_id, partition_data=[partition])
+        request = ProduceRequest(
+            transactional_id=None, acks=-1, timeout_ms=self._broker_timeout_ms(deadline), topic_data=[topic]
+        )
+
+        async def attempt() -> None:
+            connection, _ = await self._cluster.leader_connection(key, deadline)
+            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+            result = response.responses[0].partition_responses[0]
+            if result.error_code:
+                raise failure(result.error_code, f"{key.topic}/{key.partition}", result.error_message)
+
+        await self._cluster.retrying(attempt, deadline, _WRITE_RETRIABLE)
 
     async def restore_metadata(self, *, next_producer_id: int = -1, credentials: Sequence[UserCredential] = ()) -> None:
         deadline = self._cluster.deadline()

@@ -8,13 +8,14 @@ so a group has not read past the end of the cut; most are read before the hold (
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from client.backup.calls import BackupAdmin
 from client.backup.foreign_metadata import ForeignMetadata
 from client.backup.group_reader import GroupReader
 from client.backup.manifest import BackupError, GroupOffsets, user_partitions
+from client.backup.share_starts import with_share_starts
 from client.errors import ClientError, failure
 from client.network.retry import TRANSIENT_OR_UNKNOWN_TOPIC
 from client.offsets import EARLIEST, LATEST, OffsetAndTimestamp
@@ -97,10 +98,12 @@ async def take_foreign_cut(admin: BackupAdmin, source: ForeignMetadata, *, skip_
         fingerprint, metadata = await source.read()
         skipped = await _offline_partitions(admin, metadata) if skip_offline else frozenset()
         _check_leaders(metadata, [broker.node_id for broker in (await admin.describe_cluster()).brokers], skipped)
+        groups = await admin.all_group_offsets(skip_offline=bool(skipped), with_unstarted=True)
+        groups = {name: replace(each, unstarted=each.unstarted - skipped) for name, each in groups.items()}
         return Cut(
             fingerprint=fingerprint,
-            metadata=metadata,
-            groups=await admin.all_group_offsets(skip_offline=bool(skipped)),
+            metadata=source.with_inherited_configs(metadata),
+            groups=await with_share_starts(admin, groups, source.notes.add),
             taken_ms=admin.cluster.clock.wall_ms(),
             ends=await _offsets(admin, metadata, LATEST, skipped),
             starts=await _offsets(admin, metadata, EARLIEST, skipped),

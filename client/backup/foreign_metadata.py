@@ -1,11 +1,13 @@
 """Describes a cluster that lacks ExportMetadata, such as Apache Kafka, by Kafka's own APIs."""
 
 import hashlib
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from dataclasses import replace
 from typing import Final, TypeVar
 
 from client.admin.admin import Admin, ConfigEntry, ConfigResource, ConfigSource, ResourceType
 from client.admin.quotas import ClientQuota
+from client.backup.inherited_configs import configs_to_set
 from client.backup.manifest import BackupError
 from client.network.metadata import TopicMetadata
 from cluster.config.keys import TOPIC_KEYS
@@ -17,15 +19,7 @@ from cluster.security.quotas import QuotaEntity, QuotaPart
 
 T = TypeVar("T")
 
-#: These keys are copied also where a topic inherits them, because another default would delete or refuse records.
-_EFFECTIVE_KEYS: Final = (
-    "cleanup.policy",
-    "delete.retention.ms",
-    "max.message.bytes",
-    "message.timestamp.type",
-    "retention.bytes",
-    "retention.ms",
-)
+_DEFAULTS: Final = {name: key.default or "" for name, key in TOPIC_KEYS.items()}
 _TIERED_STORAGE_PREFIXES: Final = ("remote.", "local.retention.")
 
 
@@ -37,6 +31,10 @@ class ForeignMetadata:
         self._is_selected = is_selected
         #: What the last `read` had to leave out.
         self.omitted: set[str] = set()
+        #: What a copy assumes about the cluster, as sentences.
+        self.notes: set[str] = set()
+        #: The configs that each topic of the last `read` inherits. The image has those that the topic sets.
+        self.inherited: Mapping[str, Mapping[str, str]] = {}
 
     async def read(self) -> tuple[str, MetadataImage]:
         """Return the cluster's fingerprint, and the metadata that this user may see."""
@@ -46,11 +44,12 @@ class ForeignMetadata:
         if any(topic.topic_id == ZERO_UUID for topic in topics.values()):
             raise BackupError("the cluster reports no topic ids -> upgrade the cluster to Kafka 3.0 or later")
         configs: dict[ConfigKey, dict[str, str]] = {}
+        inherited: dict[str, dict[str, str]] = {}
         selected = (name for name, topic in topics.items() if not topic.is_internal and self._is_selected(name))
         resources = [ConfigResource(ResourceType.TOPIC, name) for name in selected]
         for resource, entries in (await self._admin.describe_configs(resources)).items():
             if not isinstance(entries, KafkaError):
-                configs[records.ResourceType.TOPIC, resource.name] = self._portable(entries)
+                configs[records.ResourceType.TOPIC, resource.name], inherited[resource.name] = self._portable(entries)
             elif entries.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                 del topics[resource.name]
             else:
@@ -64,18 +63,30 @@ class ForeignMetadata:
             acls=frozenset(await self._if_allowed("ACLs", self._admin.describe_acls())),
             client_quotas={_entity(quota): quota.limits for quota in quotas},
         )
+        self.inherited = inherited
         return hashlib.sha256(b"foreign" + cluster_id.encode()).hexdigest(), image
 
-    def _portable(self, entries: Iterable[ConfigEntry]) -> dict[str, str]:
-        configs = {}
+    def with_inherited_configs(self, image: MetadataImage) -> MetadataImage:
+        """Set on the topics of the last `read` what they need in a cluster with Blumfeld's defaults."""
+        configs = {
+            key: {**configs_to_set(self.inherited[key[1]], _DEFAULTS), **own} for key, own in image.configs.items()
+        }
+        return replace(image, configs=configs)
+
+    def _portable(self, entries: Iterable[ConfigEntry]) -> tuple[dict[str, str], dict[str, str]]:
+        """Return the configs that a topic sets, and those that it inherits, as far as Blumfeld has them."""
+        own, inherited = dict[str, str](), dict[str, str]()
         for entry in entries:
-            if entry.source is ConfigSource.TOPIC or entry.name in _EFFECTIVE_KEYS:
-                is_known = entry.name in TOPIC_KEYS and not entry.name.startswith(_TIERED_STORAGE_PREFIXES)
-                if is_known and entry.value is not None:
-                    configs[entry.name] = entry.value
-                else:
-                    self.omitted.add(f"the topic config {entry.name}")
-        return configs
+            is_known = entry.name in TOPIC_KEYS and not entry.name.startswith(_TIERED_STORAGE_PREFIXES)
+            if is_known and entry.value is not None:
+                (own if entry.source is ConfigSource.TOPIC else inherited)[entry.name] = entry.value
+            elif entry.source is ConfigSource.TOPIC:
+                self.omitted.add(f"the topic config {entry.name}")
+            if entry.name == "message.timestamp.difference.max.ms" and entry.value is not None:
+                # Before 3.6, Kafka had this one limit for both directions.
+                for side in ("after", "before"):
+                    inherited.setdefault(f"message.timestamp.{side}.max.ms", entry.value)
+        return own, inherited
 
     async def _if_allowed(self, what: str, call: Awaitable[list[T]]) -> list[T]:
         try:

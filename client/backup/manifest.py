@@ -69,6 +69,8 @@ class GroupOffsets:
 
     is_share: bool
     offsets: Mapping[TopicPartition, OffsetAndMetadata]
+    #: The partitions that a share group has been assigned, but in which it has no start offset yet. Not stored.
+    unstarted: frozenset[TopicPartition] = frozenset()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

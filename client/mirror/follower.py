@@ -3,20 +3,25 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from client.backup.calls import BackupAdmin
 from client.backup.foreign_metadata import ForeignMetadata
-from client.backup.manifest import BackupError, GroupOffsets
+from client.backup.manifest import BackupError
 from client.backup.progress import work_through
 from client.backup.restore import some_of
 from client.mirror.access import AccessCopy
-from client.mirror.checkpoints import read_checkpoints, write_checkpoints
+from client.mirror.checkpoints import Checkpoint, read_checkpoints, write_checkpoints
 from client.mirror.errors import MirrorError, SourceError, at_source, describe_failure
-from client.mirror.groups import read_groups, write_groups
+from client.mirror.groups import GroupCopy
+from client.mirror.ledger import Item, Kind, Ledger
+from client.mirror.live_keys import uncompared_below
 from client.mirror.options import MirrorOptions, Patterns
 from client.mirror.partition import Bounds, PartitionMirror
-from client.mirror.topics import TopicCopies, TopicPlan, plan_topics
+from client.mirror.schema_ids import SCHEMAS_TOPIC, SchemaIds
+from client.mirror.switched import SwitchedTopics
+from client.mirror.topics import TopicCopies, TopicPlan, is_selected, plan_topics
 from client.offsets import EARLIEST, LATEST
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -50,9 +55,15 @@ class Mirror:
         self.destination = destination
         self.options = options
         self._report = report
-        self._metadata = ForeignMetadata(source, options.topics.matches)
-        self._topics = TopicCopies(destination, options)
-        self._access = AccessCopy(destination, options)
+        self._metadata = metadata = ForeignMetadata(source, partial(is_selected, options))
+        self._ledger = ledger = Ledger(destination)
+        self._topics = TopicCopies(
+            destination, ledger, options, inherited=lambda name: metadata.inherited.get(name, {}), note=self.note
+        )
+        self._access = AccessCopy(destination, ledger, options, report=report, note=self.note)
+        self._switched = SwitchedTopics(source, destination)
+        self._schemas = SchemaIds(source, destination, self.note)
+        self.groups = GroupCopy(source, destination, ledger, options, self.note)
         self._fetches = asyncio.Semaphore(_FETCHES_AT_ONCE)
         self._throttled_until_ms = 0.0
         self._notes: set[str] = set()
@@ -60,6 +71,8 @@ class Mirror:
         #: Why the last round could not copy the metadata, and why it could not copy groups.
         self._metadata_failures: list[str] = []
         self._group_failures: list[str] = []
+        #: Why the last round could not compare switched topics or schemas.
+        self.check_failures: list[str] = []
         self.image = MetadataImage()
         self.plan = TopicPlan()
         self.partitions: dict[TopicPartition, PartitionMirror] = {}
@@ -72,19 +85,26 @@ class Mirror:
 
     @property
     def problems(self) -> list[str]:
-        """Why topics and partitions have stopped for good."""
-        taken = (
-            f"the destination has topics that are not copies from this source: {some_of(self.plan.taken)} -> leave "
-            "them out with --exclude-topic, or delete them at the destination"
-        )
+        """What an operator has to cure."""
+        problems = []
+        if taken := self.plan.taken - {SCHEMAS_TOPIC}:
+            problems.append(
+                f"the destination has topics that are not copies from this source: {some_of(taken)} -> leave them out "
+                "with --exclude-topic, or delete them at the destination"
+            )
+        if SCHEMAS_TOPIC in self.plan.taken:
+            problems.append(
+                f"the destination has a registry of its own -> use --exclude-topic {SCHEMAS_TOPIC}; the mirror "
+                "compares the schema ids of both registries"
+            )
         stopped = [each.problem for each in self.partitions.values() if each.problem]
-        return [taken] * bool(self.plan.taken) + [*self.plan.problems.values(), *stopped]
+        return [*problems, *dict.fromkeys(self.plan.problems.values()), *stopped]
 
     @property
     def failures(self) -> list[str]:
         """What has failed and is being retried."""
         errors = sorted(each.error for each in self.partitions.values() if each.error and not each.problem)
-        return [*self._metadata_failures, *self._group_failures, *errors]
+        return [*self._metadata_failures, *self.check_failures, *self._group_failures, *self.groups.refusals, *errors]
 
     @property
     def lag(self) -> int:
@@ -107,16 +127,33 @@ class Mirror:
         if not self.image.topics.keys().isdisjoint(destination.topics):
             raise MirrorError("the source and the destination are the same cluster -> name the destination with -b")
         self.plan = plan = plan_topics(self.image, destination, self.options)
-        if plan.taken:
-            raise MirrorError("\n".join(self.problems))
-        if not (plan.missing or plan.mirrored or plan.switched or plan.problems):
+        if not (plan.missing or plan.has_copies or plan.taken or plan.problems):
             raise MirrorError("the source has no topic that matches the patterns and that this user may describe")
         await self._access.check(self.image)
-        if refused := await self._topics.create(self.image, plan.missing, validate_only=True):
-            raise MirrorError("\n".join(refused.values()))
+        # A mirror that has begun goes on with the other topics, also after a restart.
+        goes_on = plan.has_copies or bool(plan.problems and plan.missing)
+        plan.problems |= await self._topics.prepare(self.image, plan)
+        await self._check(plan, destination)
+        if self.problems and not goes_on:
+            raise MirrorError("\n".join(self.problems))
         for pattern in self.options.topics.included:
             if not any(map(Patterns((pattern,)).matches, self.image.topic_ids)):
                 self.note(f"--topic {pattern} matches no topic of the source")
+
+    async def _check(self, plan: TopicPlan, destination: MetadataImage) -> None:
+        """Add the problems that the metadata does not show. A failure must not keep records from being copied."""
+        try:
+            plan.problems |= await self._switched.find_problems(plan)
+            if not self.options.skip_schemas:
+                names = {each.name for each in plan.missing} | {each.name for each, _ in plan.mirrored}
+                plan.problems = await self._schemas.find_problems(self.image, destination, names) | plan.problems
+            self.check_failures = []
+        except KafkaError as error:
+            self.check_failures = [f"switched topics or schemas cannot be compared: {describe_failure(error)}"]
+
+    def refuse_problems(self) -> None:
+        if problems := [*self.problems, *self.check_failures]:
+            raise MirrorError("\n".join(problems))
 
     @property
     def is_switched(self) -> bool:
@@ -133,14 +170,15 @@ class Mirror:
             except KafkaError as error:
                 self._metadata_failures = [describe_failure(error)]
                 await self._notice_forced_switch()
-            self._report_problems()
             if self.plan.is_switched:
-                return
+                break
+            self._report_problems()
             if self._metadata_failures:
                 # The topics may have been switched, so the groups are left alone.
                 await self.copy_records()
             else:
                 await self._copy_groups_and_records()
+        self.refuse_problems()
 
     async def _notice_forced_switch(self) -> None:
         """Compare the destination with the last known metadata of the source, which may be gone."""
@@ -148,7 +186,7 @@ class Mirror:
             _, destination = await self.destination.export_metadata()
             plan = plan_topics(self.image, destination, self.options)
             if plan.is_switched:
-                self.plan = plan
+                self.plan, self.check_failures = plan, []
 
     async def refresh(self) -> None:
         """Copy ACLs, quotas, topics and configs."""
@@ -160,9 +198,12 @@ class Mirror:
         self.image = image
         # The ACLs protect the records, so they come first.
         await self._access.update(image, self._metadata.omitted)
-        self.plan = await self._topics.update(image)
+        plan, destination = await self._topics.update(image)
+        await self._check(plan, destination)
+        self.plan = plan
         partitions = {}
         for topic, copy in self.plan.mirrored:
+            config = {**self._metadata.inherited.get(topic.name, {}), **image.topic_config(topic.name)}
             for number in range(len(topic.partitions)):
                 key = TopicPartition(topic.name, number)
                 each = self.partitions.get(key)
@@ -174,8 +215,9 @@ class Mirror:
                         source_id=topic.topic_id,
                         copy_id=copy.topic_id,
                         note=self.note,
+                        record_gap=partial(self._record_offset, Item(Kind.GAP, copy.topic_id.hex(), (number,))),
                     )
-                each.on_config(image.topic_config(topic.name))
+                each.on_config(config)
                 partitions[key] = each
         self.partitions = partitions
 
@@ -205,24 +247,54 @@ class Mirror:
 
     async def save_checkpoints(self) -> None:
         known = {key: each.checkpoint for key, each in self.partitions.items() if each.is_located or each.problem}
+        found = await read_checkpoints(self.destination) if self.plan.problems else {}
+        for copy in (*self.plan.stopped, *(copy for _, copy in self.plan.mirrored)):
+            if problem := self.plan.problems.get(copy.name):
+                for key in (TopicPartition(copy.name, number) for number in range(len(copy.partitions))):
+                    if key not in known or not known[key].problem:
+                        last = known.get(key) or found.get(key) or Checkpoint(0, -1, 0, 0)
+                        known[key] = last._replace(problem=problem)
         await write_checkpoints(self.destination, known)
 
-    async def read_groups(self) -> dict[str, GroupOffsets]:
-        """Return the offsets that the source's groups have in the partitions that are being copied."""
-        located = {key for key, each in self.partitions.items() if each.is_located}
-        return await read_groups(self.source, self.options.groups, located)
+    async def _record_offset(self, item: Item, offset: int) -> None:
+        await self._ledger.adopt({item: str(offset)}, {})
+
+    async def compare_keys(self) -> list[PartitionMirror]:
+        """Compare the partitions that any run has copied across gaps. Return those that remain to be compared."""
+
+        async def compare(each: PartitionMirror, offset: int) -> None:
+            if await each.compare_keys(offset):
+                await self._record_offset(Item(Kind.COMPARED, each.copy_id.hex(), (each.key.partition,)), offset)
+                del due[each]
+
+        written = await self._ledger.read()
+        due = {
+            each: offset
+            for each in self.partitions.values()
+            if (offset := uncompared_below(written, each.copy_id, each.key.partition))
+        }
+        for each, offset in list(due.items()):
+            if each.is_located and each.position >= offset:
+                await _attempt(each, compare(each, offset))
+        return list(due)
 
     async def _copy_groups_and_records(self) -> None:
-        """Records are copied for as long as the groups take, which is long if there are many or a coordinator fails."""
+        """Records are copied for as long as the rest takes, which is long for many groups or keys."""
         async with asyncio.TaskGroup() as tasks:
-            groups = tasks.create_task(self.copy_groups())
-            while not groups.done():
+            rest = tasks.create_task(self._copy_groups_and_compare_keys())
+            while not rest.done():
                 await self.copy_records()
+
+    async def _copy_groups_and_compare_keys(self) -> None:
+        await self.copy_groups()
+        # The next `refresh` reports a ledger that cannot be read.
+        with suppress(KafkaError):
+            await self.compare_keys()
 
     async def copy_groups(self) -> None:
         try:
-            refused = await write_groups(self.destination, await self.read_groups())
-            self._group_failures = sorted(refused.values())
+            await self.groups.follow(self.partitions, self.plan.switched_ends)
+            self._group_failures = []
         except KafkaError as error:
             self._group_failures = [f"the offsets of groups are not copied: {describe_failure(error)}"]
 

@@ -28,3 +28,4 @@ class MirrorOptions:
     bytes_per_second: int = 0
     skip_acls: bool = False
     skip_quotas: bool = False
+    skip_schemas: bool = False

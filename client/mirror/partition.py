@@ -1,6 +1,6 @@
 """Keeps the copy of one partition a prefix of its source, or stops and says why it cannot."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, NamedTuple
 
 from client.backup.calls import BackupAdmin
@@ -10,7 +10,10 @@ from client.backup.survey import LogSurvey
 from client.errors import failure
 from client.mirror.checkpoints import Checkpoint
 from client.mirror.errors import MirrorError, SourceError, at_source
-from cluster.errors import ErrorCode
+from client.mirror.live_keys import count_differing_keys
+from client.offsets import LATEST, READ_COMMITTED
+from client.wording import count
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import parse_header
 from cluster.records.record import decode_records
@@ -31,6 +34,7 @@ class PartitionMirror:
     """Call `locate`, then `on_fetched` for each fetch at `position`.
 
     Both raise KafkaError, after which `locate` is due again, and MirrorError or BackupError, which are final.
+    `record_gap` is called before a gap is copied that may hide a tombstone, with an offset beyond that gap.
     """
 
     def __init__(
@@ -42,10 +46,12 @@ class PartitionMirror:
         source_id: Uuid,
         copy_id: Uuid,
         note: Callable[[str], None],
+        record_gap: Callable[[int], Awaitable[None]],
     ) -> None:
         self._source = source
         self._destination = destination
         self._note = note
+        self._record_gap = record_gap
         self.key = key
         self.name = f"{key.topic}/{key.partition}"
         self.source_id = source_id
@@ -64,6 +70,9 @@ class PartitionMirror:
         self._read_ms, self._current_ms = 0, 0
         #: Whether a pause may have outlasted a tombstone or a marker. `_read_ms` stands still meanwhile.
         self._was_paused = False
+        #: Gaps below this offset were recorded, or lie in records that are older than the copy.
+        self._gaps_known_below = 0
+        self._has_recorded_gap = False
         self._found_checkpoint: Checkpoint | None = None
 
     @property
@@ -98,11 +107,45 @@ class PartitionMirror:
         else:
             self.epoch = -1
         await self._follow_start(source.start_offset)
+        self._gaps_known_below = source.end_offset if self.position == self.start_offset else 0
+        # Another run may have copied during this run's pause, which the checkpoint tells.
+        self._was_paused = self._has_recorded_gap = False
         self._on_read(pause_ms_min=0)
         self.is_located = True
 
     async def on_fetched(self, data: PartitionData, *, is_response_empty: bool) -> int:
         """Append what the source has sent, and return its size."""
+        try:
+            return await self._on_fetched(data, is_response_empty)
+        except (KafkaError, MirrorError) as error:
+            if isinstance(error, KafkaError) and error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+                raise
+            if (await self._destination.offsets_at([self.key], LATEST))[self.key].offset > self.position:
+                # Another run is ahead, with batches that compaction has changed since.
+                self.is_located = False
+                return 0
+            if isinstance(error, MirrorError):
+                raise
+            # The usual advice for this code is for consumers.
+            raise KafkaError(error.code, f"{self.name} has changed while it was copied") from None
+
+    async def compare_keys(self, offset: int) -> bool:
+        """Check that the gaps below `offset` hid nothing. Return False if the copy is not stable that far yet."""
+        stable = (await self._destination.offsets_at([self.key], LATEST, READ_COMMITTED))[self.key].offset
+        if stable < offset:
+            return False
+        self._note(f"the source has compacted {self.key.topic} ahead of the copy, so the keys are compared")
+        differing = await count_differing_keys(
+            self._source, self._destination, self.key, source_id=self.source_id, copy_id=self.copy_id, below=stable
+        )
+        if differing:
+            raise MirrorError(
+                f"the copy of {self.name} has missed tombstones or transaction markers, and differs from its source "
+                f"in {count(differing, 'key')} -> {_COPY_AGAIN}"
+            )
+        return True
+
+    async def _on_fetched(self, data: PartitionData, is_response_empty: bool) -> int:
         if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             # `locate` tells whether retention has overtaken the copy or the source has lost records.
             self.is_located = False
@@ -127,11 +170,14 @@ class PartitionMirror:
     async def _append(self, records: Buffer, log_start_offset: int) -> None:
         is_empty = self.position == self.start_offset
         first = last = parse_header(records)
+        gap_end = 0
         with at_source():
             for header, has_gap in checked_batches(self.key, records, self.position, 2**63, may_begin_earlier=is_empty):
                 last = header
                 if has_gap and not is_empty:
-                    self._on_gap()
+                    gap_end = header.next_offset
+        if gap_end:
+            await self._on_gap(gap_end)
         if first.base_offset < self.position:
             records = from_offset(bytes(records), 0, first, self.position)
         await self._write(records, log_start_offset)
@@ -167,7 +213,7 @@ class PartitionMirror:
             return
         self._on_read(_STEADY_MS)
         if self.position > self.start_offset:
-            self._on_gap()
+            await self._on_gap(data.high_watermark)
         filler = LogSurvey(end_offset=self.position).closing_batches(data.high_watermark, self._wall_ms())
         await self._write(filler, self.start_offset)
         self.position, self.epoch = data.high_watermark, -1
@@ -220,7 +266,7 @@ class PartitionMirror:
         elif not self._was_paused:
             self._read_ms = now_ms
 
-    def _on_gap(self) -> None:
+    async def _on_gap(self, end_offset: int) -> None:
         """Compaction has removed records. A tombstone or a marker among them may apply to records of the copy."""
         retention_ms = self._delete_retention_ms
         if self._was_paused:
@@ -228,12 +274,10 @@ class PartitionMirror:
                 f"the copy of {self.name} paused for longer than delete.retention.ms={retention_ms}, and may have "
                 f"missed tombstones or transaction markers -> {_COPY_AGAIN}"
             )
-        if retention_ms is not None and self._wall_ms() - self._current_ms > retention_ms:
-            self._note(
-                f"the copy of {self.key.topic} has lagged for longer than delete.retention.ms={retention_ms}, so it "
-                f"may keep keys that the source deleted meanwhile -> raise that config at the source; "
-                f"then {_COPY_AGAIN}"
-            )
+        has_lagged = retention_ms is not None and self._wall_ms() - self._current_ms > retention_ms
+        if end_offset > self._gaps_known_below or (has_lagged and not self._has_recorded_gap):
+            await self._record_gap(self.source_end_offset)
+            self._gaps_known_below, self._has_recorded_gap = self.source_end_offset, True
 
 
 def is_same_batch(copied: Buffer, original: Buffer) -> bool:

@@ -2,6 +2,7 @@
 
 from asyncio import sleep
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from client.admin.admin import ConfigChange, ConfigResource, ResourceType
@@ -15,8 +16,10 @@ from client.errors import failure
 from client.mirror.checkpoints import read_checkpoints
 from client.mirror.errors import MirrorError, at_source, describe_failure
 from client.mirror.follower import Mirror
-from client.mirror.groups import write_groups
+from client.mirror.ledger import Item, Kind, Ledger, Written
+from client.mirror.live_keys import uncompared_below
 from client.mirror.options import MirrorOptions
+from client.mirror.schema_ids import SCHEMAS_TOPIC
 from client.offsets import LATEST, READ_COMMITTED, READ_UNCOMMITTED
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
@@ -61,6 +64,8 @@ async def switch(mirror: Mirror) -> SwitchResult:
             f"the topics are switched, but the source was written to meanwhile: the copies of {_names(late)} lack "
             "those records -> stop that producer, and send its last records again"
         )
+    if any(topic.name == SCHEMAS_TOPIC for topic in topics):
+        mirror.note("stop the source's registry: from now on, all applications must use that of the destination")
     compared_batches = sum(each.is_last_batch_compared for each in mirror.partitions.values())
     return SwitchResult(topics, groups, len(ends), compared_batches)
 
@@ -69,7 +74,7 @@ async def force_switch(
     destination: BackupAdmin, options: MirrorOptions, report: Callable[[str], None]
 ) -> list[TopicImage]:
     """Switch the copies that began with one of `options.servers`. Raises MirrorError and KafkaError."""
-    topics = await _copies_of(destination, options)
+    topics, is_partly_moved = await _copies_of(destination, options)
     ids = {
         TopicPartition(each.name, number): each.topic_id for each in topics for number in range(len(each.partitions))
     }
@@ -104,10 +109,31 @@ async def force_switch(
     since = f"in the last {count((now_ms - read_ms) // 1000 + 1, 'second')}" if read_ms else "since the mirror last ran"
     if topics:
         report(f"records and commits that the source got {since} may be missing, so groups may read records again")
+        await _report_unverified(destination, topics, report, is_partly_moved=is_partly_moved)
     return topics
 
 
-async def _copies_of(destination: BackupAdmin, options: MirrorOptions) -> list[TopicImage]:
+async def _report_unverified(
+    destination: BackupAdmin, topics: list[TopicImage], report: Callable[[str], None], *, is_partly_moved: bool
+) -> None:
+    written: Written = {}
+    with suppress(KafkaError):
+        written = await Ledger(destination).read()
+    # The switch of other topics has copied offsets without regard to these.
+    if behind := {
+        each.name for each in topics if is_partly_moved or Item(Kind.REACHED, each.topic_id.hex()) not in written
+    }:
+        report(
+            f"{some_of(behind)} may lack the output for records that groups have committed -> check the offsets of the "
+            "groups that write there"
+        )
+    for each in topics:
+        if any(uncompared_below(written, each.topic_id, number) for number in range(len(each.partitions))):
+            report(f"{each.name} may have keys that the source has deleted")
+
+
+async def _copies_of(destination: BackupAdmin, options: MirrorOptions) -> tuple[list[TopicImage], bool]:
+    """Return the selected read-only copies, and whether other topics of their source were switched before."""
     _, image = await destination.export_metadata()
     origins = {each.name: origin for each in user_topics(image) if (origin := source_of(image.mirror_state(each.name)))}
     servers = set(options.servers.split(","))
@@ -116,7 +142,10 @@ async def _copies_of(destination: BackupAdmin, options: MirrorOptions) -> list[T
     if not names:
         known = some_of({origin.servers for origin in origins.values()}) or "none"
         raise MirrorError(f"no selected topic is a copy from {options.servers}; the sources of copies are: {known}")
-    return [each for each in user_topics(image) if each.name in names and is_read_only(image.mirror_state(each.name))]
+    switched = {
+        name for name in origins if origins[name].cluster_id in clusters and not is_read_only(image.mirror_state(name))
+    }
+    return [each for each in user_topics(image) if each.name in names and each.name not in switched], bool(switched)
 
 
 async def _check_not_copied(destination: BackupAdmin, ends: _Offsets) -> None:
@@ -129,11 +158,13 @@ async def _check_not_copied(destination: BackupAdmin, ends: _Offsets) -> None:
 async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
     """Copy the rest of a source that has stopped. Return the end offsets, the producers and the number of groups."""
     await mirror.refresh()
-    _refuse_problems(mirror)
+    await _refuse_problems(mirror)
     ends = await _source_end_offsets(mirror, mirror.partitions)
     await sleep(_QUIET_S)
     await _check_stopped(mirror, ends)
     await _catch_up(mirror)
+    uncompared = await mirror.compare_keys()
+    await _refuse_problems(mirror)
     groups = await _final_groups(mirror)
     await _compare(mirror, ends)
     _check_coordinators(mirror)
@@ -143,15 +174,21 @@ async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
             f"the copies of {_names(unended)} have open transactions that the source has ended -> delete those topics "
             "at the destination, so that the mirror copies them again"
         )
-    if refused := await write_groups(mirror.destination, groups):
-        raise MirrorError("\n".join(refused.values()))
+    if uncompared:
+        raise MirrorError(
+            f"the keys of {_names({each.key for each in uncompared})} were not compared -> run the switch again"
+        )
+    await mirror.groups.write(groups, mirror.partitions, groups)
+    if mirror.groups.refusals:
+        raise MirrorError("\n".join(mirror.groups.refusals))
     await _check_stopped(mirror, ends)
     return ends, producers, len(groups)
 
 
-def _refuse_problems(mirror: Mirror) -> None:
-    if mirror.problems:
-        raise MirrorError("\n".join(mirror.problems))
+async def _refuse_problems(mirror: Mirror) -> None:
+    """The checkpoints keep the problems for `topic describe` and for a forced switch."""
+    await mirror.save_checkpoints()
+    mirror.refuse_problems()
 
 
 async def _check_stopped(mirror: Mirror, ends: _Offsets) -> None:
@@ -167,8 +204,7 @@ async def _catch_up(mirror: Mirror) -> None:
     deadline = cluster.deadline(_STALL_MS)
     while True:
         await mirror.locate()
-        await mirror.save_checkpoints()
-        _refuse_problems(mirror)
+        await _refuse_problems(mirror)
         behind = [each for each in mirror.partitions.values() if each.lag or not each.is_located]
         if not behind:
             return
@@ -185,9 +221,11 @@ async def _catch_up(mirror: Mirror) -> None:
 async def _final_groups(mirror: Mirror) -> dict[str, GroupOffsets]:
     """Return the offsets of the source's groups, once they no longer change."""
     _check_coordinators(mirror)
-    groups = await mirror.read_groups()
+    groups = await mirror.groups.read(mirror.partitions)
     await sleep(_QUIET_S if groups else 0)
-    if moved := {name for name, group in (await mirror.read_groups()).items() if groups.get(name) != group}:
+    if moved := {
+        name for name, group in (await mirror.groups.read(mirror.partitions)).items() if groups.get(name) != group
+    }:
         raise MirrorError(f"these groups still commit at the source: {some_of(moved)} -> stop their consumers")
     with at_source():
         listed = await mirror.source.list_groups()

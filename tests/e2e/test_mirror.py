@@ -10,12 +10,13 @@ from click.testing import CliRunner
 from confluent_kafka import Producer
 
 from blumfeld.sync import Admin
-from client.admin.admin import NewTopic
+from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.backup.calls import BackupAdmin
 from client.cli.mirror.command import mirror as mirror_command
 from client.mirror import switch as switching
 from client.mirror.errors import MirrorError
 from client.mirror.follower import Mirror
+from client.mirror.ledger import LEDGER_TOPIC, Ledger
 from client.mirror.options import MirrorOptions, Patterns
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
@@ -27,9 +28,14 @@ from tests.e2e.test_backup import bounds, read, write
 PAGE = (Path(__file__).parents[2] / "docs" / "migrating.md").read_text()
 
 
+def commands_of(heading):
+    """Return the commands in a section of the manual, without the program's name."""
+    return re.findall(r"^ *blumfeld (.*)$", PAGE.split(f"## {heading}\n")[1].split("\n## ")[0], re.MULTILINE)
+
+
 class Side:
     def __init__(self, cluster, admin):
-        self.servers, self.admin = cluster.bootstrap, admin
+        self.cluster, self.servers, self.admin = cluster, cluster.bootstrap, admin
         self.config = {"bootstrap.servers": cluster.bootstrap}
 
     def fill(self, topic, records=10):
@@ -43,6 +49,9 @@ class Side:
 
     def commit(self, group, key, offset):
         assert self.admin.alter_group_offsets(group, {key: OffsetAndMetadata(offset)}) == {key: None}
+
+    def configure(self, topic, key, value):
+        self.admin.alter_configs(ConfigResource(ResourceType.TOPIC, topic), [ConfigChange(key, value)])
 
     def end_offset(self, key):
         return getattr(self.admin.list_offsets({key: -1})[key], "offset", None)
@@ -58,7 +67,7 @@ def side(tmp_path_factory, settings=None):
 
 @pytest.fixture(scope="module")
 def old(tmp_path_factory):
-    yield from side(tmp_path_factory)
+    yield from side(tmp_path_factory, {"log.cleaner.backoff.ms": "100"})
 
 
 @pytest.fixture(scope="module")
@@ -110,8 +119,8 @@ def open_transaction(old, topic):
 
 
 def test_the_commands_of_the_manual_move_a_cluster_and_promote_a_standby(tmp_path):
-    dry_run, follow, switch, force = re.findall(r"```sh\n *blumfeld (.*)\n *```", PAGE)
-    assert PAGE.count("```") == 8
+    dry_run, follow, switch = commands_of("The steps")
+    [force] = commands_of("A standby, and a source that is gone")
 
     def arguments(line, destination):
         return shlex.split(line.replace("kafka-1:9092", first.bootstrap).replace("new-1:9092", destination.bootstrap))
@@ -176,6 +185,8 @@ def test_a_recreated_topic_stops_the_switch_until_its_copy_is_deleted(old, new):
     key = old.fill("recreated", 20)
     refused = command(old, new, "--topic", "recreated", "--switch")
     assert (refused.exit_code, "deleted and recreated" in refused.output, new.end_offset(key)) == (1, True, 10)
+    assert "deleted and recreated" in blumfeld("topic", "describe", "recreated", "-b", new.servers).stdout
+    assert "deleted and recreated" in command(old, new, "--topic", "recreated", "--switch", "--force").output
     new.delete("recreated")
     assert command(old, new, "--topic", "recreated", "--switch").exit_code == 0
     assert batches(new.config, {"recreated": 1}) == batches(old.config, {"recreated": 1})
@@ -221,12 +232,104 @@ def test_a_slow_mirror_does_not_lower_the_offsets_that_the_switch_has_copied(old
         write(old.config, "slow", range(10))
         await mirror.source.alter_group_offsets("slow", {key: OffsetAndMetadata(18)})
         await mirror.copy_groups()
-        assert (await mirror.destination.list_group_offsets("slow"))[key].offset == 10
+        assert not await mirror.destination.list_group_offsets("slow")
         assert (await asyncio.to_thread(command, old, new, "--topic", "slow", "--switch")).exit_code == 0
         await mirror.copy_groups()
 
     with_mirror(old, new, "slow", steps)
     assert new.admin.list_group_offsets("slow")[key].offset == 18
+
+
+def test_under_load_a_group_gets_the_offsets_whose_output_is_copied_and_committed(old, new):
+    key = old.fill("busy-in")
+    old.fill("busy-out")
+
+    async def steps(mirror):
+        async def offset_after_a_round(committed):
+            await copy_once(mirror)
+            write(old.config, "busy-out", [committed])
+            await mirror.source.alter_group_offsets("busy", {key: OffsetAndMetadata(committed)})
+            await mirror.copy_groups()
+            return [at.offset for at in (await mirror.destination.list_group_offsets("busy")).values()]
+
+        assert [await offset_after_a_round(each) for each in (1, 2)] == [[], [1]]
+        producer = open_transaction(old, "busy-out")
+        assert [await offset_after_a_round(each) for each in (3, 4)] == [[2], [2]]
+        producer.commit_transaction(60)
+        wait_for(lambda: bounds(old.config, {"busy-out": 1}).popitem()[1][1] == 16 or None, "the marker")
+        assert await offset_after_a_round(5) == [3]
+
+    with_mirror(old, new, "busy-*", steps)
+
+
+def test_a_mirror_that_dies_after_a_commit_knows_that_offset_as_its_own(old, new, monkeypatch):
+    key = old.fill("died")
+    old.commit("died", key, 5)
+    with monkeypatch.context() as patched:
+        patched.setattr(Ledger, "conclude", lambda *_: asyncio.sleep(0))
+        with_mirror(old, new, "died", Mirror.copy_groups)
+    old.commit("died", key, 2)
+    with_mirror(old, new, "died", Mirror.copy_groups)
+    assert new.admin.list_group_offsets("died")[key].offset == 2
+
+
+def test_a_group_that_commits_on_both_sides_is_named_and_never_set_back(old, new):
+    key = old.fill("both")
+    copy(old, new, "both")
+    old.commit("both", key, 5)
+    new.commit("both", key, 3)
+    assert "is further at the source" in command(old, new, "--topic", "both", "--switch").output
+    new.commit("both", key, 8)
+    result = command(old, new, "--topic", "both", "--switch")
+    assert (result.exit_code, "the group both has committed" in result.output) == (0, True)
+    old.commit("both", key, 9)
+    assert "the group both is further" in command(old, new, "--topic", "both", "--switch").output
+    assert new.admin.list_group_offsets("both")[key].offset == 8
+
+
+def test_a_key_that_was_purged_during_a_pause_stops_every_switch(old, new):
+    configs = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
+    old.admin.create_topic(NewTopic(name="purged", partitions=1, configs=configs))
+    write(old.config, "purged", range(2))
+    copy(old, new, "purged")
+    old.configure("purged", "delete.retention.ms", "1")
+    producer = Producer(old.config)
+    producer.produce("purged", None, b"0")
+    assert producer.flush(30) == 0
+
+    def is_purged():
+        write(old.config, "purged", [2])
+        return all(each[2] != b"0" for each in read(old.config, {"purged": 1})["purged", 0]) or None
+
+    wait_for(is_purged, "compaction", 120)
+    old.configure("purged", "delete.retention.ms", "86400000")
+    for _ in range(2):
+        refused = command(old, new, "--topic", "purged", "--switch")
+        assert (refused.exit_code, "differs from its source in 1 key" in refused.output) == (1, True), refused.output
+    new.delete("purged")
+    assert command(old, new, "--topic", "purged", "--switch").exit_code == 0
+
+
+def test_a_transaction_that_force_aborted_and_the_source_committed_is_a_difference(old, new):
+    key = old.fill("torn")
+    producer = open_transaction(old, "torn")
+    copy(old, new, "torn")
+    assert command(old, new, "--topic", "torn", "--switch", "--force").exit_code == 0
+    producer.commit_transaction(60)
+    wait_for(lambda: old.end_offset(key) == new.end_offset(key) or None, "the marker")
+    assert "records that the destination lacks" in command(old, new, "--topic", "torn", "--switch").output
+
+
+def test_a_copy_follows_new_partitions_and_configs_also_after_the_ledger_was_deleted(old, new):
+    key = old.fill("grown")
+    old.commit("grown", key, 3)
+    with_mirror(old, new, "grown", Mirror.copy_groups)
+    new.delete(LEDGER_TOPIC)
+    old.commit("grown", key, 6)
+    old.admin.create_partitions("grown", 2)
+    old.configure("grown", "retention.ms", "-1")
+    assert "end offsets of 2 partitions" in command(old, new, "--topic", "grown", "--switch").output
+    assert new.admin.list_group_offsets("grown")[key].offset == 6
 
 
 def test_a_share_group_goes_on_at_its_start_offset(old, new):

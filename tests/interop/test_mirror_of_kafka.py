@@ -17,7 +17,7 @@ from tests.e2e.harness import blumfeld, running_cluster, wait_for
 from tests.e2e.logins import librdkafka
 from tests.e2e.mirroring import batches, following
 from tests.e2e.test_backup import bounds, read, write
-from tests.interop.apache_kafka import running_kafka
+from tests.interop.apache_kafka import VERSION, running_kafka
 from tests.interop.secured import secured_blumfeld, secured_kafka
 from tests.unit.broker.api.guards.guarded import entry
 
@@ -122,6 +122,36 @@ def test_offsets_batches_and_groups_survive_kills_and_the_switch(tmp_path):
         committed = read(destination, {"open": 1, "transactions": 1}, "read_committed")
         assert [record[3] for record in committed["open", 0]] == [b"new"]
         assert (committed["transactions", 0][-1][0], committed["transactions", 0][-1][3]) == (6, b"new")
+
+
+@pytest.mark.skipif(VERSION.startswith("3."), reason="share groups need Kafka 4")
+@pytest.mark.long
+def test_a_share_group_gets_no_jobs_from_before_it_existed_and_inherited_configs_stay(tmp_path):
+    with (
+        running_kafka(tmp_path, {"log.cleaner.min.compaction.lag.ms": "86400000"}) as places,
+        running_cluster(tmp_path / "new", nodes=1) as mirrored,
+        running_cluster(tmp_path / "restored", nodes=1) as restored,
+        Admin(bootstrap_servers=places["PLAINTEXT"]) as admin,
+    ):
+        kafka = places["PLAINTEXT"]
+        admin.create_topic(NewTopic(name="jobs", partitions=2))
+        producer = Producer({"bootstrap.servers": kafka})
+        for _ in range(3):
+            producer.produce("jobs", b"old", partition=1)
+        assert producer.flush(30) == 0
+        with following("consume", "jobs", "--share", "workers", "-n", "1", "-b", kafka) as worker:
+            wait_for(lambda: producer.produce("jobs", b"new", partition=0) or worker.poll(), "an accepted job", 120)
+        assert producer.flush(30) == 0
+        said = blumfeld("mirror", "--from", kafka, "-b", mirrored.bootstrap, "--switch").stderr
+        said += blumfeld("backup", str(tmp_path / "backup"), "-b", kafka).stdout
+        assert said.count("workers has no start offset in jobs/1") == 2, said
+        blumfeld("restore", str(tmp_path / "backup"), "-b", restored.bootstrap)
+        for cluster in (mirrored, restored):
+            with Admin(bootstrap_servers=cluster.bootstrap) as ours:
+                starts = {each.partition: each.start_offset for each in ours.list_share_group_offsets("workers")}
+            assert starts[TopicPartition("jobs", 1)] == 3
+            described = blumfeld("topic", "describe", "jobs", "-b", cluster.bootstrap).stdout
+            assert "min.compaction.lag.ms=86400000" in described
 
 
 def login(cluster, user, mechanism):

@@ -53,6 +53,8 @@ async def backup(target: Target, path: Path, *, full: bool, skip_offline: bool =
     if foreign.omitted:
         echo(f"the backup was taken with Kafka's APIs, and lacks: {'; '.join(sorted(foreign.omitted))}")
         echo("a transaction that ended during the run may be committed in only some of its partitions")
+    for note in sorted(foreign.notes):
+        echo(note)
     _echo_skipped(manifest)
     if deleted is not None and deleted.topics:
         echo(f"the cluster has deleted {some_of(deleted.topics)}; the last copy is now the backup in {deleted.path}")

@@ -72,6 +72,7 @@ def _read_source_settings(ctx: click.Context, param: click.Parameter, path: Path
 )
 @click.option("--skip-acls", is_flag=True, help="Leave out the ACLs.")
 @click.option("--skip-quotas", is_flag=True, help="Leave out the quotas.")
+@click.option("--skip-schemas", is_flag=True, help="Do not compare the schema ids of the two clusters' registries.")
 @click.option("--metrics", callback=_parse_address, metavar="HOST:PORT", help="Serve metrics for Prometheus there.")
 @click.option("--dry-run", is_flag=True, help="Show what would be copied, without changing anything.")
 @click.option("--switch", is_flag=True, help="Copy the rest, compare the ends and make the topics writable.")
@@ -89,6 +90,7 @@ def mirror(
     throttle: float,
     skip_acls: bool,
     skip_quotas: bool,
+    skip_schemas: bool,
     metrics: tuple[str, int] | None,
     dry_run: bool,
     switch: bool,
@@ -127,6 +129,7 @@ def mirror(
         bytes_per_second=math.ceil(throttle * 2**20) if throttle > 0 else 0,
         skip_acls=skip_acls,
         skip_quotas=skip_quotas,
+        skip_schemas=skip_schemas,
     )
     if force:
         failures.run(run.force(target, options))

@@ -34,5 +34,10 @@ class _MirrorCollector(Collector):
             lag.add_metric([topic], offsets)
         yield lag
         yield CounterMetricFamily("blumfeld_mirror_copied_bytes", "Bytes copied by this run.", mirror.copied_bytes)
+        yield GaugeMetricFamily(
+            "blumfeld_mirror_groups_wait_seconds",
+            "How long the offsets of groups have waited for records to be copied.",
+            mirror.groups.waited_ms / 1000,
+        )
         failing = len(mirror.problems) + len(mirror.failures)
         yield GaugeMetricFamily("blumfeld_mirror_problems", "Topics, partitions, groups and steps that fail.", failing)

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from functools import partial
 from typing import Final
 
 from client.backup.calls import BackupAdmin, NoBackupApis
@@ -16,7 +15,6 @@ from client.cli.terminal import echo
 from client.mirror import switch as switching
 from client.mirror.errors import MirrorError, SourceError, at_source
 from client.mirror.follower import Mirror, read_bounds
-from client.mirror.groups import read_groups
 from client.mirror.options import MirrorOptions
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -39,6 +37,7 @@ async def follow(source: Target, target: Target, options: MirrorOptions, metrics
         if not mirror.is_switched:
             echo(f"following cluster {mirror.image.cluster_id}; the copies are read-only until --switch")
             _echo_omitted(mirror)
+            _echo_switched_earlier(mirror)
         await mirror.follow()
     echo(_ALL_SWITCHED)
 
@@ -51,7 +50,7 @@ async def dry_run(source: Target, target: Target, options: MirrorOptions) -> Non
         bounds = await read_bounds(mirror.source, keys)
         with at_source():
             sizes = await _sizes(mirror.source)
-        groups = await read_groups(mirror.source, options.groups, keys)
+        groups = await mirror.groups.read(keys)
     rows = []
     for topic, state in sorted(states, key=lambda each: each[0].name):
         own = _partitions(topic)
@@ -65,15 +64,17 @@ async def dry_run(source: Target, target: Target, options: MirrorOptions) -> Non
     parts = (count(len(rows), "topic"), count(len(groups), "group"), count(acls, "ACL"), count(quotas, "quota"))
     echo(f"would copy {', '.join(parts)}")
     _echo_omitted(mirror)
-    if plan.switched:
-        echo(f"already switched: {some_of(set(plan.switched))}")
-    if mirror.problems:
-        raise CommandFailed("\n".join(mirror.problems))
+    _echo_switched_earlier(mirror)
+    if problems := [*mirror.problems, *mirror.check_failures]:
+        raise CommandFailed("\n".join(problems))
 
 
 async def switch(source: Target, target: Target, options: MirrorOptions) -> None:
     async with _prepared(source, target, options) as mirror:
+        _echo_switched_earlier(mirror)
+        await mirror.groups.note_left_behind(mirror.plan.switched_ends)
         if mirror.is_switched:
+            mirror.refuse_problems()
             echo(_ALL_SWITCHED)
             return
         result = await switching.switch(mirror)
@@ -93,6 +94,11 @@ async def force(target: Target, options: MirrorOptions) -> None:
 
 def _echo_omitted(mirror: Mirror) -> None:
     echo(f"not copied: {'; '.join(sorted(mirror.omitted))}")
+
+
+def _echo_switched_earlier(mirror: Mirror) -> None:
+    if mirror.plan.switched:
+        echo(f"already switched: {some_of(set(mirror.plan.switched))}")
 
 
 def _echo_switched(topics: list[TopicImage]) -> None:
@@ -141,7 +147,7 @@ async def _prepared(source: Target, target: Target, options: MirrorOptions) -> A
     async with _destination(target) as destination, BackupAdmin(source.config()) as origin:
         with at_source():
             await origin.open(source.timeout_ms)
-        mirror = Mirror(origin, destination, options, partial(echo, err=True))
+        mirror = Mirror(origin, destination, options, lambda text: echo(one_line(text), err=True))
         await mirror.prepare()
         display = asyncio.create_task(_print_progress(mirror))
         try:

@@ -283,5 +283,6 @@ def test_describe_reads_many_topics_in_few_and_bounded_requests(fake, run):
     described = json.loads(run("topic", "describe", "--format=json").stdout)
     assert [topic["configs"]["retention.ms"] for topic in described] == [str(number) for number in range(450)]
     assert {topic["partitions"][0]["end_offset"] for topic in described} == {0}
-    assert [len(request.resources) for request in fake.requests_of(DESCRIBE_CONFIGS)] == [200, 200, 50]
+    sizes = [len(request.resources) for request in fake.requests_of(DESCRIBE_CONFIGS)]
+    assert sizes == [200, 200, 50] * 2, "first the configs, then the state of mirrors"
     assert len(fake.requests) < 50

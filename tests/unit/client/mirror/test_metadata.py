@@ -1,15 +1,13 @@
-"""Which topics a mirror follows, and which ACLs it removes."""
+"""Which topics a mirror follows, and which configs their copies get."""
 
-import asyncio
-from dataclasses import replace
+import pytest
 
-from client.mirror.access import AccessCopy
+from client.mirror.configs import SourceConfig
 from client.mirror.options import MirrorOptions, Patterns
 from client.mirror.topics import plan_topics
+from cluster.config.keys import TOPIC_KEYS
 from cluster.ids import format_uuid
 from cluster.metadata.mirroring import MIRROR_SOURCE, MIRROR_SWITCH, MirrorSource
-from cluster.security.acls import AclOperation, AclResourceType
-from tests.unit.broker.api.guards.guarded import entry
 from tests.unit.broker.api.rig import cluster_image, partition_image, topic_id
 
 
@@ -28,28 +26,31 @@ def test_a_copy_follows_only_the_topic_that_it_began_with():
     options = MirrorOptions(servers="old:2", topics=Patterns(excluded=("tmp.*",)))
     plan = plan_topics(source, image("own", *configs, mirrors=configs), options)
     assert ([each.name for each in plan.missing], [each.name for each, _ in plan.mirrored]) == (["new"], ["copy"])
-    assert (plan.switched, plan.taken, set(plan.problems)) == (["done"], {"own", "foreign"}, {"anew", "gone"})
+    assert (list(plan.switched), plan.taken, set(plan.problems)) == (["done"], {"own", "foreign"}, {"anew", "gone"})
 
 
-class Acls(set):
-    async def describe_acls(self):
-        return list(self)
-
-    async def create_acls(self, acls):
-        self.update(acls)
-        return {}
-
-    async def delete_acls(self, filters):
-        self.difference_update([acl for acl in self for each in filters if each.matches(acl)])
-        return {}
+@pytest.mark.parametrize("key", [name for name, key in TOPIC_KEYS.items() if key.broker_key and not key.inert])
+def test_an_inherited_value_that_differs_is_set_or_named(key):
+    values = ("true", "false") if key.endswith(".enable") else ("1", "2")
+    for theirs, ours in (values, values[::-1]):
+        config = SourceConfig({}, {key: theirs}, {key: ours})
+        assert (config.wanted == {key: theirs}) != (key in "".join(config.describe_other_defaults()))
 
 
-def test_an_acl_is_removed_only_if_the_source_is_seen_without_it():
-    own, copied = (entry(user, AclOperation.READ, AclResourceType.TOPIC, "t") for user in ("alice", "bob"))
-    destination = Acls({own})
-    access = AccessCopy(destination, MirrorOptions(servers="old:1"))
-    asyncio.run(access.update(replace(image(), acls=frozenset({copied})), ()))
-    asyncio.run(access.update(image(), ["ACLs (CLUSTER_AUTHORIZATION_FAILED)"]))
-    assert destination == {own, copied}
-    asyncio.run(access.update(image(), ()))
-    assert destination == {own}
+@pytest.mark.parametrize(
+    ("key", "safer", "weaker"),
+    [
+        ("min.insync.replicas", "2", "1"),
+        ("flush.messages", "1", "9"),
+        ("unclean.leader.election.enable", "false", "true"),
+    ],
+)
+def test_the_safer_of_two_inherited_values_applies(key, safer, weaker):
+    assert SourceConfig({}, {key: safer}, {key: weaker}).wanted == {key: safer}
+    assert SourceConfig({}, {key: weaker}, {key: safer}).wanted == {}
+
+
+def test_a_change_that_would_delete_records_weakens_a_copy():
+    own = {"retention.ms": "-1", "cleanup.policy": "compact"}
+    config = SourceConfig(own, {"retention.bytes": "5"}, {"cleanup.policy": "delete"})
+    assert config.weakened({"retention.ms": "9", "cleanup.policy": None, "retention.bytes": "-1"}) == own

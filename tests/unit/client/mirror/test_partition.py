@@ -5,9 +5,18 @@ from dataclasses import replace
 
 import pytest
 
+from client.mirror import live_keys
 from client.mirror.errors import MirrorError
 from client.mirror.partition import Bounds, PartitionMirror
-from cluster.records.record import build_empty_batch
+from cluster.records.batch import stamp
+from cluster.records.record import (
+    ControlType,
+    EndTxnMarker,
+    NewRecord,
+    build_batch,
+    build_empty_batch,
+    build_end_txn_marker,
+)
 from tests.unit.client.backup.rig import KEY, Rig, batch_at
 
 COMPACTED = {"cleanup.policy": "compact", "delete.retention.ms": "100000"}
@@ -21,11 +30,16 @@ class Pair:
         self.source, self.destination = Rig(directory, *batches, start=start), Rig(directory)
         partition = self.destination.partition
         partition.on_config(replace(partition.config, is_read_only=True))
-        self.notes, self.checkpoint = [], None
+        self.notes, self.gaps, self.checkpoint = [], [], None
+
+    async def record_gap(self, offset):
+        self.gaps.append(offset)
 
     def start(self):
         ids = {"source_id": self.source.topic_id, "copy_id": self.destination.topic_id}
-        mirror = PartitionMirror(self.source, self.destination, KEY, **ids, note=self.notes.append)
+        mirror = PartitionMirror(
+            self.source, self.destination, KEY, **ids, note=self.notes.append, record_gap=self.record_gap
+        )
         mirror.on_config(self.source.config)
         bounds = [Bounds(*each.visible()[:2]) for each in (self.destination, self.source)]
         asyncio.run(mirror.locate(*bounds, self.checkpoint))
@@ -112,6 +126,56 @@ def test_a_gap_stops_a_compacted_copy_only_after_a_pause_that_outlasts_tombstone
         pair.copy()
     pair.checkpoint = recent
     assert pair.copy() == pair.source.visible()
+
+
+def keyed(offset, key, value=b"v", **settings):
+    return bytes(build_batch([NewRecord(key, value, 1000)], base_offset=offset, leader_epoch=0, **settings))
+
+
+def transactional(offset, key):
+    return keyed(offset, key, producer_id=7, producer_epoch=0, base_sequence=offset, transactional=True)
+
+
+def marker(offset, kind):
+    batch = build_end_txn_marker(EndTxnMarker(kind, 0), producer_id=7, producer_epoch=0, timestamp=1000)
+    stamp(batch, offset, 0)
+    return bytes(batch)
+
+
+@pytest.mark.parametrize("keys_in_memory", [1, 100])
+@pytest.mark.parametrize(
+    ("removed", "later", "is_equal"),
+    [
+        (keyed(1, b"b"), [keyed(4, b"b")], True),
+        (keyed(1, b"b"), [keyed(4, b"b", None)], True),
+        (keyed(1, b"b"), [keyed(4, b"d")], False),
+        (transactional(1, b"a"), [marker(4, ControlType.ABORT)], True),
+        (transactional(1, b"a"), [transactional(4, b"d"), marker(5, ControlType.COMMIT)], False),
+    ],
+    ids=["overwritten", "deleted", "missed tombstone", "aborted", "missed abort"],
+)
+def test_the_keys_tell_whether_a_gap_hid_something(tmp_path, monkeypatch, keys_in_memory, removed, later, is_equal):
+    monkeypatch.setattr(live_keys, "_KEYS_IN_MEMORY", keys_in_memory)
+    pair = Pair(tmp_path, keyed(0, b"a"), removed, keyed(2, b"c"))
+    pair.source.config = COMPACTED
+    pair.copy()
+    pair.source.set_log(keyed(0, b"a"), keyed(2, b"c"), *later)
+    pair.copy()
+    comparison = pair.start().compare_keys(*pair.gaps)
+    if is_equal:
+        assert asyncio.run(comparison)
+    else:
+        with pytest.raises(MirrorError, match="differs from its source in 1 key"):
+            asyncio.run(comparison)
+
+
+def test_a_mirror_that_another_has_overtaken_on_a_compacted_topic_goes_on_without_an_error(tmp_path):
+    pair = Pair(tmp_path, A, B)
+    slow = pair.start()
+    pair.copy()
+    pair.source.set_log(build_empty_batch(0, 1, 0), B, C)
+    pair.fetch(slow)
+    assert (slow.is_located, pair.copy()[1]) == (False, 3)
 
 
 def test_an_empty_batch_stands_for_the_end_of_a_log_that_compaction_has_removed(tmp_path):

@@ -1,0 +1,95 @@
+"""Checks that the schema ids in copied records name the same schemas in the destination's registry."""
+
+import json
+import re
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from client.backup.calls import BackupAdmin
+from client.backup.restore import some_of
+from client.mirror.errors import at_source
+from client.mirror.records import RecordReader
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition, Uuid, format_uuid
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.mirroring import is_read_only, source_of
+
+SCHEMAS_TOPIC: Final = "_schemas"
+_SUBJECT: Final = re.compile(r"(?::\.:|(:\.[^:]+:))?(.*)", re.DOTALL)
+
+
+class _Version(NamedTuple):
+    #: The id, after the name of its context if that is not the default one.
+    id: str
+    subject: str
+    #: The type, the text and the references.
+    content: tuple[object, ...]
+
+
+class _Registry:
+    """Follows the topic of one cluster's registry."""
+
+    def __init__(self, admin: BackupAdmin) -> None:
+        self._admin = admin
+        self._reader: RecordReader | None = None
+        self._versions: dict[bytes | None, _Version] = {}
+
+    async def read(self, topic_id: Uuid) -> Collection[_Version]:
+        if self._reader is None or self._reader.topic_id != topic_id:
+            self._reader, self._versions = RecordReader(self._admin, TopicPartition(SCHEMAS_TOPIC, 0), topic_id), {}
+        async for record in self._reader.read():
+            self._versions.pop(record.key, None)
+            # Tombstones, configs and modes have no schema.
+            with suppress(ValueError, TypeError, KeyError, RecursionError):
+                self._versions[record.key] = _parse(record.value or b"")
+        return self._versions.values()
+
+
+def _parse(value: bytes) -> _Version:
+    fields = json.loads(value)
+    [(context, subject), *_], text = _SUBJECT.findall(fields["subject"]), fields["schema"]
+    with suppress(ValueError):
+        text = json.loads(text)
+    content = (fields.get("schemaType") or "AVRO", text, fields.get("references") or [])
+    return _Version(f"{context}{fields['id']}", subject, content)
+
+
+class SchemaIds:
+    def __init__(self, source: BackupAdmin, destination: BackupAdmin, note: Callable[[str], None]) -> None:
+        self._theirs, self._ours = _Registry(source), _Registry(destination)
+        self._note = note
+
+    async def find_problems(
+        self, source: MetadataImage, destination: MetadataImage, topics: Collection[str]
+    ) -> dict[str, str]:
+        """Return a sentence for each of `topics` whose records may be misread. Raises BackupError and KafkaError."""
+        original, own = source.topic(SCHEMAS_TOPIC), destination.topic(SCHEMAS_TOPIC)
+        if original is None or not topics:
+            return {}
+        state = destination.mirror_state(SCHEMAS_TOPIC)
+        origin = source_of(state) if is_read_only(state) else None
+        if own is None or (origin is not None and origin.topic_id == format_uuid(original.topic_id)):
+            self._note(f"all applications must use the source's registry until {SCHEMAS_TOPIC} is switched")
+            return {}
+        try:
+            with at_source():
+                versions = await self._theirs.read(original.topic_id)
+        except KafkaError as error:
+            if error.code is not ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                raise
+            reason = f"schema ids cannot be compared -> grant Read on the source's {SCHEMAS_TOPIC}, or --skip-schemas"
+            return dict.fromkeys(topics, reason)
+        known = {each.id: each.content for each in await self._ours.read(own.topic_id)}
+        names, affected = set[str](), set[str]()
+        for each in versions:
+            # A subject is named after its topic, or after a record type, which any topic may have.
+            topic = each.subject.rpartition("-")[0]
+            if known.get(each.id) != each.content and (topic in topics or not topic):
+                names.add(f"id {each.id} of {each.subject} is {'another schema' if each.id in known else 'unknown'}")
+                affected.add(topic)
+        problem = (
+            f"the destination's registry would misread copied records: {some_of(names)} there -> import unknown "
+            "schemas with their ids, or keep the source's registry for these topics and add --skip-schemas"
+        )
+        return dict.fromkeys(topics if "" in affected else affected, problem)

@@ -1,0 +1,59 @@
+"""Notices that the source of a switched topic has records that the topic lacks, as after a rehearsal."""
+
+from client.backup.calls import BackupAdmin
+from client.backup.fetched_batches import whole_batches
+from client.backup.progress import work_through
+from client.mirror.errors import at_source
+from client.mirror.partition import is_same_batch
+from client.mirror.topics import TopicPlan, describe_renewal
+from client.offsets import EARLIEST, LATEST
+from cluster.ids import TopicPartition, Uuid
+from cluster.records.batch import parse_header
+
+
+class SwitchedTopics:
+    def __init__(self, source: BackupAdmin, destination: BackupAdmin) -> None:
+        self._source = source
+        self._destination = destination
+        #: The source's end offset of each partition of a copy when the last batches were found equal.
+        self._compared: dict[tuple[Uuid, int], int] = {}
+
+    async def find_problems(self, plan: TopicPlan) -> dict[str, str]:
+        """Return a sentence for each topic that differs. Raises BackupError and KafkaError."""
+        problems: dict[str, str] = {}
+        switched_ends = plan.switched_ends
+        with at_source():
+            ends = await self._source.offsets_at(switched_ends, LATEST)
+
+        async def check(key: TopicPartition) -> None:
+            (topic, copy, _), end_offset = plan.switched[key.topic], ends[key].offset
+            place = (copy.topic_id, key.partition)
+            if end_offset <= switched_ends[key] and (
+                end_offset == self._compared.get(place, 0)
+                or await self._is_same_at(key, topic.topic_id, copy.topic_id, end_offset - 1)
+            ):
+                self._compared[place] = end_offset
+            else:
+                problems[key.topic] = (
+                    f"{key.topic} was switched, but the source has records that the destination lacks -> after a "
+                    f"rehearsal, {describe_renewal(key.topic)} once the producers have moved and sent those records "
+                    "again"
+                )
+
+        await work_through(ends, check)
+        return problems
+
+    async def _is_same_at(self, key: TopicPartition, source_id: Uuid, copy_id: Uuid, offset: int) -> bool:
+        """A forced switch may have put an abort marker where the source has a record or a commit marker."""
+        copied = await _batch_at(self._destination, key, copy_id, offset)
+        with at_source():
+            original = await _batch_at(self._source, key, source_id, offset)
+        return not copied or not original or is_same_batch(copied, original)
+
+
+async def _batch_at(admin: BackupAdmin, key: TopicPartition, topic_id: Uuid, offset: int) -> bytes:
+    """Return no bytes if retention or compaction has removed the batch."""
+    if offset < (await admin.offsets_at([key], EARLIEST))[key].offset:
+        return b""
+    batch = whole_batches(key, await admin.fetch_batches(key, topic_id, offset, -1, max_bytes=1))
+    return bytes(batch) if batch and parse_header(batch).base_offset <= offset else b""

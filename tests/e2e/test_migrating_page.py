@@ -1,0 +1,135 @@
+"""Runs the commands of docs/migrating.md for a rehearsal, a move in steps with a registry, and a standby's way back."""
+
+import json
+import re
+import shlex
+from urllib.request import Request, urlopen
+
+import pytest
+from click.testing import CliRunner
+
+from client.cli.mirror.command import mirror
+from client.mirror import switch as switching
+from client.mirror.follower import Mirror
+from tests.e2e.harness import blumfeld, wait_for
+from tests.e2e.mirroring import batches, following
+from tests.e2e.test_backup import write
+from tests.e2e.test_mirror import command, commands_of, copy, side, with_mirror
+
+
+class Pair:
+    def __init__(self, old, new):
+        self.old, self.new = old, new
+
+    def words(self, line):
+        line = re.sub("(kafka|main)-1:9092", self.old.servers, line)
+        return shlex.split(re.sub("(new|standby)-1:9092", self.new.servers, line))
+
+    def run(self, line):
+        name, *words = self.words(line)
+        if name == "mirror":
+            result = CliRunner().invoke(mirror, words)
+            assert result.exit_code == 0, result.output
+        else:
+            blumfeld(name, *words)
+
+    def refusal(self, *words):
+        result = command(self.old, self.new, "--switch", *words)
+        assert result.exit_code == 1, result.output
+        return result.output
+
+    def is_equal(self, topic):
+        return batches(self.old.config, {topic: 1}) == batches(self.new.config, {topic: 1})
+
+
+@pytest.fixture
+def pair(tmp_path_factory, monkeypatch):
+    monkeypatch.setattr(switching, "_QUIET_S", 0)
+    for old in side(tmp_path_factory):
+        for new in side(tmp_path_factory):
+            yield Pair(old, new)
+
+
+def register(where, topic, field):
+    """Return the id of a schema with this field."""
+    url = json.loads((where.cluster.local.directory / "cluster.json").read_text())["schema_registry_url"]
+    schema = json.dumps({"type": "record", "name": "R", "fields": [{"name": field, "type": "int", "default": 0}]})
+    body, headers = json.dumps({"schema": schema}).encode(), {"Content-Type": "application/json"}
+    with urlopen(Request(f"{url}/subjects/{topic}-value/versions", body, headers)) as response:
+        return json.load(response)["id"]
+
+
+def test_a_rehearsal_leaves_nothing_behind(pair):
+    force, delete = commands_of("A rehearsal")
+    key = pair.old.fill("orders")
+    pair.old.commit("audit", key, 4)
+    copy(pair.old, pair.new, "*")
+    pair.run(force)
+    write(pair.new.config, "orders", range(50))
+    pair.new.commit("audit", key, 60)
+    write(pair.old.config, "orders", range(20))
+    assert "orders was switched, but the source has records" in pair.refusal()
+    pair.run(delete)
+    pair.run(commands_of("The steps")[-1])
+    assert pair.is_equal("orders")
+    assert pair.new.admin.list_group_offsets("audit")[key].offset == 4
+
+
+def test_a_move_in_steps_keeps_every_schema_id(pair):
+    first, last = commands_of("One application at a time")
+    for topic in ("orders", "weather"):
+        pair.old.fill(topic)
+    schemas = [("orders", "cents"), ("orders", "euros"), ("weather", "celsius")]
+    register(pair.old, *schemas[0])
+    with following(*pair.words(commands_of("The steps")[1])) as follower:
+        pair.run(first)
+        write(pair.new.config, "orders", range(5))
+        write(pair.old.config, "weather", range(5))
+        assert [register(pair.old, *each) for each in schemas] == [1, 2, 3]
+        pair.run(last)
+        assert follower.wait(120) == 0
+    assert pair.is_equal("weather")
+    assert [register(pair.new, *each) for each in [("orders", "yen"), *schemas]] == [4, 1, 2, 3]
+
+    # The source's registry was not stopped.
+    pair.old.fill("late")
+    assert [register(pair.old, "late", field) for field in ("a", "b")] == [4, 5]
+    assert "id 4 of late-value is another schema, id 5 of late-value is unknown" in pair.refusal("--topic", "late")
+
+
+def test_beside_a_registry_in_use_only_topics_without_a_clash_are_switched(pair):
+    for topic in ("shared", "orders"):
+        pair.old.fill(topic)
+    assert register(pair.old, "shared", "id") == register(pair.new, "shared", "id")
+    assert register(pair.old, "orders", "cents") == register(pair.new, "weather", "celsius")
+    assert "a registry of its own" in pair.refusal()
+    assert "id 2 of orders-value is another schema" in pair.refusal("--exclude-topic", "_schemas")
+    switch = commands_of("The steps")[-1]
+    pair.run(f"{switch} --topic shared")
+    pair.run(f"{switch} --exclude-topic _schemas --skip-schemas")
+    assert pair.is_equal("orders")
+
+
+def test_a_standby_takes_over_gives_back_and_is_renewed(pair):
+    empty_main, follow_standby, switch_back, empty_standby, follow_main = commands_of("A standby's way back")
+    main, standby = pair.old, pair.new
+    key = main.fill("orders")
+    main.commit("audit", key, 4)
+    with_mirror(main, standby, "*", Mirror.copy_groups)
+    main.cluster.kill(1)
+    pair.run(*commands_of("A standby, and a source that is gone"))
+    write(standby.config, "orders", range(10))
+    standby.commit("audit", key, 15)
+    main.cluster.start(1)
+    pair.run(empty_main)
+    with following(*pair.words(follow_standby)):
+        pair.run(switch_back)
+    assert main.admin.list_group_offsets("audit")[key].offset == 15
+    write(main.config, "orders", range(10))
+    main.commit("audit", key, 25)
+    assert "to renew a standby" in pair.refusal()
+    pair.run(empty_standby)
+    with following(*pair.words(follow_main)):
+        offsets = main.admin.list_group_offsets("audit")
+        wait_for(lambda: standby.admin.list_group_offsets("audit") == offsets or None, "the group's offset", 120)
+    assert (pair.is_equal("orders"), standby.end_offset(key)) == (True, 30)
