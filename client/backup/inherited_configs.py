@@ -23,7 +23,6 @@ _KEPT_EQUAL: Final = (
 )
 #: A copy sets these keys if its default is less safe.
 _DURABILITY: Final = ("flush.messages", "flush.ms", "min.insync.replicas", "unclean.leader.election.enable")
-KEPT_KEYS: Final = frozenset((*_ALWAYS_SET, *_KEPT_EQUAL, *_DURABILITY))
 
 #: Maps a value to a number that is higher if records are safer.
 _SAFETY: Final[Mapping[str, Callable[[str], float]]] = {

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from client.backup.inherited_configs import KEPT_KEYS, configs_to_set, is_less_safe
+from client.backup.inherited_configs import configs_to_set, is_less_safe
 from cluster.config.keys import TOPIC_KEYS
 
 
@@ -24,7 +24,7 @@ class SourceConfig(NamedTuple):
         wanted = self.wanted
         for key, value in self.inherited.items():
             if key not in wanted and self.defaults[key] != value and not TOPIC_KEYS[key].inert:
-                default = f"{'the safer ' * (key in KEPT_KEYS)}{self.defaults[key]}"
+                default = self.defaults[key]
                 yield f"topics that inherit {key}={value} at the source inherit {default} at the destination"
 
     def weakened(self, changed: Mapping[str, str | None]) -> dict[str, str]:
