@@ -368,7 +368,7 @@ def measure_segments(directory: str, count: int, segment_mb: int) -> None:
             if number:
                 log.roll()
             _fill_sparsely(log, template, segment_mb * 2**20 // header.size)
-        logs.close({partition: log.log_end_offset}, 1)
+        logs.close(1)
         gigabytes = segments * segment_mb / 1024
         logs = _open(root)
         clocked(
@@ -381,7 +381,7 @@ def measure_segments(directory: str, count: int, segment_mb: int) -> None:
             clocked(what, lambda of=log: of.offset_for_timestamp(header.base_timestamp + 1))
         clocked("  look for segments to remove", lambda of=log: of.delete_old_segments(header.base_timestamp, 0))
         clocked("  the same again", lambda of=log: of.delete_old_segments(header.base_timestamp, 0))
-        clocked("  stop", lambda opened=logs, of=log: opened.close({partition: of.log_end_offset}, 2))
+        clocked("  stop", lambda opened=logs, of=log: opened.close(2))
 
 
 def _open(root: str) -> LogDir:

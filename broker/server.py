@@ -17,11 +17,10 @@ from broker.api.discovery.redirects import Redirects
 from broker.api.guards.access import access_control_of
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
-from broker.maintenance.checkpointer import Checkpointer
 from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.maintenance.log_maintenance import LogMaintenance
-from broker.maintenance.repair import LogRepair
-from broker.maintenance.scrubber import Scrubber
+from broker.maintenance.repair.loop import LogRepair
+from broker.maintenance.repair.scrubber import Scrubber
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.failover import FailoverTracker
 from broker.metadata.link.addresses import ControllerAddresses
@@ -123,7 +122,6 @@ class BrokerServer:
         self._reserve = DiskReserve(disk, self._properties.integer("blumfeld.disk.reserve.bytes"))
         self.disk_watchdog = DiskWatchdog(disk, clock, self._properties.integer("blumfeld.disk.timeout.ms"))
         self._is_waiting_for_space = False
-        self._is_restarting = False
         self._link_settings = LinkSettings(
             heartbeat_interval_ms=self._properties.integer("broker.heartbeat.interval.ms")
         )
@@ -208,17 +206,7 @@ class BrokerServer:
         except WrongDirectory as error:
             raise StartRefused(f"log directory {self._config.log_dir}: {error}") from None
         self._logs = logs
-        no_image = MetadataImage()
-        logs.load(lambda partition: self._configs.log_config(no_image, partition.topic))
-        log.info("%d logs loaded from %s, %d are corrupt", len(logs.logs), self._config.log_dir, len(logs.corrupt))
-        for name, high_watermark in logs.shortened.items():
-            log.warning(
-                "%s: the log ends at offset %d, but its high watermark was %d. The records in between were not synced, "
-                "and are lost unless another replica has them",
-                name,
-                logs.logs[name].log_end_offset,
-                high_watermark,
-            )
+        self._load(logs)
         identity = BrokerIdentity(
             broker_id=self._config.node_id,
             incarnation_id=self._rng.uuid(),
@@ -262,7 +250,7 @@ class BrokerServer:
         await self._net.stop()
         if logs is not None and replicas is not None and link is not None and self._maintenance is not None:
             await self._maintenance.flush_for_shutdown()
-            logs.close(replicas.high_watermarks(), link.broker_epoch if link.broker_epoch >= 0 else None)
+            logs.close(link.broker_epoch if link.broker_epoch >= 0 else None)
 
     def why_not_ready(self) -> str | None:
         """Return why it is not yet safe to stop another node; None when this broker serves and is in sync."""
@@ -305,10 +293,32 @@ class BrokerServer:
         assert config.inter_broker_listener is not None, "a broker without a node port has an inter-broker listener"
         return Endpoint(config.node_host, advertised[config.listeners.index(config.inter_broker_listener)].port)
 
+    def _load(self, logs: LogDir) -> None:
+        directory, no_image = self._config.log_dir, MetadataImage()
+        if logs.has_lost_catalog:
+            log.error(
+                "both files of the catalog in %s are missing, corrupt or old: it is made again from the logs", directory
+            )
+        elif logs.needs_import and logs.meta.founding_id is not None:
+            log.info("importing the logs of an earlier release; compacted and transactional segments are read once")
+        for copy in logs.outdated_copies:
+            log.warning("%s is missing, corrupt or behind its copy, and is written again", self._disk.full_path(copy))
+        logs.load(lambda partition: self._configs.log_config(no_image, partition.topic))
+        damaged = sum(bool(each.damage()) for each in logs.logs.values())
+        log.info("%d logs loaded from %s, %d are corrupt", len(logs.logs), directory, damaged)
+        for name, each in logs.logs.items():
+            if each.lost_until > each.log_end_offset:
+                log.warning(
+                    "%s: the log ends at offset %d, but its high watermark was %d. The records in between were not "
+                    "synced, and are lost unless another replica has them",
+                    name,
+                    each.log_end_offset,
+                    each.lost_until,
+                )
+
     def _assemble(self, logs: LogDir, identity: BrokerIdentity) -> None:
         config, clock = self._config, self._clock
         flusher = Flusher(self._disk)
-        checkpointer = Checkpointer(logs, flusher)
         group_commit = GroupCommit(flusher, clock, self._on_storage_error)
         followers = FollowerStreams(
             net=self._net,
@@ -333,22 +343,20 @@ class BrokerServer:
             on_damage=self._on_damage,
             exit_disk_full=self._exit_disk_full,
         )
-        logs.on_disk_full = self._on_storage_error
+        logs.catalog.on_failure = self._on_storage_error
         self._repair = repair = LogRepair(
             broker_id=config.node_id,
             logs=logs,
             replicas=replicas,
             net=self._net,
             flusher=flusher,
-            checkpointer=checkpointer,
             clock=clock,
-            restart=self._begin_restart,
         )
         self._scrubber = scrubber = Scrubber(
             logs=logs,
             clock=clock,
             properties=self._live,
-            on_damage=repair.on_damage,
+            flusher=flusher,
             on_storage_error=self._on_storage_error,
         )
         self._link = link = ControllerLink(
@@ -424,7 +432,6 @@ class BrokerServer:
             logs=logs,
             replicas=replicas,
             flusher=flusher,
-            checkpointer=checkpointer,
             backpressure=self._backpressure,
             reserve=self._reserve,
             clock=clock,
@@ -542,11 +549,6 @@ class BrokerServer:
             if not link.is_fenced:
                 await link.shut_down(HAND_OVER_MS)
             await self._clock.sleep_ms(DISK_RETRY_MS)
-
-    def _begin_restart(self, reason: str) -> None:
-        if not self._is_restarting:
-            self._is_restarting = True
-            self._spawner.spawn(self._hand_over_and_restart(reason), "restart")
 
     async def _hand_over_and_restart(self, reason: str) -> None:
         """Hand over the leaderships, then end the process so that the node starts a new one."""

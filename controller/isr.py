@@ -4,11 +4,14 @@ A proposal is accepted only from the current incarnation of the current leader, 
 partition epoch. A retry of a proposal that was already applied returns the current state. A replica can join the ISR
 only if its broker is unfenced, not shutting down, and still the incarnation that the leader saw catching up.
 
+Differs from Kafka: a leader whose log lacks records may propose an ISR without itself, and so hand over.
+
 Source: KIP-497, KIP-704, KIP-841, KIP-903.
 """
 
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import AlterPartitions, PartitionAlteration
+from cluster.metadata.features import CATALOG_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import CausedRecord, PartitionChangeRecord, RecoveryState
 from cluster.metadata.results import AlteredPartition, PartitionsAltered
@@ -47,7 +50,8 @@ def _alter(
         code = ErrorCode.UNKNOWN_TOPIC_ID if topic is None else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         return _failed(item, code), None
     isr = in_replica_order(partition.replicas, [member.broker_id for member in item.isr])
-    code = _validate(leader, item, partition, isr)
+    has_successor = leader not in isr and any(each in partition.isr and not ineligible_reason(each) for each in isr)
+    code = _validate(leader, item, partition, isr, may_leave=has_successor and image.supports(CATALOG_MIN_LEVEL))
     if code is ErrorCode.INVALID_UPDATE_VERSION and _is_retry(item, partition, isr):
         return _current_state(item, partition), None
     if code is ErrorCode.NONE:
@@ -71,7 +75,9 @@ def _alter(
     return _current_state(item, after), record
 
 
-def _validate(leader: int, item: PartitionAlteration, partition: PartitionImage, isr: tuple[int, ...]) -> ErrorCode:
+def _validate(
+    leader: int, item: PartitionAlteration, partition: PartitionImage, isr: tuple[int, ...], *, may_leave: bool
+) -> ErrorCode:
     """Return the error code for a stale or malformed proposal, otherwise NONE."""
     if item.leader_epoch < partition.leader_epoch:
         return ErrorCode.FENCED_LEADER_EPOCH
@@ -83,7 +89,7 @@ def _validate(leader: int, item: PartitionAlteration, partition: PartitionImage,
         return ErrorCode.INVALID_REQUEST
     if item.partition_epoch != partition.partition_epoch:
         return ErrorCode.INVALID_UPDATE_VERSION
-    if len(isr) != len(item.isr) or leader not in isr:
+    if len(isr) != len(item.isr) or not (leader in isr or may_leave):
         return ErrorCode.INVALID_REQUEST
     recovering = item.recovery_state is RecoveryState.RECOVERING
     if recovering and (partition.recovery_state is RecoveryState.RECOVERED or len(isr) > 1):
@@ -114,6 +120,8 @@ def _check_eligibility(
 
 
 def _describe_change(leader: int, partition: PartitionImage, isr: tuple[int, ...]) -> str:
+    if leader not in isr:
+        return f"leader {leader} handed over, because its log lacks records"
     joined = [f"broker {member}" for member in isr if member not in partition.isr]
     left = [f"broker {member}" for member in partition.isr if member not in isr]
     changes = []

@@ -1,11 +1,14 @@
 """Records which leader epoch wrote which part of a log, to find where two logs diverge.
 
-No I/O: `partition_log` writes the checkpoint. Source: KIP-101, KIP-279.
+No I/O. Source: KIP-101, KIP-279.
 """
 
 from bisect import bisect_right
 from collections.abc import Iterable
 from typing import Final, NamedTuple
+
+from broker.log.catalog.entry import Span
+from cluster.records.batch import BatchHeader
 
 #: Kafka's "unknown" for an epoch and for an offset.
 UNDEFINED_EPOCH: Final = -1
@@ -59,6 +62,19 @@ class LeaderEpochs:
         """The epoch that wrote `offset`, or -1."""
         at = bisect_right(self._starts, offset) - 1
         return self._epochs[at] if at >= 0 else UNDEFINED_EPOCH
+
+    def wrote(self, header: BatchHeader) -> bool:
+        """Return whether a batch's leader epoch, which its checksum does not cover, can be right."""
+        return self.epoch_of(header.last_offset) in (header.leader_epoch, UNDEFINED_EPOCH)
+
+    def spans(self, first_offset: int, next_offset: int) -> list[Span]:
+        """Split the offsets from `first_offset` to `next_offset` (exclusive) by their epochs."""
+        spans = []
+        while first_offset < next_offset:
+            end_offset = min(self.next_start_after(first_offset, next_offset), next_offset)
+            spans.append(Span(self.epoch_of(first_offset), first_offset, end_offset))
+            first_offset = end_offset
+        return spans
 
     def next_start_after(self, offset: int, default: int) -> int:
         """The start offset of the first epoch that starts above `offset`, or `default` if there is none."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from broker.log.partition_log import PartitionLog
-from broker.log.reader import RecordsToSend
+from broker.log.read.reader import RecordsToSend
 from cluster.seams import Buffer, FileRange
 
 

@@ -19,6 +19,10 @@ class SyncFailed(OSError):
     """A sync failed. The state of the disk is then unknown, even if the errno is only ENOSPC."""
 
 
+class LeftBehind(OSError):
+    """A file or a directory that no log needs could not be renamed or removed."""
+
+
 class _Change(NamedTuple):
     paths: frozenset[str]
     job: Job[None]
@@ -34,8 +38,8 @@ class FileCache:
         self._files: OrderedDict[str, File] = OrderedDict()
         #: For each directory, the deferred changes whose outcome has not been seen yet, oldest first.
         self._changes: dict[str, list[_Change]] = {}
-        #: The number of the latest removal of a segment. See `removal`.
-        self.removals = 0
+        #: The failures of deferred changes that harm no log, until the caller has reported them.
+        self.left_behind: list[LeftBehind] = []
         #: The bytes appended to all logs, for the policy of writing them back.
         self.appended_bytes = 0
 
@@ -54,6 +58,17 @@ class FileCache:
         if len(self._files) > self._capacity:
             self._files.popitem(last=False)[1].close()
         return file
+
+    def write_at(self, path: str, data: bytes, position: int) -> None:
+        """Make a small file end with `data` at `position`. The file is created if it does not exist."""
+        if path not in self._files:
+            self.settle_path(path)
+            self.disk.open(path, create=True).close()
+        file = self.get(path)
+        if data:
+            file.pwrite((data,), position)
+        if file.size() > position + len(data):
+            file.truncate(position + len(data))
 
     def is_open(self, path: str) -> bool:
         return path in self._files
@@ -102,12 +117,15 @@ class FileCache:
 
         An error of `work` is raised here if it is known at once, and else by whatever first waits for the change.
         """
+        return self.track(directory, paths, self.disk.start_in_order(work))
+
+    def track(self, directory: str, paths: Iterable[str], job: Job[None]) -> Job[None]:
+        """Like `defer`, for a job that the caller has started."""
         touched = frozenset(paths)
         for path in touched:
             self._close(path)
-        job = self.disk.start_in_order(work)
         if job.done():
-            job.finish()
+            self._finish(job)
         else:
             self._changes.setdefault(directory, []).append(_Change(touched, job))
         return job
@@ -116,18 +134,18 @@ class FileCache:
         """Return the changes in `directory` that must be done before it is synced."""
         return tuple(change.job for change in self._changes.get(directory, ()))
 
+    def changing_paths(self, directory: str) -> set[str]:
+        return {path for change in self._changes.get(directory, ()) if not change.job.done() for path in change.paths}
+
     def settle_path(self, path: str) -> None:
         """Wait for the deferred changes of `path`. Raises OSError and WouldBlock."""
         if self._changes:
             directory = path.rpartition("/")[0]
-            touching = [change for change in self._changes.get(directory, ()) if path in change.paths]
-            if touching:
-                self._settle_until(directory, touching[-1])
+            self._settle(directory, [change for change in self._changes.get(directory, ()) if path in change.paths])
 
     def settle(self, directory: str) -> None:
         """Wait for all deferred changes in `directory`. Raises OSError and WouldBlock."""
-        if directory in self._changes:
-            self._settle_until(directory, self._changes[directory][-1])
+        self._settle(directory, list(self._changes.get(directory, ())))
 
     def settle_ignoring_vanished(self, directory: str) -> None:
         """Like `settle`, but a change whose file or directory has vanished does not count as failed."""
@@ -143,16 +161,23 @@ class FileCache:
     def check_deferred(self, directory: str | None = None) -> None:
         """Forget the deferred changes that are done, in `directory` or in all. Raises the OSError of a failed one."""
         for each in tuple(self._changes) if directory is None else (directory,):
-            done = [change for change in self._changes.get(each, ()) if change.job.done()]
-            if done:
-                self._settle_until(each, done[-1])
+            self._settle(each, [change for change in self._changes.get(each, ()) if change.job.done()])
 
-    def _settle_until(self, directory: str, last: _Change) -> None:
-        if not (last.job.done() or self.disk.reads_may_block):
-            raise WouldBlock(last.job)
-        changes = self._changes[directory]
-        for _ in range(changes.index(last) + 1):
-            change = changes.pop(0)
-            if not changes:
-                del self._changes[directory]
-            change.job.finish()
+    def _settle(self, directory: str, due: list[_Change]) -> None:
+        for change in reversed(due):
+            if not (self.disk.reads_may_block or change.job.done()):
+                raise WouldBlock(change.job)
+        for change in due:
+            try:
+                self._finish(change.job)
+            finally:
+                if change.job.done():
+                    self._changes[directory].remove(change)
+                    if not self._changes[directory]:
+                        del self._changes[directory]
+
+    def _finish(self, job: Job[None]) -> None:
+        try:
+            job.finish()
+        except LeftBehind as error:
+            self.left_behind.append(error)

@@ -1,4 +1,4 @@
-"""The names of a log's files and directories, which are the same as Kafka's.
+"""The names of a log's files and directories. Those that Kafka has too are the same.
 
 No I/O. The parsers return None for a name that they do not recognize.
 """
@@ -6,20 +6,19 @@ No I/O. The parsers return None for a name that they do not recognize.
 import re
 from typing import Final
 
-from cluster.ids import TopicIdPartition, TopicPartition, Uuid
+from cluster.ids import TopicPartition, Uuid
 
 LOG_SUFFIX: Final = ".log"
 INDEX_SUFFIX: Final = ".index"
 TIME_INDEX_SUFFIX: Final = ".timeindex"
 TXN_INDEX_SUFFIX: Final = ".txnindex"
+GAP_INDEX_SUFFIX: Final = ".gapindex"
 SNAPSHOT_SUFFIX: Final = ".snapshot"
 #: Appended to the file names of a removed segment.
 DELETED_SUFFIX: Final = ".deleted"
-#: Appended to the file names of a compacted segment: while it is written, and while it waits to be swapped in.
-CLEANED_SUFFIX: Final = ".cleaned"
-SWAP_SUFFIX: Final = ".swap"
-#: The files that a segment may have besides its log file.
-COMPANION_SUFFIXES: Final = (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, SNAPSHOT_SUFFIX)
+#: The files of a segment, and all files that are named after its base offset.
+SEGMENT_SUFFIXES: Final = (LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, GAP_INDEX_SUFFIX)
+ALL_SUFFIXES: Final = (*SEGMENT_SUFFIXES, SNAPSHOT_SUFFIX)
 
 LEADER_EPOCH_CHECKPOINT: Final = "leader-epoch-checkpoint"
 PARTITION_METADATA: Final = "partition.metadata"
@@ -28,10 +27,13 @@ HIGH_WATERMARK_CHECKPOINT: Final = "replication-offset-checkpoint"
 LOG_START_CHECKPOINT: Final = "log-start-offset-checkpoint"
 #: Lists the partitions that were ever compacted, whatever their current settings.
 CLEANER_CHECKPOINT: Final = "cleaner-offset-checkpoint"
+CHECKPOINTS: Final = (RECOVERY_POINT_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT, LOG_START_CHECKPOINT, CLEANER_CHECKPOINT)
 META_PROPERTIES: Final = "meta.properties"
 CLEAN_SHUTDOWN: Final = ".kafka_cleanshutdown"
-SUMMARIES: Final = ".blumfeld-logs"
-MANIFEST: Final = ".blumfeld-segments"
+CATALOGS: Final = (".blumfeld-catalog", ".blumfeld-catalog.copy")
+CATALOG_SEQUENCE: Final = ".blumfeld-sequence"
+#: In the directory of a stray log, its former entry of the catalog.
+STRAY_ENTRY: Final = ".blumfeld-entry"
 LOCK: Final = ".lock"
 #: The path of the log directory itself on its `Disk`.
 ROOT: Final = ""
@@ -39,10 +41,11 @@ ROOT: Final = ""
 DIRECTORY_NAME_MAX: Final = 255
 
 _SEGMENT_FILE: Final = re.compile(r"([0-9]{20})(\.[a-z]+)")
+_STAGED_FILE: Final = re.compile(r"([0-9]{20})(\.[a-z]+)\.([0-9]{1,19})\.cleaned")
 _PARTITION_DIRECTORY: Final = re.compile(r"([a-zA-Z0-9._-]{1,249})-(0|[1-9][0-9]{0,9})")
-_DELETED_DIRECTORY: Final = re.compile(r"[a-zA-Z0-9._-]+\.[0-9a-f]{32}-delete")
+#: Releases before 0.6.0 kept a corrupt log as `-replacedN` while they fetched it again.
+_DELETED_DIRECTORY: Final = re.compile(r"[a-zA-Z0-9._-]+\.[0-9a-f]{32}-(delete|replaced[0-9]+)")
 _STRAY_DIRECTORY: Final = re.compile(r"([a-zA-Z0-9._-]+)-(0|[1-9][0-9]{0,9})\.([0-9a-f]{32})-stray")
-_REPLACED_DIRECTORY: Final = re.compile(r"[a-zA-Z0-9._-]+-(0|[1-9][0-9]{0,9})\.([0-9a-f]{32})-replaced[0-9]+")
 
 
 def segment_file(base_offset: int, suffix: str) -> str:
@@ -54,6 +57,17 @@ def parse_segment_file(name: str) -> tuple[int, str] | None:
     """(base offset, suffix), or None for any other file."""
     match = _SEGMENT_FILE.fullmatch(name)
     return (int(match[1]), match[2]) if match else None
+
+
+def staged_suffix(version: int) -> str:
+    """Return what is appended to the file names of a segment until it replaces others."""
+    return f".{version}.cleaned"
+
+
+def parse_staged_file(name: str) -> tuple[int, str, int] | None:
+    """(base offset, suffix, version), or None for any other file."""
+    match = _STAGED_FILE.fullmatch(name)
+    return (int(match[1]), match[2], int(match[3])) if match else None
 
 
 def partition_directory(partition: TopicPartition) -> str:
@@ -78,21 +92,6 @@ def deleted_directory(partition: TopicPartition, topic_id: Uuid) -> str:
 
 def is_deleted_directory(name: str) -> bool:
     return _DELETED_DIRECTORY.fullmatch(name) is not None
-
-
-def deleted_directory_stem(name: str) -> str:
-    """Return the name of a deleted partition's directory without its topic id."""
-    return name.rpartition(".")[0]
-
-
-def replaced_directory(partition: TopicPartition, topic_id: Uuid, number: int) -> str:
-    """Return the directory name of a damaged log that is being fetched again: `topic-0.<hex>-replaced1`."""
-    return _renamed(partition, topic_id, f"replaced{number}")
-
-
-def parse_replaced_directory(name: str) -> TopicIdPartition | None:
-    match = _REPLACED_DIRECTORY.fullmatch(name)
-    return None if match is None else TopicIdPartition(Uuid(bytes.fromhex(match[2])), int(match[1]))
 
 
 def stray_directory(partition: TopicPartition, topic_id: Uuid) -> str:

@@ -1,1 +1,1 @@
-"""Background work on logs: checkpoints, retention, compaction, scrubbing and repair."""
+"""Background work on logs: the catalog, retention, compaction, scrubbing and repair."""

@@ -1,13 +1,14 @@
 """Compacts the logs that are due, one at a time, the one with the highest dirty ratio first."""
 
 import logging
+from functools import partial
 
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.cleaner.policy import DirtyPart
+from broker.log.integrity import lacks_derived_state
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
-from broker.maintenance.checkpointer import Checkpointer
 from broker.maintenance.pacing import Pacer
 from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
@@ -19,6 +20,8 @@ from cluster.storage import FULL
 
 log = logging.getLogger(__name__)
 
+RETRY_MS = 600_000
+
 
 class Compactor:
     def __init__(
@@ -27,16 +30,16 @@ class Compactor:
         logs: LogDir,
         replicas: ReplicaManager,
         flusher: Flusher,
-        checkpointer: Checkpointer,
         clock: Clock,
         properties: BrokerProperties,
     ) -> None:
         self._logs = logs
         self._replicas = replicas
         self._flusher = flusher
-        self._checkpointer = checkpointer
         self._clock = clock
         self._properties = properties
+        #: The logs whose compaction has failed unexpectedly, each with the time of its next attempt.
+        self._failed: dict[PartitionLog, int] = {}
 
     async def run(self) -> None:
         while self._properties.boolean("log.cleaner.enable"):
@@ -44,11 +47,12 @@ class Compactor:
             if due is None or not await self._compact(*due):
                 await self._clock.sleep_ms(self._properties.integer("log.cleaner.backoff.ms"))
 
-    async def _dirtiest(self) -> tuple[PartitionLog, DirtyPart] | None:
+    async def _dirtiest(self) -> tuple[Partition, DirtyPart] | None:
         due: list[tuple[float, Partition]] = []
-        pacer = Pacer(self._clock)
+        pacer, now_ms = Pacer(self._clock), self._clock.now_ms()
+        self._failed = {each: retry_ms for each, retry_ms in self._failed.items() if retry_ms > now_ms}
         for partition in self._replicas.partitions():
-            if partition.log.config.compacted and len(partition.log.segments) > 1:
+            if partition.log.config.compacted and len(partition.log.segments) > 1 and partition.log not in self._failed:
                 dirty = await self._due_part(partition)
                 due += [] if dirty is None else [(dirty.ratio, partition)]
                 await pacer.step()
@@ -56,29 +60,25 @@ class Compactor:
             return None
         _, partition = max(due, key=lambda entry: entry[0])
         # The log may have changed while the others were looked at.
-        dirty = await self._due_part(partition, is_chosen=True)
-        return None if dirty is None else (partition.log, dirty)
+        dirty = await self._due_part(partition)
+        return None if dirty is None else (partition, dirty)
 
-    async def _due_part(self, partition: Partition, *, is_chosen: bool = False) -> DirtyPart | None:
-        def look() -> DirtyPart | None:
-            dirty = _due_part(partition, now_ms)
-            if is_chosen and dirty is not None and not self._replicas.is_disk_full:
-                partition.log.allow_gaps()
-            return dirty
-
-        now_ms = self._clock.wall_ms()
+    async def _due_part(self, partition: Partition) -> DirtyPart | None:
         try:
-            return await when_cached(self._logs.files, look)
+            return await when_cached(self._logs.files, partial(_due_part, partition, self._clock.wall_ms()))
         except OSError as error:
             self._replicas.on_storage_error(error)
-            return None
+        except Exception:
+            self._on_unexpected_error(partition.log)
+        return None
 
-    async def _compact(self, partition_log: PartitionLog, dirty: DirtyPart) -> bool:
+    async def _compact(self, partition: Partition, dirty: DirtyPart) -> bool:
         """Compact one log, and return whether the compaction completed."""
         if self._replicas.is_disk_full:
             return False
+        partition_log = partition.log
         latest = OffsetMap.of_size(self._properties.integer("log.cleaner.dedupe.buffer.size"))
-        compaction = CompactionPass(partition_log, dirty, latest, self._clock.wall_ms())
+        compaction = CompactionPass(partition_log, dirty, latest, self._clock.wall_ms(), partition.purge_limit)
         started_ms, pacer = self._clock.now_ms(), Pacer(self._clock)
         try:
             for step in compaction.steps():
@@ -89,12 +89,16 @@ class Compactor:
                     pacer.restart()
             if not compaction.completed:
                 return False
-            await self._checkpointer.write(self._logs.clean_ends)
         except OSError as error:
             # A closed log was deleted together with its files.
             if not partition_log.closed:
-                self._on_failure(partition_log, compaction, error)
+                self._on_failure(partition_log, error)
             return False
+        except Exception:
+            self._on_unexpected_error(partition_log)
+            return False
+        finally:
+            compaction.abandon()
         log.info(
             "%s: compacted up to offset %d, %d of %d bytes are left, %d keys in %d ms",
             partition_log.partition,
@@ -106,21 +110,22 @@ class Compactor:
         )
         return True
 
-    def _on_failure(self, partition_log: PartitionLog, compaction: CompactionPass, error: OSError) -> None:
+    def _on_failure(self, partition_log: PartitionLog, error: OSError) -> None:
         if error.errno in FULL:
             # Compaction is optional, so give up and leave the space to appends.
             log.warning("%s: not enough disk space for compaction (%s)", partition_log.partition, error)
         else:
             self._replicas.on_storage_error(error)
-        try:
-            compaction.abandon()
-        except OSError as later_error:
-            self._replicas.on_storage_error(later_error)
+
+    def _on_unexpected_error(self, partition_log: PartitionLog) -> None:
+        """A pass changes its log only by whole segments, so the log is intact and the broker goes on."""
+        self._failed[partition_log] = self._clock.now_ms() + RETRY_MS
+        log.exception("%s: compaction failed, and is tried again in %d s", partition_log.partition, RETRY_MS // 1000)
 
 
 def _due_part(partition: Partition, now_ms: int) -> DirtyPart | None:
     each = partition.log
-    if each.closed or partition.role is None or each.stored().damage() or each.segments.missing():
+    if each.closed or partition.role is None or each.damage() or each.to_remove or lacks_derived_state(each):
         return None
     dirty = dirty_part_of(each, now_ms=now_ms, high_watermark=partition.high_watermark)
     return dirty if dirty is not None and dirty.is_due(each.config) else None

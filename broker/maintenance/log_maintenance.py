@@ -1,4 +1,4 @@
-"""The periodic work on a log directory: checkpoints, flushes, retention, and closing and creating logs.
+"""The periodic work on a log directory: the catalog, flushes, retention, and closing and creating logs.
 
 It also starts the tasks that compact logs, write them back and unlink their files.
 """
@@ -9,11 +9,11 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from broker.log import clean_stop, names
+from broker.log import names
 from broker.log.log_dir import VANISHED, LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
-from broker.maintenance.checkpointer import Checkpointer
+from broker.maintenance.catalog_writer import CatalogWriter
 from broker.maintenance.compactor import Compactor
 from broker.maintenance.file_remover import FileRemover
 from broker.maintenance.pacing import PAUSE_MS, Pacer
@@ -36,6 +36,8 @@ TICK_MS = 1000
 OPEN_LOGS_MAX = 500
 #: How many of the excess logs are flushed at a time, so that their files can be closed.
 IDLE_FLUSH_BATCH = 200
+#: How many logs that have become quiet are flushed at each checkpoint.
+QUIET_FLUSH_BATCH = 50
 #: How many logs have their files open at a time during the shutdown flush.
 SHUTDOWN_SYNC_BATCH = 256
 #: How often to check for changes of replicas that were deferred.
@@ -51,7 +53,6 @@ class LogMaintenance:
         logs: LogDir,
         replicas: ReplicaManager,
         flusher: Flusher,
-        checkpointer: Checkpointer,
         backpressure: Backpressure,
         reserve: DiskReserve,
         clock: Clock,
@@ -63,16 +64,14 @@ class LogMaintenance:
         #: Whether the disk was full or nearly full at the last tick.
         self.is_short_of_space = False
         self._flusher = flusher
-        self._checkpointer = checkpointer
+        self._catalog = CatalogWriter(logs, clock)
         self._clock = clock
         self._properties = properties
         #: When each log was first seen with unsynced records.
         self._unflushed_since: dict[PartitionLog, int] = {}
         #: The end offset, at the last tick, of each log that has an open file.
         self._last_end_offsets: dict[PartitionLog, int] = {}
-        self.compactor = Compactor(
-            logs=logs, replicas=replicas, flusher=flusher, checkpointer=checkpointer, clock=clock, properties=properties
-        )
+        self.compactor = Compactor(logs=logs, replicas=replicas, flusher=flusher, clock=clock, properties=properties)
         self._write_behind = WriteBehind(
             logs=logs,
             flusher=flusher,
@@ -82,17 +81,15 @@ class LogMaintenance:
         )
         self._remover = FileRemover(
             logs=logs,
-            checkpointer=checkpointer,
             clock=clock,
             properties=properties,
             is_short_of_space=lambda: self.is_short_of_space,
-            on_storage_error=replicas.on_storage_error,
         )
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
         """Yield each task with its name."""
         yield "checkpoints", self.checkpoint()
-        yield "manifest", self.write_manifest()
+        yield "catalog", self.record_segments()
         yield "retention", self.apply_retention()
         yield "log-tick", self.tick()
         yield "disk-space", self.watch_space()
@@ -112,7 +109,7 @@ class LogMaintenance:
         changed = []
         for each in logs.logs.values():
             with suppress(*VANISHED):
-                changed += [each] if clean_stop.finish(each) else []
+                changed += [each] if each.finish() else []
         if len(changed) > SHUTDOWN_SYNC_BATCH:
             await disk.write_back()
         for start in range(0, len(changed), SHUTDOWN_SYNC_BATCH):
@@ -131,36 +128,38 @@ class LogMaintenance:
             each.close_idle_file()
 
     async def checkpoint(self) -> None:
-        """Write the checkpoints.
+        """Flush logs, and record their recovery points and high watermarks.
 
-        High watermarks are written more often, so that they are recent after a restart. So is the recovery point of a
-        log that has rolled: damage below it is repaired, and damage above it cuts off the rest of the log. Only the
-        sealed segments are synced for that, because a sync of the active one delays appends.
+        After a crash, damage below the recovery point is repaired, and damage above it cuts off the rest of the log.
+        A sync of the active segment delays appends, so between the flushes of all logs, only sealed segments and logs
+        that have become quiet are synced.
         """
         interval_ms = self._properties.integer("replica.high.watermark.checkpoint.interval.ms")
         full_interval_ms = self._properties.integer("log.flush.offset.checkpoint.interval.ms")
         logs, last_full_ms = self._logs, self._clock.now_ms()
+        end_offsets: dict[PartitionLog, int] = {}
         while True:
             await self._clock.sleep_ms(interval_ms)
-            await self._reporting_errors(self._checkpointer.write_high_watermarks(self._replicas.high_watermarks))
+            await self._reporting_errors(self._catalog.record(with_high_watermarks=True))
             is_full = self._clock.now_ms() - last_full_ms >= full_interval_ms
             if is_full:
                 last_full_ms = self._clock.now_ms()
-            due = [each for each in logs.logs.values() if is_full or logs.has_segments_above_recovery_point(each)]
-            if due:
-                await self._flush([each for each in due if each.unflushed_records], sealed_only=not is_full)
-                await self._reporting_errors(self._checkpointer.write(logs.recovery_points))
+            due = [each for each in logs.logs.values() if each.unflushed_records]
+            quiet = [each for each in due if end_offsets.get(each) == each.log_end_offset][:QUIET_FLUSH_BATCH]
+            end_offsets = {each: each.log_end_offset for each in due}
+            await self._flush(due if is_full else quiet)
+            await self._flush([each for each in due if each.unsynced.sealed], sealed_only=True)
+            await self._reporting_errors(self._catalog.record(with_high_watermarks=False))
+            await self._reporting_errors(self._catalog.export(even_if_unchanged=is_full))
 
-    async def write_manifest(self) -> None:
-        """Record where the logs start and which segments they have."""
+    async def record_segments(self) -> None:
         while True:
             await self._clock.sleep_ms(TICK_MS)
-            await self._reporting_errors(self._write_manifest())
+            await self._reporting_errors(self._record_segments())
 
-    async def _write_manifest(self) -> None:
+    async def _record_segments(self) -> None:
+        await self._catalog.record(with_high_watermarks=False)
         self._logs.files.check_deferred()
-        await self._checkpointer.write(self._logs.log_starts)
-        await self._checkpointer.write_manifest()
 
     async def apply_retention(self) -> None:
         """Drop old segments and idle producers."""

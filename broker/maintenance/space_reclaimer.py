@@ -4,15 +4,21 @@ Normally a segment is removed only when all its records are deleted and replicat
 newest records are never replicated, and they would keep a whole segment on the disk.
 """
 
-from contextlib import nullcontext
+from contextlib import closing, nullcontext, suppress
+from functools import partial
 
+from broker.log import names
+from broker.log.catalog.entry import Damage
 from broker.log.log_dir import LogDir
+from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
-from broker.maintenance.segment_access import SegmentAccess
+from broker.log.storage.segment import Segment
+from broker.log.storage.steps import Batch, read_batches
+from broker.maintenance.step_runner import LogChanged, StepRunner
 from broker.replication.flusher import Flusher
 from broker.replication.partition import Partition
-from cluster.records.record import build_empty_batch
 from cluster.seams import Clock
+from cluster.storage import free_files
 
 #: The start of a segment is cut off only if that frees at least this much.
 TRIM_BYTES_MIN = 64 * 1024
@@ -24,11 +30,10 @@ async def reclaim_space(
     """Apply retention to one log, and remove its deleted records from the disk. Raises OSError."""
     log = partition.log
     log.increment_log_start_offset(min(log.retention_start_offset(clock.wall_ms()), partition.high_watermark))
-    stored = log.stored()
-    if stored.segments.active.size and log.log_start_offset == log.log_end_offset:
+    if log.segments.active.size and log.log_start_offset == log.log_end_offset:
         log.roll()
     log.delete_old_segments(clock.wall_ms(), partition.high_watermark)
-    first = stored.segments.first
+    first = log.segments.first
     found = first.locate(log.log_start_offset) if first.base_offset < log.log_start_offset and first.size else None
     if found is None:
         return
@@ -37,10 +42,27 @@ async def reclaim_space(
     # The remaining records are copied, which must leave space for the metadata.
     missing_bytes = 2 * remaining - logs.disk.free_bytes()
     if position >= max(TRIM_BYTES_MIN, remaining) and missing_bytes <= reserve.held_bytes:
-        # An empty batch takes the place of the deleted ones, so that the segment keeps its name and has no gap.
-        _, oldest = next(first.walk(0, first.base_offset))
-        # It must not cover the log start offset, whose leader epoch may be a later one.
-        filler = build_empty_batch(first.base_offset, min(kept.base_offset, log.log_start_offset), oldest.leader_epoch)
-        logs.write(logs.log_starts)
-        with reserve.used() if missing_bytes > 0 else nullcontext():
-            await SegmentAccess(logs, log.partition, first).splice(0, position, filler, flusher, clock)
+        with reserve.used() if missing_bytes > 0 else nullcontext(), suppress(LogChanged):
+            await _cut_start(log, first, kept.base_offset, StepRunner(log, [first], flusher, clock))
+
+
+async def _cut_start(log: PartitionLog, first: Segment, offset: int, runner: StepRunner) -> None:
+    """Replace the first segment with one that begins at `offset`, or at the log start offset if that is lower."""
+    log.seal(first)
+    base_offset = min(offset, log.log_start_offset)
+    with closing(log.stage_segment(base_offset)) as writer:
+        for item in read_batches(first, log.epochs, base_offset):
+            if isinstance(item, Damage):
+                writer.add_hole(max(item.first_offset, base_offset), item.next_offset)
+            elif not isinstance(item, Batch):
+                await runner.step(item)
+            elif item.header.base_offset >= base_offset and (due := writer.add(item.data)) is not None:
+                await runner.step(due)
+        if (aborted := first.txn_index.entries()) is None:
+            writer.segment.txn_index.invalidate()
+        else:
+            writer.segment.txn_index.rewrite([each for each in aborted if each.last_offset >= base_offset])
+        await runner.run(writer.finish(first.next_offset))
+        await log.replace_segments([first], [writer.segment]).wait()
+    disk, removed = log.files.disk, first.path(names.LOG_SUFFIX) + names.DELETED_SUFFIX
+    await disk.start(partial(free_files, disk, log.directory, [removed])).wait()

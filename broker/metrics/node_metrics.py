@@ -6,8 +6,8 @@ Names that start with `kafka_` are those that Prometheus's JMX exporter gives Ka
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from broker.maintenance.repair import LogRepair
-from broker.maintenance.scrubber import Scrubber
+from broker.maintenance.repair.loop import LogRepair
+from broker.maintenance.repair.scrubber import Scrubber
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import LeaderRole, Partition
 from broker.replication.traffic import TrafficByTopic

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 
 from broker.log.files import FileCache, SyncFailed
 from broker.log.partition_log import PartitionLog
-from broker.log.steps import SyncDue
-from broker.log.unsynced import FlushPlan
+from broker.log.storage.steps import SyncDue
+from broker.log.storage.unsynced import FlushPlan
 from broker.replication.partition import Partition
 from cluster.seams import Disk, Job, wait_ignoring_failure
 
@@ -69,7 +69,7 @@ class Flusher:
             return 0
         file, start = segment.file, segment.written_back
         size = min(segment.size - start, WRITE_BACK_BYTES)
-        segment.written_back += size
+        segment.on_written_back(start + size)
         try:
             await file.write_back(size, start)
         except OSError as error:
@@ -111,16 +111,12 @@ class Flusher:
         for directory in due.directories:
             await self._disk.fsync_dir_async(directory)
 
-    async def sync_directory(self, files: FileCache, directory: str) -> None:
-        """Make the changes in `directory` durable, also the deferred ones. Raises OSError."""
-        await _wait_for_changes(files, directory, files.deferred(directory))
-        await self._disk.fsync_dir_async(directory)
-
 
 async def _wait_for_changes(files: FileCache, directory: str, jobs: tuple[Job[None], ...]) -> None:
     """Raise the first error of `jobs`. A later attempt does not get that error again."""
     if jobs:
-        await wait_ignoring_failure(jobs[-1])
+        for job in jobs:
+            await wait_ignoring_failure(job)
         files.check_deferred(directory)
         for job in jobs:
-            job.finish()
+            await job.wait()

@@ -17,6 +17,7 @@ from broker.replication.frames import (
     is_short,
 )
 from broker.replication.partition import FollowerRole, Partition
+from broker.replication.removals import purge_in, removals_of, spans_in
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.rpc.replication_pb2 import FollowerFrame, Hello, Refusal, Subscribe
@@ -108,6 +109,7 @@ class FollowerSession:
             end_offset=log.log_end_offset,
             last_epoch=log.latest_epoch,
             acked_offset=partition.acknowledgeable_end_offset,
+            removals=removals_of(log),
         )
         if partition.acknowledgeable_end_offset < log.log_end_offset:
             self._unsynced[subscription.handle] = subscription
@@ -238,6 +240,7 @@ class FollowerSession:
 
     def _resolve(self, partition: Partition, refusal: Refusal) -> None:
         """Truncate the log if `refusal` asks for that, and subscribe again."""
+        partition.give_up(spans_in(refusal.removals))
         if refusal.diverging and partition.log.latest_epoch >= 0:
             try:
                 partition.truncate(_checked_offset(_truncation_offset(partition, refusal)))
@@ -248,7 +251,7 @@ class FollowerSession:
             self.follow(partition)
         elif refusal.diverging or refusal.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             start = refusal.diverging_end_offset if refusal.diverging else refusal.log_start_offset
-            partition.truncate_fully(_checked_offset(start), may_block=False)
+            partition.truncate_fully(_checked_offset(start), may_block=False, purge=purge_in(refusal.removals))
             self.follow(partition)
         else:
             self._retry_later(partition.key)

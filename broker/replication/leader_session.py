@@ -12,8 +12,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
+from broker.log.catalog.entry import Purge
 from broker.log.file_records import records_to_send
-from broker.log.reader import RecordsToSend
+from broker.log.partition_log import PartitionLog
+from broker.log.read.reader import RecordsToSend
 from broker.quotas.token_bucket import TokenBucket
 from broker.replication.frames import (
     Acknowledgement,
@@ -26,6 +28,7 @@ from broker.replication.frames import (
     is_short,
 )
 from broker.replication.partition import Partition
+from broker.replication.removals import purge_in, removals_of, spans_in
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
@@ -64,12 +67,17 @@ class Subscription:
         "log_start_sent",
         "next_offset",
         "partition",
+        "purge",
         "queued",
         "session",
         "verify_until",
     )
 
-    def __init__(self, session: "LeaderSession", handle: int, partition: Partition, next_offset: int) -> None:
+    def __init__(
+        self, session: "LeaderSession", handle: int, partition: Partition, next_offset: int, purge: Purge | None
+    ) -> None:
+        #: That of the follower's log. None for a follower before release 0.6.0.
+        self.purge = purge
         self.session = session
         self.handle = handle
         self.partition = partition
@@ -279,7 +287,13 @@ class LeaderSession:
             return
         if self._reject_if_diverged(partition, request):
             return
-        subscription = Subscription(self, request.handle, partition, request.end_offset)
+        purge = purge_in(request.removals) if request.HasField("removals") else None
+        if purge is not None:
+            partition.give_up(spans_in(request.removals))
+            if len(partition.log.given_up) > len(request.removals.given_up):
+                self._reject(request.handle, ErrorCode.KAFKA_STORAGE_ERROR, partition.log)
+                return
+        subscription = Subscription(self, request.handle, partition, request.end_offset, purge)
         self._subscriptions[request.handle] = subscription
         partition.watchers[subscription] = None
         partition.on_follower_end_offset(self.broker_id, self.broker_epoch, request.acked_offset, now_ms)
@@ -290,7 +304,7 @@ class LeaderSession:
         """Reject a follower whose log is not a prefix of the leader's (KIP-101, KIP-279, KIP-595)."""
         log = partition.log
         if request.end_offset < log.log_start_offset:
-            self._reject(request.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=log.log_start_offset)
+            self._reject(request.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log)
             return True
         if request.last_epoch < 0:
             # The follower's log is empty, so it cannot diverge, but it may start beyond the leader's end.
@@ -304,8 +318,12 @@ class LeaderSession:
         self._wake()
         return True
 
-    def _reject(self, handle: int, code: ErrorCode, log_start_offset: int = -1) -> None:
-        self._refusals.append(Refusal(handle=handle, error_code=code, log_start_offset=log_start_offset))
+    def _reject(self, handle: int, code: ErrorCode, log: PartitionLog | None = None) -> None:
+        refusal = Refusal(handle=handle, error_code=code, log_start_offset=-1)
+        if log is not None:
+            refusal.log_start_offset = log.log_start_offset
+            refusal.removals.CopyFrom(removals_of(log))
+        self._refusals.append(refusal)
         self._wake()
 
     def _end(self, handle: int, now_ms: int) -> None:
@@ -410,7 +428,13 @@ class LeaderSession:
         if subscription.next_offset < log.log_start_offset:
             # The records that the follower needs next were deleted meanwhile.
             self._end(subscription.handle, now_ms)
-            self._reject(subscription.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log.log_start_offset)
+            self._reject(subscription.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log)
+            return 0
+        if subscription.next_offset < log.purge.offset and self._has_missed_purge(subscription):
+            self._end(subscription.handle, now_ms)
+            # The follower keeps its log for as long as it may have the last copy of a batch.
+            code = ErrorCode.KAFKA_STORAGE_ERROR if log.damage() else ErrorCode.OFFSET_OUT_OF_RANGE
+            self._reject(subscription.handle, code, log)
             return 0
         if subscription.data_due and not subscription.is_loading:
             throttles = self._throttles(partition.topic, partition.partition, self.broker_id)
@@ -454,6 +478,12 @@ class LeaderSession:
             subscription.high_watermark_sent = high_watermark
             subscription.log_start_sent = log_start
         return size
+
+    def _has_missed_purge(self, subscription: Subscription) -> bool:
+        """Return whether a follower below the purge offset may have records whose tombstones it will never get."""
+        partition = subscription.partition
+        is_in_sync = self.broker_id in partition.leader_role().isr.maximal
+        return subscription.purge is not None and subscription.purge != partition.log.purge and not is_in_sync
 
     def _read(self, subscription: Subscription, max_bytes: int, min_one_batch: bool) -> RecordsToSend:
         partition, start = subscription.partition, subscription.next_offset

@@ -17,18 +17,11 @@ REPORTS_PER_HEARTBEAT_MAX: Final = 1000
 
 
 class LeaderlessLogs:
-    """`find` returns a replica, or None if its log cannot be opened.
+    """`find` returns a replica, or None if its log cannot be opened."""
 
-    `stored_high_watermark` returns the high watermark from before the broker's start if a log may not reach it, or 0.
-    """
-
-    def __init__(
-        self,
-        find: Callable[[TopicIdPartition], Partition | None],
-        stored_high_watermark: Callable[[TopicIdPartition], int],
-    ) -> None:
+    def __init__(self, broker_id: int, find: Callable[[TopicIdPartition], Partition | None]) -> None:
+        self._broker_id = broker_id
         self._find = find
-        self._stored_high_watermark = stored_high_watermark
         self._leader_epochs: dict[TopicIdPartition, int] = {}
         self._unreported: dict[TopicIdPartition, int] = {}
 
@@ -60,13 +53,17 @@ class LeaderlessLogs:
         return tuple(reports)
 
     def _end_of(self, key: TopicIdPartition) -> LogEnd:
-        return _log_end(self._find(key), self._stored_high_watermark(key))
+        return _log_end(self._find(key), self._broker_id)
 
 
-def _log_end(partition: Partition | None, high_watermark: int) -> LogEnd:
-    if partition is None or partition.offline_reason is not None:
-        return LogEnd(last_epoch=-1, end_offset=-1, high_watermark=high_watermark)
-    log = partition.log
+def _log_end(partition: Partition | None, broker_id: int) -> LogEnd:
+    if partition is None:
+        return LogEnd(last_epoch=-1, end_offset=-1)
+    log, state = partition.log, partition.image
+    high_watermark = log.lost_until
+    if high_watermark == log.log_end_offset > 0 and state is not None and broker_id in state.last_known_elr:
+        # The lost file of the last leader may have had more committed records, so the election must see all logs.
+        high_watermark += 1
     # Not the latest epoch: a leader that wrote nothing has an epoch of its own, but no more records.
     last_offset = max(log.log_end_offset - 1, log.log_start_offset)
     last_epoch = log.epochs.epoch_of(last_offset) if log.log_end_offset else -1

@@ -8,7 +8,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple, Protocol, TypeVar
 
-from broker.log.txn_index import AbortedTxn
+from broker.log.storage.txn_index import AbortedTxn
 from cluster.records.batch import BatchHeader, iterate_batches
 from cluster.wire.messages.share_fetch import AcquiredRecords
 

@@ -17,8 +17,6 @@ LARGE_BATCHES_MIN_LEVEL: Final = 5
 NODE_KEY_MIN_LEVEL: Final = 5
 #: The lowest `feature_level_max` of a broker that supports share groups and Streams groups.
 SHARE_GROUPS_MIN_LEVEL: Final = 6
-#: The lowest `feature_level_max` of a broker that sends copies of its batches for the repair of another replica.
-REPLICA_COPIES_MIN_LEVEL: Final = 6
 #: The lowest `feature_level_max` of a broker that reports the logs of leaderless partitions for unclean elections.
 LOG_REPORTS_MIN_LEVEL: Final = 7
 #: The lowest `feature_level_max` of a broker that throttles the moves of automatic balancing.
@@ -31,6 +29,8 @@ RETRY_DELAY_MIN_LEVEL: Final = 8
 MIRROR_MIN_LEVEL: Final = 9
 #: The lowest `feature_level_max` of a broker that keeps the state of a mirror apart from the topic's configs.
 MIRROR_STATE_MIN_LEVEL: Final = 10
+#: The lowest `feature_level_max` of a broker that tells what was removed from its logs, and may leave an ISR it leads.
+CATALOG_MIN_LEVEL: Final = 10
 #: The `feature_level_max` of this release's brokers. From 9 on, reports of logs include the high watermark.
 BROKER_LEVEL: Final = 10
 

@@ -56,7 +56,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} logs on {{ $labels.instance }} are corrupt or cannot be opened. See the node's log."
+          summary: "{{ $value }} logs on {{ $labels.instance }} cannot be created. See the node's log."
 
       - alert: BlumfeldIsolatedBroker
         expr: blumfeld_isolated_partitions{job="blumfeld"} > 0

@@ -11,8 +11,8 @@ from typing import Final
 
 from broker.log import names
 from broker.log.log_dir import check_owner
-from broker.log.recovery import load_topic_id
-from broker.log.scan import LogCorrupt, scan_batches
+from broker.log.opening.importer import read_topic_id
+from broker.log.storage.scan import LogCorrupt, scan_batches
 from client.consumer.record_reader import ConsumerRecord, read_records
 from cluster.errors import KafkaError
 from cluster.host.disk import HostDisk
@@ -31,6 +31,8 @@ _CHECKPOINTS: Final = (
     names.LOG_START_CHECKPOINT,
     names.CLEANER_CHECKPOINT,
     names.CLEAN_SHUTDOWN,
+    names.CATALOG_SEQUENCE,
+    *names.CATALOGS,
 )
 
 
@@ -119,7 +121,7 @@ def reset_node(disk: Disk) -> list[str]:
     renamed = _set_metadata_aside(disk)
     for log in stored_logs(disk):
         if not log.is_stray:
-            target = names.stray_directory(log.partition, load_topic_id(disk, log.directory))
+            target = names.stray_directory(log.partition, read_topic_id(disk, log.directory))
             if disk.exists(target):
                 raise SalvageError(f"{target} exists already: move it out of this directory")
             disk.rename(log.directory, target)
@@ -138,7 +140,7 @@ def records_of(disk: Disk, log: StoredLog) -> Iterator[list[ConsumerRecord]]:
         file = disk.open(f"{log.directory}/{name}")
         try:
             for position, header in scan_batches(
-                file, 0, file.size(), expected_offset=end_offset, dense=False, verify=True
+                file, 0, file.size(), expected_offset=end_offset, gap_index=None, verify=True
             ):
                 if not header.is_control:
                     yield read_records(log.partition, file.pread(header.size, position), header, 0)

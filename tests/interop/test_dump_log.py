@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
-from broker.log.validator import AppendOrigin
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.compression import CompressionType
@@ -66,7 +66,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     aborted = build_end_txn_marker(EndTxnMarker(ControlType.ABORT, 4), producer_id=100, producer_epoch=0, timestamp=NOW)
     log.append_as_leader(aborted, 3, NOW, origin=AppendOrigin.COORDINATOR)
     log.update_config(replace(config, retention_ms=-1))
-    directory.close({PARTITION: log.log_end_offset}, 1)
+    directory.close(1)
     return root / str(PARTITION)
 
 

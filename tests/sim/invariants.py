@@ -390,6 +390,8 @@ class Observer:
                 # The log was opened or truncated in this step, possibly incompletely.
                 continue
             if watched is None or watched.partition is not partition:
+                if log.damage() and (broker.node, log.partition) not in self.rotted:
+                    raise Violation(f"S23: broker {broker.node} found {log.partition} damaged: {log.damage()}")
                 watched = broker.replicas[key] = self._on_opened(broker, key, partition)
             if (
                 watched.end != log.log_end_offset
@@ -404,9 +406,6 @@ class Observer:
                 for follower, progress in role.followers.items():
                     if progress.disconnected_since_ms is not None:
                         self._check_gone(broker, partition, follower, progress.broker_epoch)
-        logs = broker.server._logs
-        if logs is not None and any((broker.node, name) not in self.rotted for name in logs.corrupt):
-            raise Violation(f"S23: broker {broker.node} found damaged logs: {logs.corrupt}")
 
     @staticmethod
     def _check_gone(broker: WatchedBroker, partition: Partition, follower: int, broker_epoch: int) -> None:
@@ -427,10 +426,7 @@ class Observer:
             self.committed[key] = Committed(key, name)
             self._by_name[TopicPartition(partition.topic, partition.partition)] = self.committed[key]
         left = self._left.pop((broker.node, key), None)
-        if left is not None and (broker.node, partition.log.partition) in self.rotted and not mirror.batches:
-            # Its leader did not send a copy. S1 and S3 keep it out of the ISR until it has everything again.
-            self.count("damaged logs fetched again")
-        elif left is not None:
+        if left is not None:
             before, keep = left.mirror, left.keep
             # A truncation may have been lost while a later checkpoint survived. The data above the common prefix is
             # truncated once the leader is contacted, and is not served before that.
@@ -512,7 +508,7 @@ class Observer:
             producer_id: (entry.epoch, entry.batches[-1].last_sequence if entry.batches else None)
             for producer_id, entry in log.producers.entries.items()
         }
-        if known != stored:
+        if known != stored and (log.knows_producers or not log.damage()):
             raise Violation(f"S23: {mirror.where} knows producers {known}, its batches are of {stored}")
 
     def _kept(self, mirror: Mirror, end: int) -> int:

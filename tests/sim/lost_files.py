@@ -15,7 +15,6 @@ from contextlib import suppress
 from dataclasses import replace
 
 from broker.log import names
-from broker.log.manifest import parse_manifest
 from client.errors import ClientError
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
@@ -27,6 +26,7 @@ from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, 
 from cluster.wire.messages.topics import CreatableTopicConfig, CreateTopicsRequest
 from tests.sim.clients import NAMES_ONLY, creatable
 from tests.sim.loop import Violation
+from tests.sim.replicas import stored_entry
 from tests.sim.scenario import NODES, TopicPlan
 from tests.sim.schedule import Fault, FaultKind
 
@@ -189,9 +189,9 @@ class LostFiles:
         for node in NODES:
             logs, medium = self._logs(node), self._world.machines[node].media["broker"]
             log = None if logs is None else logs.logs.get(name)
-            if log is None or node not in state.isr or log.stored().damage() or logs.files.deferred(log.directory):
+            if log is None or node not in state.isr or log.damage() or logs.files.deferred(log.directory):
                 return False
-            if not all(each.is_missing or medium.find(each.path(names.LOG_SUFFIX)) for each in log.segments):
+            if not all(each.is_lost or medium.find(each.path(names.LOG_SUFFIX)) for each in log.segments):
                 return False
         return True
 
@@ -219,14 +219,13 @@ class LostFiles:
                 self._observer.count("lost files on two replicas")
 
     def _delete(self, node, name):
-        """Delete a segment that the manifest lists, or the directory. Return whether there was one."""
+        """Delete a segment that the catalog lists, or the directory. Return whether there was one."""
         machine, rng = self._world.machines[node], self._random
         medium = machine.media["broker"]
-        folder, content = medium.find(str(name)), medium.content(names.MANIFEST, 0)
-        listed = parse_manifest(content).logs.get(name) if content else None
-        if folder is None or listed is None or any(each.endswith(names.SWAP_SUFFIX) for each in folder.entries):
+        folder, listed = medium.find(str(name)), stored_entry(medium, name)
+        if folder is None or listed is None or not listed.known_end_offset:
             return False
-        bases = [base for base, _, _ in listed.segments if names.segment_file(base, names.LOG_SUFFIX) in folder.entries]
+        bases = [base for base, *_ in listed.segments if names.segment_file(base, names.LOG_SUFFIX) in folder.entries]
         if not bases:
             return False
         place = rng.choice(_PLACES)

@@ -32,16 +32,18 @@ from broker.coordinator.transactions import shard
 from broker.coordinator.transactions.markers import MarkerSender
 from broker.coordinator.transactions.shard import Decision, TransactionShard
 from broker.coordinator.transactions.transaction import State, Transaction
-from broker.log import damage, reader
-from broker.log.index import IndexCheck
-from broker.log.log_dir import LogDir
+from broker.log.catalog.catalog import Catalog
+from broker.log.catalog.entry import SegmentEntry
+from broker.log.epochs import LeaderEpochs
 from broker.log.partition_log import PartitionLog
-from broker.log.producer_state import ProducerEntry, ProducerStates
-from broker.log.reader import LogReader
-from broker.log.segment import Segment
-from broker.log.unsynced import FlushPlan, Unsynced
-from broker.maintenance import repair
-from broker.maintenance.scrubber import Scrubber
+from broker.log.producers.state import ProducerEntry, ProducerStates
+from broker.log.read import reader
+from broker.log.read.reader import LogReader
+from broker.log.storage.index import IndexCheck
+from broker.log.storage.segment import Segment
+from broker.log.storage.unsynced import FlushPlan, Unsynced
+from broker.maintenance.repair.scrubber import Scrubber
+from broker.maintenance.repair.sources import Sources
 from broker.replication.follower_session import FollowerSession
 from broker.replication.isr import CommittedIsr, PendingExpand
 from broker.replication.leader_session import LeaderSession
@@ -125,10 +127,12 @@ def the_journal_is_not_synced(patch: Patch) -> None:
 
 
 def a_segment_that_grew_during_a_sync_counts_as_synced(patch: Patch) -> None:
-    def is_covered(_self: Unsynced, segment: Segment, plan: FlushPlan, _log_end_offset: int) -> bool:
-        return segment.file in plan.files
+    right = Unsynced.on_flushed
 
-    patch.setattr(Unsynced, "_is_covered", is_covered)
+    def on_flushed(self: Unsynced, plan: FlushPlan) -> None:
+        right(self, replace(plan, sizes=tuple((each, each.size, each.next_offset) for each, _, _ in plan.sizes)))
+
+    patch.setattr(Unsynced, "on_flushed", on_flushed)
 
 
 def names_of_new_files_are_not_synced(patch: Patch) -> None:
@@ -136,21 +140,15 @@ def names_of_new_files_are_not_synced(patch: Patch) -> None:
 
 
 def the_recovery_point_covers_unsynced_data(patch: Patch) -> None:
-    right = LogDir.current_offsets
-
-    def current_offsets(self: LogDir, checkpoint: Any) -> Any:
-        end_offsets = {partition: log.log_end_offset for partition, log in self.logs.items()}
-        return end_offsets if checkpoint is self.recovery_points else right(self, checkpoint)
-
-    patch.setattr(LogDir, "current_offsets", current_offsets)
+    patch.setattr(Segment, "entry_up_to", lambda self, size, end: SegmentEntry(self.base_offset, end, size))
 
 
 def a_deleted_log_keeps_its_recovery_point(patch: Patch) -> None:
-    patch.setattr(LogDir, "_was_removed", lambda _self, _partition, _stems: False)
+    patch.setattr(Catalog, "remove", lambda _self, _name: None)
 
 
 def recovery_believes_every_checksum(patch: Patch) -> None:
-    patch.setattr("broker.log.scan.checksum_matches", lambda *_arguments: True)
+    patch.setattr("broker.log.storage.scan.checksum_matches", lambda *_arguments: True)
 
 
 # The high watermark and the ISR.
@@ -166,11 +164,11 @@ def reads_do_not_verify_checksums(patch: Patch) -> None:
             return False
 
     patch.setattr(reader, "crc32c", lambda _data: AnyChecksum())
-    patch.setattr("broker.log.scan.checksum_matches", lambda *_: True)
+    patch.setattr("broker.log.storage.scan.checksum_matches", lambda *_: True)
 
 
 def leader_epochs_of_batches_are_not_verified(patch: Patch) -> None:
-    patch.setattr(damage.StoredLog, "epoch_matches", lambda *_: True)
+    patch.setattr(LeaderEpochs, "wrote", lambda *_: True)
 
 
 def logs_are_not_scrubbed(patch: Patch) -> None:
@@ -186,7 +184,7 @@ def a_repair_writes_nothing(patch: Patch) -> None:
 
 
 def a_copy_from_a_diverged_replica_is_accepted(patch: Patch) -> None:
-    patch.setattr(repair, "usable_part", lambda _log, _segment, _damage, copy: copy if copy.batches else None)
+    patch.setattr(Sources, "_common_end", lambda self, _history: self._log.log_end_offset)
 
 
 def a_controller_does_not_verify_its_files(patch: Patch) -> None:
@@ -311,7 +309,7 @@ def followers_cut_at_their_high_watermark(patch: Patch) -> None:
 
 
 def producers_are_not_cut_with_their_batches(patch: Patch) -> None:
-    patch.setattr(PartitionLog, "_producers_at", lambda self, _end_offset: self.producers)
+    patch.setattr(PartitionLog, "_producers_at", lambda _self, _end_offset: None)
 
 
 def any_leader_epoch_will_do(patch: Patch) -> None:

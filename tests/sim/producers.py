@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import Any, Final
 
-from broker.log.producer_state import WINDOW
+from broker.log.producers.state import WINDOW
 from client.errors import ClientError
 from client.network.connection import Connection
 from client.verify.history import Kind

@@ -10,11 +10,10 @@ records of a journal, and in a second controller. Files without checksums get a 
 import random
 
 from broker.log import names
-from broker.log.checkpoints import parse_offsets
 from controller.raft.journal import _RECORD, _RECORD_MAGIC
 from tests.sim.disk import Inode
 from tests.sim.invariants import Watched
-from tests.sim.replicas import StoredBatch
+from tests.sim.replicas import StoredBatch, stored_entry
 from tests.sim.world import Machine, World
 
 #: The bytes of a batch that its checksum does not cover, and the checksum.
@@ -63,8 +62,8 @@ class Rot:
 
     def _settled_batches(self, machine: Machine, watched: Watched) -> int:
         """The number of batches that are committed and below the recovery point on disk."""
-        content = machine.media["broker"].content(names.RECOVERY_POINT_CHECKPOINT, 0)
-        recovery_point = parse_offsets(content).get(watched.partition.log.partition, 0) if content else 0
+        entry = stored_entry(machine.media["broker"], watched.partition.log.partition)
+        recovery_point = 0 if entry is None else entry.recovery_point
         return watched.mirror.index_of(min(recovery_point, watched.mirror.verified))
 
     def _has_sound_copy(self, node: int, key, place: int) -> bool:

@@ -8,7 +8,6 @@ import asyncio
 import errno
 import logging
 import random
-import re
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from functools import partial
@@ -39,8 +38,6 @@ CONTROLLER_PORT: Final = 9093
 CLUSTER_ID: Final = format_uuid(Uuid(b"simulated cluste"))
 #: The delay before a supervisor restarts a process.
 RESTART_S: Final = 0.5
-#: Only a restart completes a swap whose files have vanished, or moves a leadership that a lost record blocks.
-_EXITS_AFTER_LOST_FILES: Final = re.compile(r"failed halfway \(\[Errno 2\]|was lost before it was replicated")
 
 # Small clusters have no large metadata updates, so lower the threshold to exercise decoding off the loop.
 watch.LARGE_UPDATE_BYTES = 512
@@ -283,7 +280,7 @@ class World:
         raise ProcessExit
 
     def _end(self, machine: Machine, role: str, process: Process, reason: str, error: BaseException | None) -> None:
-        """Handle a process that exits by itself, which is a violation unless its disk or its files have a fault."""
+        """Handle a process that exits by itself, which is a violation unless its disk has a fault."""
         if isinstance(error, Violation):
             self.loop.failure = self.loop.failure or error
             return
@@ -291,15 +288,10 @@ class World:
             return
         log.warning("%s %s", process.name, reason, exc_info=error)
         is_disk_fault = self.has_disk_trouble(machine) and _is_storage(error, reason)
-        if not is_disk_fault and not self._follows_lost_files(machine, reason):
+        if not is_disk_fault:
             self.fail(f"fail-stop: {process.name} {reason}", error)
         self.observer.count("fail-stops")
         self._bury(machine, role, process, power=False)
-
-    def _follows_lost_files(self, machine: Machine, reason: str) -> bool:
-        """Return whether `reason` is an intended exit because of a log whose files were deleted on this machine."""
-        logs = [name for node, name in self.observer.rotted if node == machine.node and self.scenario.lost_files]
-        return any(f" {name}: " in reason for name in logs) and _EXITS_AFTER_LOST_FILES.search(reason) is not None
 
     def has_disk_trouble(self, machine: Machine) -> bool:
         return self.loop.time() <= machine.disk_trouble_until_s

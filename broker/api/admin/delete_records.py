@@ -13,7 +13,7 @@ still serve the deleted records, which a client cannot distinguish from a late r
 from typing import Protocol
 
 from broker.log.config import CleanupPolicy
-from broker.maintenance.repair import LogRepair
+from broker.maintenance.repair.loop import LogRepair
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext

@@ -15,7 +15,7 @@ without its size and its stray logs, because asking for them could block the eve
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
-from broker.maintenance.repair import LogRepair
+from broker.maintenance.repair.loop import LogRepair
 from broker.replication.leaderless import LeaderlessLogs
 from broker.replication.partition import Partition
 from broker.requests.registry import serves

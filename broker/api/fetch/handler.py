@@ -26,7 +26,7 @@ from broker.api.fetch.replica_selector import nearest_replica
 from broker.api.log_access import read_or_fail
 from broker.log.epochs import UNDEFINED_EPOCH, UNDEFINED_OFFSET
 from broker.log.file_records import records_to_send
-from broker.log.reader import RecordsToSend
+from broker.log.read.reader import RecordsToSend
 from broker.metadata.cluster_view import Address, Images, leader_hint
 from broker.replication.partition import LeaderRole, Partition
 from broker.requests.registry import serves

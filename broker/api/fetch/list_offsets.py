@@ -22,7 +22,7 @@ from itertools import chain
 from typing import Final, Protocol
 
 from broker.api.log_access import read_or_fail
-from broker.log.lookup import TimestampOffset
+from broker.log.read.lookup import TimestampOffset
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext

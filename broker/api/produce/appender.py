@@ -8,8 +8,8 @@ from typing import Protocol
 
 from broker.api.produce.pending_produce import PendingProduce
 from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatches
+from broker.log.append.validator import AppendOrigin, RecordsRejected
 from broker.log.partition_log import AppendInfo
-from broker.log.validator import AppendOrigin, RecordsRejected
 from broker.replication.partition import Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid

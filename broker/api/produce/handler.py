@@ -22,7 +22,7 @@ from broker.api.produce.appender import Appender, Replicas
 from broker.api.produce.pending_produce import PendingProduce
 from broker.api.produce.verification_queue import VerificationParams, VerificationQueue
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
-from broker.log.validator import AppendOrigin
+from broker.log.append.validator import AppendOrigin
 from broker.metadata.cluster_view import Address, Images, leader_hint
 from broker.replication.partition import ACKS_ALL, ACKS_LEADER, Partition
 from broker.requests.registry import serves

@@ -13,7 +13,7 @@ all of them in order. This applies to no more batches than can be in flight. Aft
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from broker.log.producer_state import SEQUENCE_MASK, WINDOW
+from broker.log.producers.state import SEQUENCE_MASK, WINDOW
 from cluster.errors import ErrorCode, KafkaError
 from cluster.eviction import evict_oldest
 from cluster.ids import Uuid

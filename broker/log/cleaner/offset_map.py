@@ -10,6 +10,7 @@ from hashlib import blake2s
 from typing import Final
 
 from broker.log.cleaner.records import KeptRecords, iterate_keyed
+from broker.log.storage.steps import STEP_RECORDS
 from cluster.errors import KafkaError
 from cluster.records.batch import BatchHeader
 from cluster.seams import Buffer
@@ -23,8 +24,6 @@ except ImportError:
 
 #: The memory for one key: digest, offset, and its share of the dict while that grows.
 ENTRY_BYTES: Final = 176
-#: Records processed between two pauses.
-STEP_RECORDS: Final = 256
 _DIGEST_BYTES: Final = 16
 _SLOT_BYTES: Final = 24
 #: Python hashes bytes under a key that is random in each process. No result depends on these numbers.

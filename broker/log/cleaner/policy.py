@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from broker.log.config import LONG_MAX, LogConfig
-from broker.log.segment import RELATIVE_MAX
+from broker.log.storage.segment import RELATIVE_MAX
 from cluster.records.batch import NO_TIMESTAMP
 
 

@@ -12,14 +12,16 @@ from typing import Final
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.cleaner.records import KeptRecords, empty_batch, iterate_keyed, shrunk_batch
 from broker.log.cleaner.transactions import TransactionTracker
-from broker.log.producer_state import ProducerEntry
-from broker.log.txn_index import AbortedTxn
+from broker.log.producers.state import ProducerEntry
+from broker.log.storage.txn_index import AbortedTxn
 from cluster.errors import KafkaError
 from cluster.records.batch import BatchHeader
 from cluster.records.record import decode_records, parse_end_txn_marker, records_payload
 from cluster.seams import Buffer
 
 _NO_HORIZON: Final = -1
+#: Never reached, and low enough that the timestamp deltas, which count from the horizon, fit into 64 bits.
+_HORIZON_MAX: Final = 2**62
 
 #: Yields where the caller may pause, and returns the remaining batch or None.
 Rewritten = Generator[None, None, Buffer | None]
@@ -36,7 +38,10 @@ def is_last_of_producer(producers: Mapping[int, ProducerEntry], header: BatchHea
 
 
 class Rewriter:
-    """Rewrites the batches of one pass over a log. `producers` is the log's producer state; `now_ms` is wall time."""
+    """Rewrites the batches of one pass over a log. `producers` is the log's producer state; `now_ms` is wall time.
+
+    Tombstones and markers are removed only below `purge_limit`.
+    """
 
     def __init__(
         self,
@@ -46,12 +51,17 @@ class Rewriter:
         producers: Mapping[int, ProducerEntry],
         now_ms: int,
         delete_retention_ms: int,
+        purge_limit: int,
     ) -> None:
         self._latest = latest
         self._transactions = transactions
         self._producers = producers
         self._now_ms = now_ms
-        self._delete_horizon = now_ms + delete_retention_ms
+        self._delete_horizon = min(now_ms + delete_retention_ms, _HORIZON_MAX)
+        # The keys of later tombstones are not in the map, so their older values would stay.
+        self._purge_limit = min(purge_limit, latest.end_offset)
+        #: The offset after the last batch that may have lost a tombstone or was a marker, or 0.
+        self.purged_until = 0
         #: The transactions of the abort markers kept since the last `take_aborted`.
         self._aborted: list[AbortedTxn] = []
 
@@ -72,8 +82,14 @@ class Rewriter:
             result = yield from self._rewrite_data(data, header)
         if result is None and must_keep:
             # Keep a marker whole: it may be the only record of the producer epoch and the coordinator epoch.
-            return data if header.record_count == 0 or header.is_control else empty_batch(header)
+            result = data if header.record_count == 0 or header.is_control else empty_batch(header)
+        if result is not data and header.record_count and self._is_past_horizon(header):
+            self.purged_until = header.next_offset
         return result
+
+    def _is_past_horizon(self, header: BatchHeader) -> bool:
+        is_due = header.has_delete_horizon and self._now_ms >= header.base_timestamp
+        return is_due and header.next_offset <= self._purge_limit
 
     def _rewrite_control(self, data: Buffer, header: BatchHeader) -> Buffer | None:
         if header.record_count == 0:
@@ -91,12 +107,12 @@ class Rewriter:
         if not header.has_delete_horizon:
             (record,) = iterate_keyed(payload, 1)
             return shrunk_batch(header, KeptRecords(payload, 1, False, record.timestamp_delta), self._delete_horizon)
-        return data if self._now_ms < header.base_timestamp else None
+        return None if self._is_past_horizon(header) else data
 
     def _rewrite_data(self, data: Buffer, header: BatchHeader) -> Rewritten:
         if self._transactions.on_data(header) or header.record_count == 0:
             return None
-        keeps_tombstones = not header.has_delete_horizon or self._now_ms < header.base_timestamp
+        keeps_tombstones = not self._is_past_horizon(header)
         try:
             payload = records_payload(data, header)
         except KafkaError:

@@ -6,7 +6,7 @@ No I/O. Source: KIP-98; KIP-534 (a marker is removed some time after the last ba
 from collections import deque
 from collections.abc import Iterable
 
-from broker.log.txn_index import AbortedTxn
+from broker.log.storage.txn_index import AbortedTxn
 from cluster.records.batch import BatchHeader
 from cluster.records.record import ControlType, EndTxnMarker
 

@@ -84,8 +84,8 @@ def test_only_the_current_incarnation_may_propose() -> None:
     assert result.error_code is ErrorCode.STALE_BROKER_EPOCH
 
 
-@pytest.mark.parametrize("members", [(2, 3), (1, 9), (1, 1)])
-def test_an_isr_without_its_leader_or_with_non_replicas_or_duplicates_is_invalid(members: tuple[int, ...]) -> None:
+@pytest.mark.parametrize("members", [(), (1, 9), (1, 1)])
+def test_an_empty_isr_or_one_with_non_replicas_or_duplicates_is_invalid(members: tuple[int, ...]) -> None:
     world = _world()
     item = replace(
         world.alteration("t", (1, 2)), isr=tuple(IsrMember(broker_id=member, broker_epoch=-1) for member in members)
@@ -158,3 +158,12 @@ def test_a_leader_can_end_recovery_but_cannot_start_it() -> None:
     assert _propose(world, world.alteration("t", (2,)), sender=2).recovery_state is RecoveryState.RECOVERED
     again = replace(world.alteration("t", (2,)), recovery_state=RecoveryState.RECOVERING)
     assert _propose(world, again, sender=2).error_code is ErrorCode.INVALID_REQUEST
+
+
+def test_a_leader_hands_over_only_to_a_member_of_the_isr():
+    world = _world()
+    _propose(world, world.alteration("t", (1, 3)))
+    assert _propose(world, world.alteration("t", (2,))).error_code is ErrorCode.INVALID_REQUEST
+    assert _propose(world, world.alteration("t", (3,))).error_code is ErrorCode.NEW_LEADER_ELECTED
+    assert world.last_change().record.leader == 3
+    assert world.last_change().cause.event == "leader 1 handed over, because its log lacks records"

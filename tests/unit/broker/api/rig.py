@@ -9,11 +9,11 @@ from broker.api.assembly import build_apis
 from broker.api.transactions.init_producer_id import ProducerIdsApi
 from broker.coordinator.effects import Waiter
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer
+from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
 from broker.log.files import FileCache
 from broker.log.partition_log import AppendInfo
-from broker.log.reader import LogSlice
-from broker.log.validator import AppendOrigin
+from broker.log.read.reader import LogSlice
 from broker.metadata.producer_ids import ProducerIds
 from broker.quotas.client_quotas import ClientQuotas
 from broker.replication.partition import ACKS_ALL, LeaderRole, Partition, ReplicationConfig
@@ -96,9 +96,7 @@ class Replicas:
         """Add a replica with the role that the metadata image gives it."""
         image = self._controller.image.topic(topic)
         assert image is not None
-        log = create_log(
-            self._files, TopicPartition(topic, number), image.topic_id, config or LogConfig(), lambda log: None
-        )
+        log = create_log(self._files, TopicPartition(topic, number), image.topic_id, config or LogConfig())
         partition = Partition(
             topic=topic,
             topic_id=image.topic_id,

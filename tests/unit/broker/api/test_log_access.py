@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from broker.api.log_access import read_or_fail
-from broker.log.scan import LogCorrupt
+from broker.log.storage.scan import LogCorrupt
 from cluster.errors import ErrorCode, KafkaError
 from tests.unit.broker.api.rig import Broker, cluster_image, partition_image
 

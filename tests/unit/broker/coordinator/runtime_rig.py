@@ -11,8 +11,8 @@ from broker.api.groups.committed_offsets import CommittedOffsetsApi
 from broker.api.transactions.txn_offsets import TxnOffsetsApi
 from broker.coordinator.groups.coordinator import GroupCoordinator, group_coordinator
 from broker.coordinator.groups.group import GroupConfig, GroupContext
+from broker.log.append.validator import AppendOrigin
 from broker.log.config import CleanupPolicy, LogConfig
-from broker.log.validator import AppendOrigin
 from broker.replication.partition import ACKS_ALL, Partition
 from broker.requests.registry import ApiTable
 from broker.requests.responses import DeferredResponse, RequestContext

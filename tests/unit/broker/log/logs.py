@@ -2,13 +2,17 @@
 
 from pathlib import Path
 
+from broker.log import names
+from broker.log.catalog.catalog import Catalog
+from broker.log.catalog.edits import NOTHING
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.opening.recovery import create_files, empty_log
 from broker.log.partition_log import PartitionLog
-from broker.log.producer_snapshot import render_snapshot
-from broker.log.recovery import create_files, empty_log
-from broker.log.replay import restore_producers
-from broker.log.segment import Segment
+from broker.log.producers.replay import Replay
+from broker.log.producers.snapshot import render_snapshot
+from broker.log.producers.state import ProducerStates
+from broker.log.storage.segment import Segment
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import iterate_batches
@@ -36,10 +40,30 @@ def open_directory(root: Path) -> LogDir:
     return open_log_dir(HostDisk(str(root)), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
 
 
-def create_log(files, partition, topic_id, config, on_recovery_point_lowered):
+def create_log(files, partition, topic_id, config):
     """Return a new log that belongs to no `LogDir`."""
     create_files(files.disk, partition, topic_id)
-    return empty_log(files, partition, topic_id, config, on_recovery_point_lowered)
+    return empty_log(files, Catalog(files.disk, NOTHING, {}), partition, topic_id, config)
+
+
+def write_catalog(directory):
+    for log in directory.logs.values():
+        log.record()
+    directory.catalog.commit().finish()
+
+
+def remove_catalog(root):
+    """Leave a log directory as a release without a catalog would."""
+    for name in (*names.CATALOGS, names.CATALOG_SEQUENCE):
+        (root / name).unlink(missing_ok=True)
+
+
+def damaged_logs(directory):
+    return [name for name, log in directory.logs.items() if log.damage()]
+
+
+def unavailable(log):
+    return [offset for _, each in log.damage() for offset in range(each.first_offset, each.next_offset)]
 
 
 class Broker:
@@ -49,6 +73,7 @@ class Broker:
         self.root = root
         self.config = config
         self.directory = open_directory(root)
+        self.directory.load(lambda _: config)
         self.directory.create_partition(PARTITION, TOPIC_ID, config)
 
     @property
@@ -64,20 +89,18 @@ class Broker:
 
     def flush(self) -> None:
         assert self.directory.flush(self.log, self.log.flush_plan())
-        self.directory.write(self.directory.recovery_points)
+        write_catalog(self.directory)
 
     def stop(self, broker_epoch: int | None = 5) -> None:
-        self.directory.close({PARTITION: self.log.log_end_offset}, broker_epoch)
+        self.directory.close(broker_epoch)
 
     def kill(self) -> None:
         self.directory.abandon()
 
     def start(self) -> PartitionLog:
-        """Open the directory and return the log. Raises LogCorrupt if the log was rejected."""
+        """Open the directory and return the log."""
         self.directory = open_directory(self.root)
         self.directory.load(lambda _: self.config)
-        if PARTITION in self.directory.corrupt:
-            raise self.directory.corrupt[PARTITION]
         return self.log
 
     def set_config(self, config: LogConfig) -> None:
@@ -150,7 +173,9 @@ def assert_derived_state_matches_a_rebuild(broker: Broker) -> None:
     known = [entry for entry in log.epochs.entries if entry[1] < log.log_end_offset]
     assert known == epochs
     segments = log._segments
-    rebuilt = restore_producers(log.files, log.directory, segments, log.log_end_offset, snapshots=())
+    replay = Replay(segments, log.epochs, 0, ProducerStates(), segments.first.base_offset)
+    list(replay.run(log.log_end_offset, may_block=True))
+    rebuilt = replay.states
     assert {
         producer_id: (entry.epoch, entry.batches[-1:], entry.coordinator_epoch, entry.txn_first_offset)
         for producer_id, entry in log.producers.entries.items()
@@ -172,9 +197,9 @@ def state_of(log: PartitionLog) -> tuple[object, ...]:
     active = log._segments.active
     offsets, times = active._entries_in_memory()
     return (
-        (log.topic_id, log.log_start_offset, log.log_end_offset, log.recovery_point, log.may_have_gaps),
-        (log.epochs.entries, log.small_files.epochs_on_disk, render_snapshot(log.producers)),
-        [(each.base_offset, each.size, each.dense, each.txn_index.exists) for each in log._segments],
+        (log.topic_id, log.log_start_offset, log.log_end_offset, log.recovery_point),
+        (log.epochs.entries, render_snapshot(log.producers)),
+        [(each.base_offset, each.size, each.checksums()) for each in log._segments],
         (offsets.content, times.content, active.index_bytes, active._bytes_since_entry),
         (active.first_timestamp, active.max_timestamp, active.offset_of_max_timestamp),
     )

@@ -1,15 +1,14 @@
 """Checkpoint and metadata files match Kafka's format byte for byte, and other content is rejected."""
 
 from collections.abc import Callable
-from functools import partial
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.log import checkpoints, names
+from broker.log.catalog import edits
 from broker.log.checkpoints import MetaProperties
-from broker.log.summaries import parse_summaries
 from cluster.ids import TopicPartition, Uuid
 
 UUID = Uuid(bytes(range(16)))
@@ -52,7 +51,7 @@ PARSERS: list[Callable[[bytes], object]] = [
     checkpoints.parse_partition_metadata,
     checkpoints.parse_meta_properties,
     checkpoints.parse_clean_shutdown,
-    partial(parse_summaries, broker_epoch=5),
+    edits.parse,
 ]
 
 

@@ -22,6 +22,7 @@ from tests.unit.broker.log.logs import (
     idempotent,
     plain,
     read_values,
+    write_catalog,
 )
 
 
@@ -70,11 +71,11 @@ def test_empty_logs_are_not_synced_at_a_stop(tmp_path: Path) -> None:
     partitions = [TopicPartition("t", number) for number in range(20)]
     for partition in partitions:
         directory.create_partition(partition, TOPIC_ID, SMALL).start_epoch(3)
-    directory.close({}, 1)
+    directory.close(1)
     assert within(disk, partitions) == 0
     directory, disk = start(tmp_path)
     assert [directory.logs[partition].topic_id for partition in partitions] == [TOPIC_ID] * 20
-    directory.close({}, 2)
+    directory.close(2)
     assert within(disk, partitions) == 0
 
 
@@ -85,13 +86,13 @@ def test_only_logs_that_changed_are_synced_at_a_stop(tmp_path: Path) -> None:
         log = directory.create_partition(partition, TOPIC_ID, SMALL)
         for sequence in range(10):
             log.append_as_leader(idempotent(7, sequence, b"value"), 0, NOW)
-    directory.close({}, 1)
+    directory.close(1)
     directory, disk = start(tmp_path)
     for partition in partitions:
         # A new leader epoch without records needs no sync.
         directory.logs[partition].start_epoch(1)
     directory.logs[partitions[3]].append_as_leader(idempotent(7, 10, b"value"), 1, NOW)
-    directory.close({}, 2)
+    directory.close(2)
     assert within(disk, partitions) == within(disk, [partitions[3]]) > 0
     directory, _ = start(tmp_path)
     ends = [directory.logs[partition].log_end_offset for partition in partitions]
@@ -109,7 +110,7 @@ def test_a_truncation_is_synced_before_a_stop_counts_as_clean(tmp_path: Path) ->
     broker.stop()
     directory, disk = start(tmp_path)
     directory.logs[PARTITION].truncate_to(1)
-    directory.close({}, 2)
+    directory.close(2)
     log_file = f"{PARTITION}/{0:020d}.log"
     assert disk.syncs[log_file] == 1
 
@@ -177,11 +178,10 @@ def test_idle_logs_need_no_sync_at_the_stop_after_an_unclean_start(tmp_path: Pat
         if partition.partition % 2:
             log.append_as_leader(plain(b"a"), 0, NOW)
             assert directory.flush(log, log.flush_plan())
-    directory.write(directory.recovery_points)
-    directory.write_manifest()
+    write_catalog(directory)
     directory.abandon()
     directory, disk = start(tmp_path)
-    directory.close({}, 1)
+    directory.close(1)
     assert within(disk, partitions) == 0
 
 
@@ -223,7 +223,7 @@ def test_an_unclean_start_syncs_only_logs_that_need_recovery(tmp_path: Path) -> 
         log = directory.create_partition(partition, TOPIC_ID, SMALL)
         log.append_as_leader(plain(b"a"), 0, NOW)
         assert directory.flush(log, log.flush_plan())
-    directory.write(directory.recovery_points)
+    write_catalog(directory)
     directory.logs[partitions[3]].append_as_leader(plain(b"b"), 0, NOW)
     directory.abandon()
     disk = CountingDisk(str(tmp_path))
@@ -263,7 +263,7 @@ def test_a_start_after_a_clean_stop_opens_no_file_of_any_log(tmp_path: Path) -> 
         log = directory.create_partition(TopicPartition("t", number), TOPIC_ID, SMALL)
         if number % 2:
             log.append_as_leader(plain(b"value"), 0, NOW)
-    directory.close({}, 1)
+    directory.close(1)
     disk = ReadingDisk(str(tmp_path))
     directory = open_log_dir(disk, cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
     disk.opened.clear()
@@ -271,20 +271,6 @@ def test_a_start_after_a_clean_stop_opens_no_file_of_any_log(tmp_path: Path) -> 
     assert not [path for path in disk.opened if "/" in path]
     assert [directory.logs[TopicPartition("t", number)].log_end_offset for number in range(4)] == [0, 1, 0, 1]
     directory.abandon()
-
-
-def older_release(root: Path) -> None:
-    """Simulate a clean stop by an older release, which leaves the existing summaries unchanged."""
-    before = (root / ".blumfeld-logs").read_bytes()
-    directory, _ = start(root)
-    directory.logs[PARTITION].append_as_leader(plain(b"b"), 0, NOW)
-    directory.close({}, 6)
-    (root / ".blumfeld-logs").write_bytes(before)
-
-
-def damaged(root: Path) -> None:
-    content = (root / ".blumfeld-logs").read_bytes()
-    (root / ".blumfeld-logs").write_bytes(content.replace(b"orders", b"errors"))
 
 
 def grown(root: Path) -> None:
@@ -297,8 +283,8 @@ def without_an_index(root: Path) -> None:
         index.unlink()
 
 
-@pytest.mark.parametrize("change", [older_release, damaged, grown, without_an_index])
-def test_summaries_that_do_not_fit_the_files_count_for_nothing(tmp_path: Path, change: Callable[[Path], None]) -> None:
+@pytest.mark.parametrize("change", [grown, without_an_index])
+def test_files_that_have_changed_since_a_clean_stop_are_read(tmp_path: Path, change: Callable[[Path], None]) -> None:
     broker = Broker(tmp_path)
     for number in range(4):
         broker.log.append_as_leader(plain(b"%d" % number * 30), 0, NOW)

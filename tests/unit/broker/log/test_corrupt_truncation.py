@@ -6,8 +6,8 @@ import pytest
 
 from broker.log import names
 from broker.log.config import LogConfig
-from broker.log.damage import check_batches
-from broker.log.scan import FileMissing, LogCorrupt
+from broker.log.storage.damage import check_batches
+from broker.log.storage.scan import FileMissing, LogCorrupt
 from cluster.records.batch import stamp
 from tests.unit.broker.log.logs import NOW, Broker, plain
 
@@ -40,8 +40,8 @@ def test_a_truncation_above_a_corrupt_batch_succeeds_once_the_batch_is_known(tmp
             log.truncate_to(cut)
         except LogCorrupt:
             assert log.log_end_offset == count
-            segment = log.stored().segments.first
-            segment.add_damage(check_batches(log.stored(), segment, 0, 0).damage)
+            segment = log.segments.first
+            segment.add_damage(check_batches(segment, log.epochs, 0, 0).damage)
             log.truncate_to(cut)
         assert log.log_end_offset == cut
         broker.kill()
@@ -53,19 +53,18 @@ def test_a_truncation_at_the_start_of_a_vanished_segment_succeeds_once_the_loss_
     for _ in range(count):
         log.append_as_leader(plain(b"value"), 0, NOW)
     broker.flush()
-    segment = log.stored().segments.floor(BATCHES_PER_SEGMENT)
+    segment = log.segments.floor(BATCHES_PER_SEGMENT)
     log.files.discard(segment.path(names.LOG_SUFFIX))
     broker.files(names.LOG_SUFFIX)[1].unlink()
     with pytest.raises(FileMissing):
         log.truncate_to(BATCHES_PER_SEGMENT)
     assert log.log_end_offset == count
-    segment.mark_missing(2 * BATCHES_PER_SEGMENT)
+    log.mark_lost(segment)
     assert log.truncate_to(BATCHES_PER_SEGMENT) == BATCHES_PER_SEGMENT
 
 
 @pytest.mark.parametrize("raised_by", [4, 16, 64, 1024])
 def test_a_corrupt_base_offset_never_leaves_the_log_end_above_the_truncation(tmp_path, raised_by):
-    """In a log with gaps, only the next batch contradicts a base offset that is too high."""
     for corrupt, cut in combinations(range(BATCHES_PER_SEGMENT), 2):
         (root := tmp_path / f"{corrupt}-{cut}").mkdir()
         broker = Broker(root, CONFIG)
@@ -81,6 +80,6 @@ def test_a_corrupt_base_offset_never_leaves_the_log_end_above_the_truncation(tmp
             assert log.truncate_to(2 * cut) <= 2 * cut
         except LogCorrupt:
             assert log.log_end_offset == 2 * BATCHES_PER_SEGMENT - 1
-            damage = check_batches(log.stored(), log.stored().segments.first, 0, 0).damage
+            damage = check_batches(log.segments.first, log.epochs, 0, 0).damage
             assert damage.start <= corrupt * BATCH_BYTES < damage.end
         broker.kill()

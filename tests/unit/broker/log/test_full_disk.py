@@ -5,7 +5,18 @@ import pytest
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
 from tests.sim.disk import Medium, SimDisk
-from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, NOW, PARTITION, SMALL, TOPIC_ID, plain, read_values
+from tests.unit.broker.log.logs import (
+    CLUSTER,
+    DIRECTORY_ID,
+    NOW,
+    PARTITION,
+    SMALL,
+    TOPIC_ID,
+    damaged_logs,
+    plain,
+    read_values,
+    write_catalog,
+)
 
 
 def open_directory(medium: Medium) -> LogDir:
@@ -36,31 +47,24 @@ def test_a_roll_that_finds_the_disk_full_loses_no_record(clean: bool) -> None:
     assert len(log.segments) > 1
     assert read_values(log) == values
     if clean:
-        directory.close({PARTITION: log.log_end_offset}, broker_epoch=1)
+        directory.close(broker_epoch=1)
     else:
         directory.abandon()
     again = open_directory(medium)
     again.load(lambda _: SMALL)
-    assert not again.corrupt
+    assert not damaged_logs(again)
     assert read_values(again.logs[PARTITION]) == values
 
 
-def test_a_stop_on_a_nearly_full_disk_is_clean() -> None:
-    """The log summaries are the largest file that a stop writes, and they are optional."""
+def test_a_full_disk_takes_the_edits_that_free_space() -> None:
     medium = Medium(seed=1)
     directory = open_directory(medium)
-    append(directory.create_partition(PARTITION, TOPIC_ID, SMALL), b"value")
-    write = directory._write_summaries
-
-    def on_a_full_disk(content: bytes) -> None:
-        medium.health.full = True
-        write(content)
-        medium.health.full = False
-
-    directory._write_summaries = on_a_full_disk  # type: ignore[method-assign]
-    directory.close({PARTITION: 1}, broker_epoch=1)
-    again = open_directory(medium)
-    assert again.previous_broker_epoch == 1
-    again.load(lambda _: SMALL)
-    assert read_values(again.logs[PARTITION]) == [b"value"]
-    assert not any("blumfeld-logs" in name for name in again.disk.listdir(""))
+    log = directory.create_partition(PARTITION, TOPIC_ID, SMALL)
+    for _ in range(3):
+        append(log, bytes(400))
+    write_catalog(directory)
+    medium.health.full = True
+    log.increment_log_start_offset(2)
+    assert log.delete_old_segments(NOW, 3) == 2
+    assert medium.find(f"{PARTITION}/{0:020}.log") is None
+    assert medium.find(directory.delete_partition(PARTITION)) is not None

@@ -5,11 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from broker.log import names
 from broker.log.config import LogConfig
 from broker.log.files import FileCache
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
-from broker.log.scan import LogCorrupt
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
 from tests.unit.broker.log.logs import (
@@ -20,9 +18,12 @@ from tests.unit.broker.log.logs import (
     SMALL,
     TOPIC_ID,
     Broker,
+    damaged_logs,
     open_directory,
     plain,
     read_values,
+    unavailable,
+    write_catalog,
 )
 
 OTHER_ID = Uuid(bytes(16 * [7]))
@@ -94,16 +95,17 @@ def test_a_stop_without_a_registration_leaves_no_clean_shutdown_file(tmp_path: P
     assert broker.directory.previous_broker_epoch is None
 
 
-def test_checkpoints_survive_a_stop(tmp_path: Path) -> None:
+def test_offsets_survive_a_stop(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     for _ in range(4):
         broker.log.append_as_leader(plain(b"a"), 0, NOW)
     broker.log.increment_log_start_offset(2)
-    broker.directory.close({PARTITION: 3}, 1)
+    broker.log.on_high_watermark(3)
+    broker.directory.close(1)
     directory = load(tmp_path)
     log = directory.logs[PARTITION]
     assert (log.log_start_offset, log.log_end_offset, log.recovery_point, log.topic_id) == (2, 4, 4, TOPIC_ID)
-    assert directory.high_watermarks.stored == {PARTITION: 3}
+    assert log.high_watermark == 3
 
 
 def test_partitions_are_found_by_directory_name_and_other_entries_are_ignored(tmp_path: Path) -> None:
@@ -112,7 +114,7 @@ def test_partitions_are_found_by_directory_name_and_other_entries_are_ignored(tm
     for number, partition in enumerate(partitions):
         log = directory.create_partition(partition, TOPIC_ID, SMALL)
         log.append_as_leader(plain(b"%d" % number), 0, NOW)
-    directory.close({}, 1)
+    directory.close(1)
     (tmp_path / "lost+found").mkdir()
     (tmp_path / "a-file-7").touch()
     directory = load(tmp_path)
@@ -124,7 +126,7 @@ def test_partitions_are_found_by_directory_name_and_other_entries_are_ignored(tm
 def test_a_deleted_partition_is_gone_immediately_and_its_directory_later(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
-    folder = broker.directory.delete_partition(PARTITION, TOPIC_ID)
+    folder = broker.directory.delete_partition(PARTITION)
     assert broker.directory.logs == {}
     assert broker.directory.deleted_directories() == [folder]
     broker.kill()
@@ -138,52 +140,42 @@ def test_a_deleted_partition_is_not_reported_missing_after_a_restart(tmp_path: P
     broker = Broker(tmp_path)
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
     broker.flush()
-    broker.directory.delete_partition(PARTITION, TOPIC_ID)
+    broker.directory.delete_partition(PARTITION)
     broker.kill()
     directory = load(tmp_path)
-    assert (directory.logs, directory.corrupt) == ({}, {})
+    assert directory.logs == {}
 
 
 def recreated(tmp_path: Path) -> Broker:
     """Return a broker whose log was deleted and then fetched again, as after a reassignment and its reversal."""
     broker = Broker(tmp_path)
-    broker.directory.delete_partition(PARTITION, TOPIC_ID)
+    broker.directory.delete_partition(PARTITION)
     broker.directory.create_partition(PARTITION, TOPIC_ID, SMALL)
     broker.log.append_as_leader(plain(b"a"), 0, NOW)
     broker.flush()
-    broker.directory.write_manifest()
+    write_catalog(broker.directory)
     return broker
 
 
-@pytest.mark.parametrize("has_old_name", [False, True])
-def test_the_deleted_directory_of_an_earlier_log_does_not_hide_that_a_log_is_missing(
-    tmp_path: Path, has_old_name: bool
-) -> None:
-    broker = recreated(tmp_path)
-    broker.kill()
-    if has_old_name:
-        (deleted,) = tmp_path.glob("*-delete")
-        deleted.rename(tmp_path / names.deleted_directory(PARTITION, TOPIC_ID))
-        broker.start()
-        broker.kill()
+def test_the_deleted_directory_of_an_earlier_log_does_not_hide_that_a_log_is_missing(tmp_path: Path) -> None:
+    recreated(tmp_path).kill()
     shutil.rmtree(tmp_path / str(PARTITION))
-    assert list(load(tmp_path).corrupt) == [PARTITION]
+    assert damaged_logs(load(tmp_path)) == [PARTITION]
 
 
 def test_a_partition_that_is_deleted_twice_is_not_reported_missing_after_a_restart(tmp_path: Path) -> None:
     broker = recreated(tmp_path)
-    broker.directory.delete_partition(PARTITION, TOPIC_ID)
+    broker.directory.delete_partition(PARTITION)
     broker.kill()
     directory = load(tmp_path)
-    assert (directory.logs, directory.corrupt, len(directory.deleted_directories())) == ({}, {}, 2)
+    assert (directory.logs, len(directory.deleted_directories())) == ({}, 2)
 
 
 def test_a_directory_that_is_being_removed_keeps_its_name_from_the_next_deleted_log(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
-    first = broker.directory.delete_partition(PARTITION, TOPIC_ID)
-    broker.directory.on_removal_begun([first])
+    first = broker.directory.delete_partition(PARTITION)
     broker.directory.create_partition(PARTITION, TOPIC_ID, SMALL)
-    assert broker.directory.delete_partition(PARTITION, TOPIC_ID) != first
+    assert broker.directory.delete_partition(PARTITION) != first
 
 
 def test_a_recovery_point_on_disk_claims_no_more_than_was_flushed(tmp_path: Path) -> None:
@@ -192,7 +184,7 @@ def test_a_recovery_point_on_disk_claims_no_more_than_was_flushed(tmp_path: Path
     broker.log.append_as_leader(plain(b"flushed"), 0, NOW)
     broker.flush()
     broker.log.append_as_leader(plain(b"not flushed"), 0, NOW)
-    broker.directory.write(broker.directory.recovery_points)
+    write_catalog(broker.directory)
     broker.kill()
     assert broker.start().recovery_point == 1
 
@@ -204,15 +196,15 @@ def test_a_recreated_partition_inherits_nothing(tmp_path: Path) -> None:
         broker.log.append_as_leader(plain(b"old"), 3, NOW)
     broker.log.increment_log_start_offset(20)
     broker.flush()
-    broker.directory.write(broker.directory.log_starts)
-    broker.directory.high_watermarks.update(lambda _: {PARTITION: 30})
-    broker.directory.delete_partition(PARTITION, TOPIC_ID)
+    write_catalog(broker.directory)
+    broker.log.on_high_watermark(30)
+    write_catalog(broker.directory)
+    broker.directory.delete_partition(PARTITION)
     broker.directory.create_partition(PARTITION, OTHER_ID, SMALL)
-    assert broker.directory.high_watermarks.stored == {}
     broker.log.append_as_leader(plain(b"new"), 0, NOW)
     broker.kill()
     log = broker.start()
-    assert (log.log_start_offset, log.topic_id, read_values(log)) == (0, OTHER_ID, [b"new"])
+    assert (log.log_start_offset, log.high_watermark, log.topic_id, read_values(log)) == (0, 0, OTHER_ID, [b"new"])
 
 
 def test_a_deletion_during_a_flush_is_not_a_disk_failure(tmp_path: Path) -> None:
@@ -221,7 +213,7 @@ def test_a_deletion_during_a_flush_is_not_a_disk_failure(tmp_path: Path) -> None
         broker.log.append_as_leader(plain(b"x"), 0, NOW)
     log = broker.log
     plan = log.flush_plan()
-    broker.directory.delete_partition(PARTITION, TOPIC_ID)
+    broker.directory.delete_partition(PARTITION)
     for file in plan.files:
         file.sync()
     log.mark_flushed(plan)
@@ -267,29 +259,10 @@ def test_a_missing_directory_is_not_treated_as_an_empty_log(tmp_path: Path) -> N
     broker.stop()
     shutil.rmtree(broker.folder)
     directory = load(tmp_path)
-    assert not directory.logs
-    assert "orders-0 is missing" in str(directory.corrupt[PARTITION])
-    directory.delete_partition(PARTITION, TOPIC_ID)
+    assert unavailable(directory.logs[PARTITION]) == [0]
+    directory.delete_partition(PARTITION)
     directory.create_partition(PARTITION, TOPIC_ID, SMALL)
-    assert PARTITION not in directory.corrupt
-
-
-def test_a_suspect_log_is_fully_checked_at_the_next_start(tmp_path: Path) -> None:
-    """This applies even after a clean stop and below the recovery point."""
-    broker = Broker(tmp_path)
-    for _ in range(20):
-        broker.log.append_as_leader(plain(b"x" * 50), 0, NOW)
-    broker.stop()
-    first = broker.files(".log")[0]
-    content = bytearray(first.read_bytes())
-    content[70] ^= 1
-    first.write_bytes(content)
-    directory = load(tmp_path)
-    with pytest.raises(LogCorrupt) as caught:
-        directory.logs[PARTITION].read(0, 1 << 20)
-    directory.force_full_recovery(caught.value.path)
-    directory.abandon()
-    assert PARTITION in load(tmp_path).corrupt
+    assert not damaged_logs(directory)
 
 
 def test_a_log_that_never_had_a_record_is_not_corrupt_if_its_file_is_lost_after_a_clean_stop(tmp_path: Path) -> None:
@@ -297,9 +270,9 @@ def test_a_log_that_never_had_a_record_is_not_corrupt_if_its_file_is_lost_after_
     name, owner = TopicPartition("t", 0), {"cluster_id": CLUSTER, "node_id": 1, "new_directory_id": DIRECTORY_ID}
     logs = open_log_dir(HostDisk(str(tmp_path)), **owner)
     logs.create_partition(name, TOPIC_ID, LogConfig())
-    logs.close({name: 0}, 7)
+    logs.close(7)
     (tmp_path / "t-0" / f"{0:020}.log").unlink()
     logs = open_log_dir(HostDisk(str(tmp_path)), **owner)
     logs.load(lambda _: LogConfig())
-    assert (logs.corrupt, logs.logs[name].log_end_offset) == ({}, 0)
+    assert (damaged_logs(logs), logs.logs[name].log_end_offset) == ([], 0)
     logs.abandon()

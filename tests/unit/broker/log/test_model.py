@@ -21,6 +21,7 @@ from tests.unit.broker.log.logs import (
     plain,
     read_bytes,
     records_of,
+    remove_catalog,
     state_of,
 )
 
@@ -107,12 +108,12 @@ class LogAgainstList(RuleBasedStateMachine):
         self.durable = len(self.batches)
 
     @rule()
-    def start_with_a_summary_and_without(self) -> None:
-        """Check that the summary written by a clean stop matches the log's files."""
+    def start_with_the_catalog_and_without(self) -> None:
+        """Check that the catalog matches the log's files."""
         self.broker.stop()
         summed_up = state_of(self.broker.start())
         self.broker.stop()
-        (self.broker.root / ".blumfeld-logs").unlink()
+        remove_catalog(self.broker.root)
         assert state_of(self.broker.start()) == summed_up
         self.durable = len(self.batches)
 

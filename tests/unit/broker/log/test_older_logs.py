@@ -7,12 +7,12 @@ import pytest
 
 from broker.log.cleaner.cleaner import dirty_part_of
 from broker.log.cleaner.records import empty_batch
-from broker.log.index import TIME_ENTRY
+from broker.log.storage.index import TIME_ENTRY
 from cluster.records import batch
 from cluster.records.batch import HEADER_SIZE, parse_header
 from cluster.records.record import NewRecord, assemble, build_batch
 from tests.unit.broker.log.cleaner import compacted
-from tests.unit.broker.log.logs import NOW, SMALL, Broker, idempotent
+from tests.unit.broker.log.logs import NOW, SMALL, Broker, idempotent, plain, remove_catalog, unavailable, write_catalog
 
 HOUR = 3_600_000
 
@@ -80,7 +80,7 @@ def compacted_earlier(tmp_path: Path) -> Broker:
         broker.log.roll()
     broker.log.append_as_leader(compacted.keyed((b"new", b"x")), 0, NOW)
     broker.log.clean_end_offset = 30
-    broker.directory.write(broker.directory.clean_ends)
+    write_catalog(broker.directory)
     broker.flush()
     return broker
 
@@ -106,9 +106,21 @@ def test_an_old_style_swap_file_is_installed_at_startup(tmp_path: Path) -> None:
     """The old file name does not say which segments the file replaces. It replaces those up to its own end offset."""
     broker = compacted_earlier(tmp_path)
     first, second = (path.read_bytes() for path in broker.files(".log")[:2])
-    broker.kill()
+    broker.stop(None)
+    remove_catalog(tmp_path)
     (broker.folder / "00000000000000000000.log.swap").write_bytes(first + second)
     broker.start()
     assert not broker.files(".swap")
     assert [path.name for path in broker.files(".log")][:2] == [f"{0:020d}.log", f"{20:020d}.log"]
     assert [header.base_offset for header in compacted.headers_of(broker.log)] == [0, 9, 10, 19, 20, 29, 30]
+
+
+@pytest.mark.parametrize("is_clean", [True, False])
+def test_an_earlier_release_without_a_manifest_shows_a_missing_segment_by_its_indexes(tmp_path, is_clean):
+    broker = Broker(tmp_path)
+    for number in range(20):
+        broker.log.append_as_leader(plain(b"%02d" % number * 30), 0, NOW)
+    broker.stop(5 if is_clean else None)
+    remove_catalog(tmp_path)
+    broker.files(".log")[0].unlink()
+    assert unavailable(broker.start()) == list(range(int(broker.files(".log")[0].stem)))

@@ -7,10 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from broker.log import clean_stop
+from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
 from broker.log.epochs import EpochEnd
-from broker.log.validator import AppendOrigin
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
 from cluster.records.batch import TimestampType, iterate_batches, parse_header
@@ -345,7 +344,7 @@ def test_the_recovery_point_on_disk_falls_before_anything_is_cut(broker: Broker)
     broker.flush()
     broker.log.truncate_to(4)
     assert broker.log.recovery_point == 4
-    assert (broker.root / "recovery-point-offset-checkpoint").read_text() == "0\n1\norders 0 4\n"
+    assert broker.directory.catalog.stored.logs["orders-0"].recovery_point == 4
 
 
 def test_a_full_truncation_clears_all_state(broker: Broker) -> None:
@@ -628,7 +627,7 @@ def test_a_flush_of_the_sealed_segments_leaves_the_active_one_and_its_truncation
     assert (log.durable_end_offset, log.unflushed_records) == (20, 1)
     log.truncate_to(20)
     assert broker.directory.flush(log, log.flush_plan(sealed_only=True))
-    assert clean_stop.finish(log), "a stop still has to sync the truncation"
+    assert log.finish(), "a stop still has to sync the truncation"
 
 
 def test_a_full_flush_syncs_a_truncation_even_if_the_segment_is_rolled_meanwhile(broker: Broker) -> None:
@@ -639,7 +638,7 @@ def test_a_full_flush_syncs_a_truncation_even_if_the_segment_is_rolled_meanwhile
     log.roll()
     assert broker.directory.flush(log, plan)
     assert broker.directory.flush(log, log.flush_plan(sealed_only=True))
-    assert not clean_stop.finish(log), "a stop has nothing left to sync"
+    assert not log.finish(), "a stop has nothing left to sync"
 
 
 def test_a_segment_that_grew_and_was_sealed_during_a_sync_is_synced_again(broker: Broker) -> None:

@@ -18,11 +18,13 @@ from tests.unit.broker.log.logs import (
     PARTITION,
     SMALL,
     TOPIC_ID,
+    damaged_logs,
     idempotent,
     marker,
     plain,
     read_values,
     records_of,
+    write_catalog,
 )
 
 STEPS = ["append"] * 5 + ["truncate", "flush", "kill", "full disk", "power cut"]
@@ -31,7 +33,7 @@ STEPS = ["append"] * 5 + ["truncate", "flush", "kill", "full disk", "power cut"]
 def start(medium: Medium) -> LogDir:
     directory = open_log_dir(SimDisk(medium), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
     directory.load(lambda _: SMALL)
-    assert not directory.corrupt
+    assert not damaged_logs(directory)
     if PARTITION not in directory.logs:
         # Even the directory of an empty log may be lost in a power loss.
         directory.create_partition(PARTITION, TOPIC_ID, SMALL)
@@ -101,10 +103,10 @@ def test_truncated_records_never_reappear_among_later_writes(first_seed: int) ->
                     epoch += 1
                 case "flush" if len(held) % 3 == 0:
                     assert directory.flush(log, log.flush_plan(sealed_only=True))
-                    directory.write(directory.recovery_points)
+                    write_catalog(directory)
                 case "flush":
                     assert directory.flush(log, log.flush_plan())
-                    directory.write(directory.recovery_points)
+                    write_catalog(directory)
                     moments = [held]
                 case "full disk":
                     medium.health.full = True

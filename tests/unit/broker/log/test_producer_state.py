@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from broker.log import producer_state
-from broker.log.producer_snapshot import WINDOWS_MAX, parse_snapshot, render_snapshot
-from broker.log.producer_state import WINDOW, ProducerStates
+from broker.log.producers import state as producer_state
+from broker.log.producers.snapshot import WINDOWS_MAX, parse_snapshot, render_snapshot
+from broker.log.producers.state import WINDOW, ProducerStates
 from cluster.errors import KafkaError
 from cluster.records.batch import BatchHeader, parse_header
 from cluster.records.record import ControlType, EndTxnMarker

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from broker.log import reader
 from broker.log.partition_log import PartitionLog
-from broker.log.reader import LogReader
-from broker.log.tail import TAIL_BATCHES_MAX, BatchTail
+from broker.log.read import reader
+from broker.log.read.reader import LogReader
+from broker.log.read.tail import TAIL_BATCHES_MAX, BatchTail
 from cluster.errors import KafkaError
 from cluster.seams import Buffer
 from tests.unit.broker.log.cleaner.compacted import clean, config, keyed
@@ -41,7 +41,7 @@ def read_everywhere(log: PartitionLog) -> None:
 
 @pytest.fixture(autouse=True)
 def _few_records_may_stay_on_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("broker.log.reader.SENDFILE_SIZE_MIN", 1)
+    monkeypatch.setattr("broker.log.read.reader.SENDFILE_SIZE_MIN", 1)
 
 
 @pytest.mark.parametrize("first_cut", [7, 5])

@@ -1,4 +1,4 @@
-"""After any stop, a log recovers to a prefix that includes all synced data, or is rejected as corrupt."""
+"""After any stop, a log recovers to a prefix that includes all synced offsets. Damaged ones are unavailable."""
 
 import shutil
 from collections.abc import Callable
@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
-from broker.log.producer_state import WINDOW
-from broker.log.scan import LogCorrupt
-from broker.log.validator import AppendOrigin
+from broker.log.producers.state import WINDOW
+from broker.log.storage.scan import LogCorrupt
 from cluster.records.batch import iterate_batches
 from cluster.records.record import ControlType, Record
 from tests.sim.disk import SECTOR, Inode, Medium, SimDisk
@@ -25,12 +25,15 @@ from tests.unit.broker.log.logs import (
     TOPIC_ID,
     Broker,
     assert_derived_state_matches_a_rebuild,
+    damaged_logs,
     idempotent,
     marker,
     plain,
     read_bytes,
     read_values,
     records_of,
+    unavailable,
+    write_catalog,
 )
 
 TINY = LogConfig(segment_bytes=300, index_interval_bytes=100)
@@ -56,7 +59,7 @@ class Damaged:
         self.scratch = scratch
 
     def start(self, damage: Callable[[Path], None]) -> Broker:
-        """Start a damaged copy, which the caller must kill. Raises LogCorrupt if the log is rejected."""
+        """Start a damaged copy, which the caller must kill."""
         target = self.scratch / "copy"
         if target.exists():
             shutil.rmtree(target)
@@ -64,11 +67,7 @@ class Damaged:
         damage(target / str(PARTITION))
         copy = object.__new__(Broker)
         copy.root, copy.config = target, self.broker.config
-        try:
-            copy.start()
-        except LogCorrupt:
-            copy.kill()
-            raise
+        copy.start()
         return copy
 
 
@@ -107,7 +106,7 @@ def test_a_log_torn_above_the_recovery_point_recovers_the_longest_valid_prefix(t
         copy.kill()
 
 
-def test_a_log_that_lost_a_byte_below_the_recovery_point_is_refused(tmp_path: Path) -> None:
+def test_a_log_that_lost_a_byte_below_the_recovery_point_keeps_its_end(tmp_path: Path) -> None:
     broker = three_segments(tmp_path / "log")
     broker.flush()
     broker.kill()
@@ -119,8 +118,9 @@ def test_a_log_that_lost_a_byte_below_the_recovery_point_is_refused(tmp_path: Pa
             with (folder / last).open("r+b") as file:
                 file.truncate(cut)
 
-        with pytest.raises(LogCorrupt):
-            damaged.start(cut_at)
+        copy = damaged.start(cut_at)
+        assert (copy.log.log_end_offset, unavailable(copy.log)[-1]) == (10, 9)
+        copy.kill()
 
 
 def flip(name: str, position: int, mask: int) -> Callable[[Path], None]:
@@ -136,9 +136,7 @@ def flip(name: str, position: int, mask: int) -> Callable[[Path], None]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("stop", ["clean", "killed"])
-def test_every_flipped_byte_below_the_recovery_point_is_refused_at_start_or_when_read(
-    tmp_path: Path, stop: str
-) -> None:
+def test_every_flipped_byte_below_the_recovery_point_is_refused_when_read(tmp_path: Path, stop: str) -> None:
     """In every segment, corrupt data is never served and never truncated."""
     broker = three_segments(tmp_path / "log")
     if stop == "clean":
@@ -153,11 +151,8 @@ def test_every_flipped_byte_below_the_recovery_point_is_refused_at_start_or_when
 
 
 def served_or_none(damaged: Damaged, damage: Callable[[Path], None]) -> bytes | None:
-    """Return all data that the damaged log serves, or None if startup or a read rejected the log."""
-    try:
-        copy = damaged.start(damage)
-    except LogCorrupt:
-        return None
+    """Return all data that the damaged log serves, or None if a read fails."""
+    copy = damaged.start(damage)
     try:
         return read_bytes(copy.log)
     except LogCorrupt:
@@ -241,13 +236,13 @@ def test_retried_batches_are_detected_as_duplicates_after_a_restart(tmp_path: Pa
 
 
 @pytest.mark.parametrize("name", ["recovery-point-offset-checkpoint", "log-start-offset-checkpoint"])
-def test_an_unreadable_checkpoint_counts_as_absent(tmp_path: Path, name: str) -> None:
+def test_an_unreadable_checkpoint_changes_nothing(tmp_path: Path, name: str) -> None:
     broker = three_segments(tmp_path / "log")
     values = read_values(broker.log)
     broker.log.increment_log_start_offset(1)
     broker.stop()
     (tmp_path / "log" / name).write_bytes(b"0\n1\norders 0")
-    assert read_values(broker.start())[-9:] == values[-9:]
+    assert read_values(broker.start()) == values[1:]
 
 
 def test_zeros_after_the_last_batch_are_truncated(tmp_path: Path) -> None:
@@ -280,7 +275,7 @@ def test_an_empty_new_segment_and_stray_files_are_tolerated(tmp_path: Path) -> N
         "00000000000000000099.index",
         "leader-epoch-checkpoint.tmp",
     }
-    assert broker.log.take_removed_files() == [f"{PARTITION}/00000000000000000000.log.deleted"]
+    assert broker.log.take_removed_files() == [f"{PARTITION}/{name}" for name in sorted(left) if "deleted" in name]
 
 
 def test_a_stale_segment_after_a_torn_segment_is_dropped(tmp_path: Path) -> None:
@@ -307,33 +302,32 @@ def test_a_missing_sealed_segment_is_noticed_by_the_first_read_that_needs_it(tmp
         read_bytes(log)
 
 
-def test_a_log_without_any_of_its_segments_is_refused(tmp_path: Path) -> None:
+def test_a_log_without_any_of_its_segments_has_only_unavailable_offsets(tmp_path: Path) -> None:
     broker = three_segments(tmp_path / "log")
     broker.flush()
     broker.kill()
     for path in broker.files(".log"):
         path.unlink()
-    with pytest.raises(LogCorrupt):
-        broker.start()
+    assert unavailable(broker.start()) == list(range(10))
 
 
-def test_a_corrupt_log_is_still_rejected_after_another_restart(tmp_path: Path) -> None:
+def test_a_corrupt_log_keeps_its_end_after_another_restart(tmp_path: Path) -> None:
     """Otherwise the second start would mistake the corruption for a torn tail and truncate it."""
     broker = three_segments(tmp_path / "log")
     broker.flush()
     broker.kill()
     flip(broker.files(".log")[-1].name, 70, 1)(broker.folder)
-    with pytest.raises(LogCorrupt):
-        broker.start()
-    broker.directory.close({}, 6)
-    with pytest.raises(LogCorrupt):
-        broker.start()
+    for _ in range(2):
+        with pytest.raises(LogCorrupt):
+            read_bytes(broker.start())
+        assert broker.log.log_end_offset == 10
+        broker.stop()
 
 
 def test_a_log_that_ends_below_its_start_offset_recovers_empty_at_that_offset(tmp_path: Path) -> None:
     broker = three_segments(tmp_path / "log")
     broker.log.increment_log_start_offset(9)
-    broker.directory.write(broker.directory.log_starts)
+    write_catalog(broker.directory)
     broker.kill()
     for path in broker.files(".log")[1:]:
         path.unlink()
@@ -342,7 +336,7 @@ def test_a_log_that_ends_below_its_start_offset_recovers_empty_at_that_offset(tm
     assert log.append_as_leader(plain(b"next"), 3, NOW).base_offset == 9
 
 
-def test_an_unclean_start_takes_its_recovery_point_from_the_checkpoint(tmp_path: Path) -> None:
+def test_an_unclean_start_takes_its_recovery_point_from_the_catalog(tmp_path: Path) -> None:
     broker = Broker(tmp_path / "log", SMALL)
     for number in range(20):
         broker.log.append_as_leader(plain(b"%d" % number), 0, NOW)
@@ -395,7 +389,8 @@ def test_a_sealed_segment_is_truncated_again_if_a_power_loss_restores_its_tail(t
     broker.kill()
     segment.write_bytes(uncut if left_over == "a batch" else uncut[:end] + bytes(len(uncut) - end))
     broker.start()
-    assert read_values(broker.log) == [b"v0", b"v1", b"v2"][: broker.log.log_end_offset]
+    assert read_values(broker.log) == [b"v0", b"v1", b"x2"]
+    assert segment.stat().st_size == end
     assert_derived_state_matches_a_rebuild(broker)
     assert broker.log.append_as_leader(plain(b"next"), 3, NOW).base_offset == broker.log.log_end_offset - 1
     broker.kill()
@@ -413,7 +408,7 @@ def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(
     def start() -> LogDir:
         directory = open_log_dir(SimDisk(medium), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
         directory.load(lambda _: config)
-        assert not directory.corrupt
+        assert not damaged_logs(directory)
         return directory
 
     directory = start()
@@ -421,7 +416,7 @@ def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(
     for number in range(20):
         if number == flushed:
             directory.flush(log, log.flush_plan())
-            directory.write(directory.recovery_points)
+            write_catalog(directory)
         log.append_as_leader(plain(b"%d" % number * 50), 0, NOW)
     medium.health.sync_fails, medium.health.loses_sectors = True, loses_sectors
     with pytest.raises(OSError):
@@ -430,7 +425,7 @@ def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(
     directory = start()
     log = directory.logs[PARTITION]
     directory.flush(log, log.flush_plan())
-    directory.write(directory.recovery_points)
+    write_catalog(directory)
     acknowledged = read_values(log)
     directory.abandon()
     medium.lose_power()
@@ -478,7 +473,7 @@ def test_an_aborted_transaction_is_listed_as_long_as_its_records_are_in_the_log(
     def flush(directory: LogDir) -> PartitionLog:
         log = directory.logs[PARTITION]
         directory.flush(log, log.flush_plan())
-        directory.write(directory.recovery_points)
+        write_catalog(directory)
         return log
 
     directory = start()

@@ -8,8 +8,8 @@ import cramjam
 import lz4.frame
 import pytest
 
+from broker.log.append.validator import AppendOrigin, RecordsRejected, check_batches
 from broker.log.config import CleanupPolicy, LogConfig
-from broker.log.validator import AppendOrigin, RecordsRejected, check_batches
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
 from cluster.records.batch import TimestampType, checksum_matches, parse_header

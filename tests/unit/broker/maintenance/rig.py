@@ -1,15 +1,15 @@
 """Replicas of one partition with their scrubbers and repairs, on simulated disks in virtual time."""
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.log_dir import open_log_dir
-from broker.maintenance.checkpointer import Checkpointer
-from broker.maintenance.repair import LogRepair
-from broker.maintenance.scrubber import Scrubber
+from broker.maintenance.repair.loop import LogRepair
+from broker.maintenance.repair.scrubber import Scrubber
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
@@ -17,6 +17,7 @@ from broker.replication.manager import ReplicaManager
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
 from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.features import BROKER_LEVEL
 from cluster.records.batch import iterate_batches, stamp
 from cluster.seams import Unavailable
 from tests.fakes.clocks import LoopClock
@@ -24,7 +25,7 @@ from tests.sim.disk import Medium, SimDisk
 from tests.sim.loop import Process, ProcessExit
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import carry_out
-from tests.unit.broker.log.logs import NOW, plain, read_bytes, records_of
+from tests.unit.broker.log.logs import NOW, plain, read_bytes, records_of, write_catalog
 from tests.unit.controller.fakes import FakeNet, Hub, Spawner
 
 NAME = TopicPartition("t", 0)
@@ -64,10 +65,11 @@ class Broker:
         self.medium = Medium(broker_id)
         self.net = Calls(brokers)
         self.image = cluster_image({"t": [state]}, topic_configs={"t": {"cleanup.policy": policy}})
-        self.restarts = []
         self.tasks = []
 
     def start(self):
+        brokers = {key: replace(each, feature_level_max=BROKER_LEVEL) for key, each in self.image.brokers.items()}
+        self.image = replace(self.image, brokers=brokers)
         self.process = Process("broker", "machine")
         disk, clock = SimDisk(self.medium, self.process), LoopClock()
         self.flusher, configs = Flusher(disk), TopicConfigs(PROPERTIES, self.broker_id)
@@ -101,15 +103,13 @@ class Broker:
             replicas=self.replicas,
             net=self.net,
             flusher=self.flusher,
-            checkpointer=Checkpointer(self.logs, self.flusher),
             clock=clock,
-            restart=self.restarts.append,
         )
         scrubber = Scrubber(
             logs=self.logs,
             clock=clock,
             properties=PROPERTIES,
-            on_damage=self.repair.on_damage,
+            flusher=self.flusher,
             on_storage_error=self.replicas.on_storage_error,
         )
         self.replicas.on_image(self.image)
@@ -136,8 +136,18 @@ class Broker:
         self.medium.lose_power()
 
     def stop(self):
-        self.logs.close(self.replicas.high_watermarks(), 1)
+        self.logs.close(1)
         self.kill()
+
+    def forget_syncs(self):
+        """Make the catalog say that no appended batch was synced."""
+        entry = self.log.entry()
+        rows = tuple(
+            segment.entry() if segment.version else segment.entry_up_to(0, segment.base_offset)
+            for segment in self.log.segments
+        )
+        self.logs.catalog.put(str(NAME), entry._replace(segments=rows))
+        self.logs.catalog.commit().finish()
 
     def remove(self, *suffixes, base_offset=None):
         """Delete files of the log behind the broker's back, by default all."""
@@ -165,10 +175,9 @@ class Broker:
     def append(self, batches):
         self.log.append_as_follower(batches)
         self.replicas.partition(*NAME).high_watermark = self.log.log_end_offset
+        self.log.on_high_watermark(self.log.log_end_offset)
         self.logs.flush(self.log, self.log.flush_plan())
-        self.logs.write(self.logs.recovery_points)
-        self.logs.write_manifest()
-        self.logs.high_watermarks.update(lambda _: self.replicas.high_watermarks())
+        write_catalog(self.logs)
 
     def files(self, suffix):
         return [inode for path, inode in sorted(self.medium.files().items()) if path.endswith(suffix)]
@@ -187,9 +196,9 @@ class Broker:
     def offsets(self):
         return [record.offset for record in records_of(read_bytes(self.log))]
 
-    def compact(self):
-        dirty = dirty_part_of(self.log, now_ms=NOW, high_watermark=self.log.log_end_offset)
-        for step in CompactionPass(self.log, dirty, OffsetMap.of_size(1 << 16), NOW).steps():
+    def compact(self, now_ms=NOW):
+        dirty = dirty_part_of(self.log, now_ms=now_ms, high_watermark=self.log.log_end_offset)
+        for step in CompactionPass(self.log, dirty, OffsetMap.of_size(1 << 16), now_ms).steps():
             carry_out(self.logs.disk, step)
 
 
@@ -211,8 +220,6 @@ def three_replicas(policy="delete", replicas=(1, 2, 3)):
     for broker in brokers:
         broker.start()
         broker.append(b"".join(batches))
-        if policy == "compact":
-            broker.log.allow_gaps()
     return brokers, b"".join(batches)
 
 

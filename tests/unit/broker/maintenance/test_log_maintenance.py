@@ -11,7 +11,6 @@ from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.maintenance import log_maintenance
-from broker.maintenance.checkpointer import Checkpointer
 from broker.maintenance.log_maintenance import LogMaintenance
 from broker.quotas.backpressure import Backpressure
 from broker.replication.flusher import Flusher
@@ -47,7 +46,7 @@ class SyncingFile(HostFile):
         self.sync()
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> int:
-        if self.disk.full and self.path.endswith(".log.cleaned"):
+        if self.disk.full and self.path.endswith(".cleaned"):
             raise OSError(errno.ENOSPC, "no space left on device")
         return super().pwrite(buffers, offset)
 
@@ -117,7 +116,6 @@ class House:
             logs=self.logs,
             replicas=self.replicas,
             flusher=flusher,
-            checkpointer=Checkpointer(self.logs, flusher),
             backpressure=Backpressure(),
             reserve=DiskReserve(self.disk, 0),
             clock=clock,
@@ -147,7 +145,7 @@ def test_a_dirty_log_is_compacted_and_the_progress_is_checkpointed(tmp_path: Pat
         log = house.partition.log
         assert log.size_bytes < before / 2
         assert house.state == state
-        assert (tmp_path / "cleaner-offset-checkpoint").read_text() == f"0\n1\nt 0 {log.clean_end_offset}\n"
+        assert house.logs.catalog.get("t-0").clean_end_offset == log.clean_end_offset > 0
         assert log.take_removed_files()
         task.cancel()
         assert (house.errors, house.ends) == ([], [])
@@ -165,9 +163,8 @@ def test_compaction_on_a_full_disk_waits_for_space_and_leaves_nothing_behind(tmp
         before, state = house.partition.log.size_bytes, house.state
         task = asyncio.ensure_future(house.keeper.compactor.run())
         await asyncio.sleep(1)
-        # Dropping a fully superseded segment needs no space.
         waiting = house.partition.log.size_bytes
-        assert 0 < waiting < before
+        assert waiting == before
         assert house.state == state
         assert not [name for name in house.disk.listdir("t-0") if name.endswith(".cleaned")]
         assert (house.errors, house.ends) == ([], [])
@@ -219,7 +216,7 @@ def test_all_logs_are_flushed_before_shutdown(tmp_path: Path, monkeypatch: pytes
         assert all(log.has_no_open_file for log in logs)
         assert sorted(house.disk.synced_folders[-23:]) == [""] * 3 + sorted(log.directory for log in logs)
         house.disk.synced_folders.clear()
-        house.logs.close({}, None)
+        house.logs.close(None)
         assert not {log.directory for log in logs}.intersection(house.disk.synced_folders)
 
     run(scene)
@@ -228,11 +225,11 @@ def test_all_logs_are_flushed_before_shutdown(tmp_path: Path, monkeypatch: pytes
 def test_a_new_log_start_offset_is_on_disk_within_seconds(tmp_path: Path) -> None:
     async def scene() -> None:
         house = House(tmp_path)
-        task = asyncio.ensure_future(house.keeper.write_manifest())
+        task = asyncio.ensure_future(house.keeper.record_segments())
         house.fill()
         house.partition.log.increment_log_start_offset(20)
         await asyncio.sleep(2)
-        assert (tmp_path / "log-start-offset-checkpoint").read_text() == "0\n1\nt 0 20\n"
+        assert house.logs.catalog.stored.logs["t-0"].start_offset == 20
         task.cancel()
 
     run(scene)
@@ -245,7 +242,7 @@ def test_completed_segments_are_below_the_recovery_point_within_seconds(tmp_path
         house.fill()
         await asyncio.sleep(6)
         log = house.partition.log
-        assert house.logs.recovery_points.stored[log.partition] >= log.segments.active.base_offset > 0
+        assert house.logs.catalog.stored.logs["t-0"].recovery_point >= log.segments.active.base_offset > 0
         task.cancel()
 
     run(scene)

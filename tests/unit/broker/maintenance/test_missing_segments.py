@@ -2,20 +2,29 @@
 
 import asyncio
 import random
+from dataclasses import replace
 from itertools import product
 
 import pytest
 
-from broker.log import rebuild
 from broker.log.config import LogConfig
-from broker.log.scan import FileMissing
-from broker.maintenance.lost_ranges import DamagedRange
+from broker.log.storage.scan import FileMissing
+from broker.maintenance.repair.attempt import DamagedRange
 from cluster.errors import KafkaError
+from cluster.metadata.log_ends import leader_after_crash
 from cluster.records.batch import iterate_batches
 from cluster.records.record import ControlType
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import cluster_image, partition_image
-from tests.unit.broker.log.logs import NOW, idempotent, marker, plain, read_bytes, records_of
+from tests.unit.broker.log.logs import (
+    NOW,
+    idempotent,
+    marker,
+    plain,
+    read_bytes,
+    records_of,
+    write_catalog,
+)
 from tests.unit.broker.maintenance.rig import BATCHES, NAME, assert_whole, settle, stamped, three_replicas
 
 END = 2 * BATCHES
@@ -45,7 +54,7 @@ def interrupt(broker, how):
         broker.stop()
     elif how != "running":
         if how == "killed before a recovery point":
-            broker.logs.recovery_points.update(lambda _: {})
+            broker.forget_syncs()
             broker.remove("leader-epoch-checkpoint")
         broker.kill()
 
@@ -80,7 +89,7 @@ def test_whatever_one_replica_loses_is_restored_without_a_restart(what, how, pol
         resume(broker)
         await settle(brokers)
         assert_whole(brokers, expected)
-        assert (broker.log.log_start_offset, broker.restarts) == (0, [])
+        assert broker.log.log_start_offset == 0
         assert broker.log.epochs.entries == brokers[1].log.epochs.entries
         for other in brokers:
             other.kill()
@@ -135,8 +144,7 @@ def test_a_missing_segment_of_a_compacted_log_is_never_served_as_a_gap(place, ho
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 @pytest.mark.parametrize("seed", range(12))
 def test_logs_end_whole_although_every_segment_is_missing_on_two_of_three_replicas(seed, policy, monkeypatch):
-    monkeypatch.setattr(rebuild, "SEGMENT_BYTES", 1 if seed % 2 else rebuild.SEGMENT_BYTES)
-    monkeypatch.setattr("broker.log.damage.COPY_BYTES", 300)
+    monkeypatch.setattr("broker.log.storage.damage.COPY_BYTES", 300)
 
     async def scene():
         (brokers, expected), rng = three_replicas(policy), random.Random(seed)
@@ -182,23 +190,23 @@ def test_with_one_replica_the_rest_is_served_and_the_missing_offsets_are_named_a
     run(scene)
 
 
-def test_a_log_whose_end_is_missing_waits_for_a_replica_that_may_have_more():
+def test_a_last_leader_whose_end_is_missing_is_not_elected_before_a_replica_that_may_have_more():
     async def scene():
-        brokers, expected = three_replicas()
+        brokers, _ = three_replicas()
         first, _, ahead = brokers
         bases, last = first.base_offsets, stamped(plain(b"acknowledged"), END, 7)
         ahead.append(last)
         first.log.append_as_follower(last)
         first.kill()
-        ahead.kill()
         lose(first, "last segment", bases)
-        first.start()
-        await settle(brokers)
-        assert NAME not in first.logs.logs
-        assert [each.is_lost for each in first.repair.damaged_ranges()] == [False]
-        ahead.start()
-        await settle(brokers)
-        assert_whole([first, ahead], expected + last)
+        first.image = cluster_image({"t": [replace(partition_image(leader=-1, isr=()), last_known_elr=(1,))]})
+        for _ in range(2):
+            first.start()
+            await settle(brokers)
+            ends = {each.broker_id: end for each in brokers for end in each.replicas.leaderless.ends().values()}
+            assert leader_after_crash(1, {1: ends[1], 2: ends[2]}, has_all_replicas=False) == (1, True)
+            assert leader_after_crash(1, ends, has_all_replicas=True) == (3, False)
+            first.kill()
 
     run(scene)
 
@@ -236,35 +244,23 @@ def test_a_follower_that_lacks_its_last_segment_keeps_the_others():
         brokers[2].kill()
         follower.start()
         await settle(brokers)
-        assert follower.offsets() == list(range(bases[-1]))
+        assert follower.offsets() == list(range(END))
         assert_whole([brokers[1]], expected)
 
     run(scene)
 
 
-def test_a_log_that_is_fetched_again_serves_copies_until_its_replica_is_in_sync():
+def test_a_follower_can_truncate_where_it_has_diverged_within_a_missing_segment():
     async def scene():
         brokers, expected = three_replicas()
-        follower, leader, third = brokers
+        follower, bases = brokers[0], brokers[0].base_offsets
         follower.append(stamped(plain(b"diverged"), END, 5))
-        follower.flip(END)
         follower.kill()
-        third.kill()
-        with_leader(follower, 2)
+        lose(follower, "last segment", bases)
         follower.start()
         await settle(brokers)
-        assert follower.log.log_end_offset == 0
-        follower.kill()
-        follower.start()
-        leader.flip(8)
-        await settle(brokers)
-        assert_whole([leader], expected)
-        follower.kill()
-        follower.image = cluster_image({"t": [partition_image(leader=2, epoch=9)]})
-        follower.start()
-        await settle(brokers)
-        assert follower.logs.replaced.directories == {}
-        assert len(follower.logs.deleted_directories()) == 1
+        assert follower.log.truncate_to(END) == END
+        assert_whole([follower], expected)
 
     run(scene)
 
@@ -288,7 +284,7 @@ def test_missing_offsets_that_another_replica_has_deleted_end_below_the_log_star
             other.log.increment_log_start_offset(start)
         resume(broker)
         await settle(brokers)
-        assert (broker.repair.damaged_ranges(), broker.log.segments.missing()) == ([], [])
+        assert broker.repair.damaged_ranges() == []
         for _ in range(2):
             assert broker.log.log_start_offset == start
             # Batches are served whole.
@@ -336,7 +332,7 @@ def test_the_log_start_does_not_pass_the_high_watermark_for_a_missing_segment():
     run(scene)
 
 
-def test_a_log_that_is_not_loaded_does_not_serve_deleted_offsets_as_a_gap():
+def test_a_damaged_log_does_not_serve_deleted_offsets_as_a_gap():
     async def scene():
         brokers, _ = three_replicas()
         (offline, repairing, intact), bases = brokers, brokers[0].base_offsets
@@ -350,7 +346,6 @@ def test_a_log_that_is_not_loaded_does_not_serve_deleted_offsets_as_a_gap():
         offline.start()
         repairing.start()
         await settle(brokers)
-        assert NAME in offline.logs.corrupt
         intact.start()
         await settle(brokers)
         assert repairing.offsets() == list(range(END))
@@ -385,14 +380,14 @@ def test_a_missing_segment_below_the_log_start_does_not_end_the_log(what):
             other.stop()
         bases = broker.base_offsets
         broker.log.increment_log_start_offset(bases[3])
-        broker.logs.write(broker.logs.log_starts)
+        write_catalog(broker.logs)
         lose(broker, what, bases)
         for _ in range(2):
             interrupt(broker, "killed before a recovery point")
             broker.start()
             await settle([broker])
             assert (broker.offsets(), broker.repair.damaged_ranges()) == (list(range(bases[3], END)), [])
-            broker.logs.write_manifest()
+            write_catalog(broker.logs)
 
     run(scene)
 
@@ -423,10 +418,9 @@ def test_a_transaction_whose_marker_is_missing_and_deleted_does_not_stay_open(st
     run(scene)
 
 
-def test_giving_up_corrupt_offsets_around_the_recovery_point_costs_no_other_records():
+def test_giving_up_corrupt_offsets_after_a_crash_costs_no_other_records():
     async def scene():
         (broker,), _ = three_replicas(replicas=(1,))
-        broker.logs.recovery_points.update(lambda _: {NAME: 50})
         broker.kill()
         broker.flip(48)
         broker.flip(50)
@@ -474,10 +468,9 @@ def test_records_whose_abort_marker_is_missing_never_count_as_committed(suffixes
     run(scene)
 
 
-@pytest.mark.parametrize("has_summary", [True, False])
 @pytest.mark.parametrize("size", [None, 0, 34])
 @pytest.mark.parametrize("is_sealed", [True, False])
-def test_an_index_of_aborted_transactions_that_lost_entries_is_rebuilt_at_the_start(is_sealed, size, has_summary):
+def test_an_index_of_aborted_transactions_that_lost_entries_is_rebuilt_at_the_start(is_sealed, size):
     async def scene():
         (broker,), _ = three_replicas(replicas=(1,))
         broker.log.roll()
@@ -491,8 +484,6 @@ def test_an_index_of_aborted_transactions_that_lost_entries_is_rebuilt_at_the_st
             broker.remove(".txnindex")
         else:
             broker.files(".txnindex")[0].change(size, None)
-        if not has_summary:
-            broker.medium.root.change({".blumfeld-logs": None})
         broker.start()
         assert [each.producer_id for each in broker.log.aborted_transactions(0, END + 4)] == [7, 8]
 
@@ -552,8 +543,7 @@ def test_a_deleted_directory_is_restored_while_changes_in_it_keep_failing():
 @pytest.mark.parametrize("what", ["middle segment", "last segment", "folder"])
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 def test_a_power_cut_at_any_moment_of_a_restoration_loses_nothing(what, policy, monkeypatch):
-    monkeypatch.setattr(rebuild, "SEGMENT_BYTES", 1)
-    monkeypatch.setattr("broker.log.damage.COPY_BYTES", 500)
+    monkeypatch.setattr("broker.log.storage.damage.COPY_BYTES", 500)
 
     async def scene():
         for after_ms in range(2, 1000, 3 if what != "folder" else 13):
@@ -622,7 +612,6 @@ def test_a_log_that_is_loaded_without_committed_records_is_named():
     async def scene():
         (broker,), _ = three_replicas(replicas=(1,))
         bases = broker.base_offsets
-        broker.logs.high_watermarks.update(lambda _: {NAME: END})
         interrupt(broker, "killed before a recovery point")
         lose(broker, "last emptied", bases)
         broker.image = cluster_image({"t": [partition_image(leader=-1, replicas=(1,), isr=())]})
@@ -630,7 +619,9 @@ def test_a_log_that_is_loaded_without_committed_records_is_named():
         (end,) = broker.replicas.leaderless.ends().values()
         assert (end.end_offset, end.high_watermark) == (bases[-1], END)
         assert (end.last_epoch, end.previous_epoch, end.previous_end_offset) == (3, 2, 42)
-        assert broker.logs.with_unserved({NAME: bases[-1]}) == {NAME: END}, "the next start must notice it too"
+        broker.kill()
+        broker.start()
+        assert broker.log.lost_until == END, "the next start must notice it too"
 
     run(scene)
 
@@ -639,7 +630,7 @@ def test_records_are_not_written_to_a_segment_that_recovery_has_dropped():
     async def scene():
         (broker,), _ = three_replicas(replicas=(1,))
         bases = broker.base_offsets
-        broker.logs.recovery_points.update(lambda _: {})
+        broker.forget_syncs()
         broker.kill()
         paths = [f"{NAME}/{base:020d}.log" for base in bases]
         for path in paths[1:3]:
@@ -663,28 +654,11 @@ def test_a_torn_tail_that_is_removed_after_a_repair_does_not_cost_later_segments
         last = broker.files(".log")[-1]
         last.change(len(last.content), bytes(100))
         broker.start()
-        assert NAME in broker.logs.corrupt
-        broker.logs.write_manifest()
+        write_catalog(broker.logs)
         await settle(brokers)
         broker.log.roll()
         broker.log.append_as_follower(stamped(plain(b"later"), END, 5))
         broker.logs.flush(broker.log, broker.log.flush_plan())
-        broker.kill()
-        broker.start()
-        assert broker.offsets() == list(range(END + 1))
-
-    run(scene)
-
-
-def test_a_segment_that_is_smaller_than_listed_but_lacks_no_offset_does_not_end_the_log():
-    async def scene():
-        (broker,), _ = three_replicas(replicas=(1,))
-        segment = broker.log.segments.active
-        broker.log.roll()
-        broker.log.append_as_follower(stamped(plain(b"later"), END, 5))
-        broker.logs.flush(broker.log, broker.log.flush_plan())
-        segment.size += 100
-        broker.logs.write_manifest()
         broker.kill()
         broker.start()
         assert broker.offsets() == list(range(END + 1))
@@ -699,7 +673,7 @@ def test_a_kill_after_a_vanished_segment_is_restored_from_a_more_compacted_copy_
         for other in brokers[1:]:
             other.compact()
             other.logs.files.settle_all()
-        broker.logs.recovery_points.update(lambda _: {})
+        broker.forget_syncs()
         first.release()
         broker.logs.files.discard(first.path(".log"))
         broker.remove(".log", base_offset=0)

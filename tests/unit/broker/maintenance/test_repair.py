@@ -8,9 +8,8 @@ import pytest
 
 from broker.log.config import LogConfig
 from broker.log.reserve import DiskReserve
-from broker.log.scan import LogCorrupt
-from broker.maintenance.lost_ranges import DamagedRange
-from broker.maintenance.segment_access import SegmentAccess
+from broker.log.storage.scan import LogCorrupt
+from broker.maintenance.repair.attempt import DamagedRange
 from broker.maintenance.space_reclaimer import reclaim_space
 from cluster.errors import KafkaError
 from cluster.records.record import ControlType, NewRecord, build_batch
@@ -156,9 +155,7 @@ def test_unreadable_sectors_are_repaired():
     run(scene)
 
 
-@pytest.mark.parametrize(
-    "suffix", [".index", ".timeindex", ".txnindex", "epoch-checkpoint", "partition.metadata", "point-offset-checkpoint"]
-)
+@pytest.mark.parametrize("suffix", [".index", ".timeindex", ".txnindex", "epoch-checkpoint", "partition.metadata"])
 def test_the_scrubber_rewrites_a_damaged_file_beside_the_log(suffix):
     async def scene():
         brokers, _ = three_replicas()
@@ -202,7 +199,7 @@ def test_a_transaction_index_that_was_damaged_before_it_was_read_is_rebuilt_from
         broker = with_transactions()
         expected = visible_aborts(broker.log)
         assert [len(each) for each in expected] == [1, 1, 1, 2, 2, 1, 0]
-        (index,) = [each.txn_index for each in broker.log.stored().segments if each.txn_index.exists]
+        (index,) = [each.txn_index for each in broker.log.segments if each.txn_index.size]
         content = bytes(broker.files(".txnindex")[0].content)
         # The version, and the last byte of each field, of both entries.
         flips = [(start + at, bit) for start in (0, 34) for at in (1, 9, 17, 25, 33) for bit in (1, 64)]
@@ -212,10 +209,7 @@ def test_a_transaction_index_that_was_damaged_before_it_was_read_is_rebuilt_from
             index._content = None
             await settle([broker])
             index._content = None
-            found = visible_aborts(broker.log)
-            # A first offset that is too low is harmless until it reaches the producer's previous marker.
-            assert found[3:] == expected[3:]
-            assert all(each[0][::2] == expected[0][0][::2] and len(each) == 1 for each in found[:3])
+            assert visible_aborts(broker.log) == expected
 
     run(scene)
 
@@ -257,16 +251,12 @@ def test_an_epoch_checkpoint_that_was_damaged_while_the_broker_was_down_is_rebui
         checkpoint.rot[checkpoint.content.index(b"1 14") + 3] = 2
         brokers[0].start()
         await settle(brokers)
-        assert "leader-epoch-checkpoint is corrupt" in brokers[0].restarts[0]
-        brokers[0].kill()
-        brokers[0].start()
-        await settle(brokers)
         assert_whole(brokers, expected)
 
     run(scene)
 
 
-def test_a_log_with_a_raised_epoch_and_no_epoch_checkpoint_is_fetched_again_and_not_repaired_forever(monkeypatch):
+def test_a_log_with_a_raised_epoch_and_no_epoch_checkpoint_is_repaired():
     async def scene():
         brokers, _ = three_replicas()
         brokers[0].kill()
@@ -275,10 +265,8 @@ def test_a_log_with_a_raised_epoch_and_no_epoch_checkpoint_is_fetched_again_and_
         # The highest byte of the leader epoch, which the batch's checksum does not cover.
         brokers[0].flip(8, within=12, bit=4)
         brokers[0].start()
-        refetched = []
-        monkeypatch.setattr(brokers[0].replicas, "refetch", refetched.append)
         await settle(brokers)
-        assert (set(refetched), brokers[0].repair.repaired_ranges) == ({NAME}, 0)
+        assert_whole(brokers, read_bytes(brokers[1].log))
 
     run(scene)
 
@@ -422,26 +410,8 @@ def test_aborted_records_that_a_less_compacted_replica_brings_back_stay_aborted(
         assert first.log.aborted_transactions(end, end + 4) == []
         first.flip(end + 2, within=65)
         await settle(brokers)
-        if first.restarts:
-            assert first.replicas.partition(*NAME).offline_reason
-            first.kill()
-            first.start()
         assert end + 1 in first.offsets()
         assert [each.first_offset for each in first.log.aborted_transactions(end, end + 4)] == [end + 1]
-
-    run(scene)
-
-
-def test_a_segment_is_not_rewritten_by_two_tasks_at_once():
-    async def scene():
-        (broker, *_), expected = three_replicas()
-        segment, size = broker.log.stored().segments.first, len(expected) // BATCHES
-        tasks = [
-            SegmentAccess(broker.logs, NAME, segment).splice(0, size, replacement, broker.flusher, LoopClock())
-            for replacement in (expected[:size], bytes(10))
-        ]
-        assert await asyncio.gather(*tasks) == [True, False]
-        assert read_bytes(broker.log) == expected
 
     run(scene)
 
@@ -462,30 +432,6 @@ def test_aborts_that_are_appended_at_any_moment_of_a_pass_of_the_scrubber_stay_i
 
     run(scene)
     assert "corrupt" not in caplog.text
-
-
-@pytest.mark.parametrize("seed", range(3))
-def test_a_power_cut_at_any_moment_of_a_rewrite_leaves_the_old_segment_or_the_new(seed):
-    async def scene():
-        for after_ms in range(1000):
-            (broker,), expected = three_replicas(replicas=(1,))
-            broker.medium._random.seed(seed * 1000 + after_ms)
-            size = len(expected) // BATCHES
-            access = SegmentAccess(broker.logs, NAME, broker.log.segments.first)
-            rewrite = access.splice(size, 2 * size, expected[size : 2 * size], broker.flusher, LoopClock())
-            broker.tasks.append(task := asyncio.ensure_future(rewrite))
-            await asyncio.sleep(after_ms / 2000)
-            if was_done := task.done():
-                assert broker.tasks.pop().result()
-            await broker.lose_power()
-            broker.start()
-            assert read_bytes(broker.log) == expected
-            broker.kill()
-            if was_done:
-                return
-        raise AssertionError("the rewrite never ended")
-
-    run(scene)
 
 
 def test_damage_on_the_device_is_rewritten_from_the_page_cache_although_there_is_no_other_replica(monkeypatch):

@@ -48,7 +48,6 @@ def replica(
         TopicPartition("t", 0),
         TOPIC_ID,
         log_config or LogConfig(),
-        lambda log: None,
     )
     return Partition(
         topic="t",

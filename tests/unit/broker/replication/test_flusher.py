@@ -53,7 +53,7 @@ def test_a_log_that_is_deleted_while_it_is_synced_is_no_failure(tmp_path: Path) 
         log = grown_log(logs)
         flush = asyncio.ensure_future(Flusher(disk).flush_log(log))
         await asyncio.sleep(0)
-        logs.delete_partition(PARTITION, TOPIC_ID)
+        logs.delete_partition(PARTITION)
         await flush
         assert log.recovery_point == 0
 
@@ -69,7 +69,7 @@ def test_a_queued_flush_of_a_deleted_log_does_not_affect_its_successor(tmp_path:
         flushes = [asyncio.ensure_future(flusher.flush_log(log)) for _ in range(2)]
         await asyncio.sleep(0)
         log.start_epoch(2)
-        logs.delete_partition(PARTITION, TOPIC_ID)
+        logs.delete_partition(PARTITION)
         logs.create_partition(PARTITION, Uuid(b"n" * 16), LogConfig())
         await asyncio.gather(*flushes)
         assert not disk.exists("t-0/leader-epoch-checkpoint")

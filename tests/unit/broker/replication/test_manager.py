@@ -3,6 +3,7 @@
 import errno
 import os
 import resource
+import shutil
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,7 +12,6 @@ import pytest
 import broker.replication.manager as manager_module
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
-from broker.log.scan import LogCorrupt
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
@@ -37,6 +37,7 @@ from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_b
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import cluster_image
+from tests.unit.broker.log.logs import remove_catalog, write_catalog
 from tests.unit.broker.replication.rig import WALL_MS, records
 from tests.unit.controller.fakes import FakeNet, Hub, Spawner
 
@@ -83,11 +84,13 @@ def created(topic_id: Uuid, leader_epoch: int) -> tuple[TopicRecord, PartitionRe
 
 def test_a_corrupt_log_of_a_deleted_topic_does_not_block_its_successor(tmp_path: Path) -> None:
     async def scene() -> None:
+        written(tmp_path)
+        shutil.rmtree(tmp_path / "t-0")
         replicas, logs, ends = manager(tmp_path)
-        logs.corrupt[PARTITION] = LogCorrupt("t-0/00000000000000000000.log", 0, 0, "damaged")
+        logs.load(lambda _: LogConfig())
         first = MetadataImage().apply(created(OLD, 0), 1, 1)
         replicas.on_image(first)
-        assert not list(replicas.partitions())
+        assert logs.logs[PARTITION].damage()
         second = first.apply((RemoveTopicRecord(topic_id=OLD), *created(NEW, 1)), 2, 1)
         replicas.on_image(second)
         assert isinstance(replicas.partition("t", 0).role, LeaderRole)
@@ -134,7 +137,7 @@ def written(directory, topic_id=OLD, value="precious"):
     replicas, logs, _ = manager(directory)
     replicas.on_image(MetadataImage().apply(created(topic_id, 0), 1, 1))
     replicas.append(replicas.partition("t", 0), records(value), 1, WALL_MS)
-    logs.close({}, 101)
+    logs.close(101)
 
 
 def restarted(directory, image):
@@ -160,7 +163,7 @@ def test_a_log_is_not_deleted_just_because_the_metadata_lacks_its_topic(tmp_path
         assert not list(replicas.partitions())
         assert logs.deleted_directories() == []
         assert replicas.strays() == [f"t-0.{OLD.hex()}-stray"]
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -168,11 +171,11 @@ def test_a_log_is_not_deleted_just_because_the_metadata_lacks_its_topic(tmp_path
 def test_a_log_that_was_set_aside_comes_back_when_the_metadata_knows_its_topic_again(tmp_path):
     async def scene():
         written(tmp_path)
-        restarted(tmp_path, MetadataImage().apply((), 1, 1))[1].close({}, None)
+        restarted(tmp_path, MetadataImage().apply((), 1, 1))[1].close(None)
         replicas, logs = restarted(tmp_path, MetadataImage().apply(created(OLD, 1), 1, 1))
         assert folders(tmp_path) == ["t-0"]
         assert replicas.partition("t", 0).log.log_end_offset == 1
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -183,7 +186,7 @@ def test_a_new_topic_of_the_same_name_does_not_destroy_an_unknown_topics_log(tmp
         replicas, logs = restarted(tmp_path, MetadataImage().apply(created(NEW, 0), 1, 1))
         assert folders(tmp_path) == ["t-0", f"t-0.{OLD.hex()}-stray"]
         assert replicas.partition("t", 0).log.log_end_offset == 0
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -196,7 +199,7 @@ def test_a_running_broker_keeps_its_logs_when_the_metadata_is_replaced(tmp_path)
         replicas, logs = restarted(tmp_path, MetadataImage().apply(created(OLD, 1), 1, 1))
         replicas.on_image(MetadataImage().apply((), 2, 1))
         assert folders(tmp_path) == [f"t-0.{OLD.hex()}-stray"]
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -207,7 +210,7 @@ def test_the_log_of_a_topic_deleted_during_downtime_is_deleted(tmp_path):
         image = MetadataImage().apply(created(OLD, 1), 1, 1).apply((RemoveTopicRecord(topic_id=OLD),), 2, 1)
         _, logs = restarted(tmp_path, image_of(snapshot_of(image)))
         assert folders(tmp_path) == [f"t-0.{OLD.hex()}-delete"]
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -217,8 +220,8 @@ def test_two_logs_whose_topic_cannot_be_read_are_both_kept(tmp_path):
         for _ in range(2):
             written(tmp_path)
             (tmp_path / "t-0" / "partition.metadata").write_text("")
-            (tmp_path / ".blumfeld-logs").unlink()
-            restarted(tmp_path, MetadataImage().apply((), 1, 1))[1].close({}, None)
+            remove_catalog(tmp_path)
+            restarted(tmp_path, MetadataImage().apply((), 1, 1))[1].close(None)
         assert len(folders(tmp_path)) == 2
         assert all(name.endswith("-stray") for name in folders(tmp_path))
 
@@ -281,7 +284,7 @@ def test_failed_log_creation_is_retried(tmp_path, error):
         replicas.retry_unopened()
         assert isinstance(replicas.partition("t", 0).role, LeaderRole)
         assert ends == []
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -296,7 +299,7 @@ def test_a_topic_is_deleted_even_when_file_descriptors_are_exhausted(tmp_path):
         replicas.append(replicas.partition("t", 0), records("a"), 1, WALL_MS)
         log = replicas.partition("t", 0).log
         logs.flush(log, log.flush_plan())
-        logs.write(logs.recovery_points)
+        write_catalog(logs)
         limits = resource.getrlimit(resource.RLIMIT_NOFILE)
         last = os.open(os.devnull, os.O_RDONLY)
         os.close(last)
@@ -309,7 +312,7 @@ def test_a_topic_is_deleted_even_when_file_descriptors_are_exhausted(tmp_path):
             resource.setrlimit(resource.RLIMIT_NOFILE, limits)
         assert ends == []
         assert not (tmp_path / "t-0").exists()
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -328,7 +331,7 @@ def test_idle_logs_keep_no_file_open(tmp_path):
         assert partition.log.has_no_open_file
         replicas.append(partition, records("b"), 1, WALL_MS)
         assert partition.log.read(0, 1000).next_offset == 2
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -345,7 +348,7 @@ def test_an_image_with_many_new_replicas_creates_none_of_their_logs_at_once(tmp_
         while replicas.apply_deferred():
             pass
         assert len(logs.logs) == count
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -373,6 +376,6 @@ def test_thousands_of_role_changes_are_summarized_in_one_log_line(tmp_path, capl
         caplog.clear()
         replicas.on_image(second.apply(led_again(3), 3, 1))
         assert [message[:10] for message in caplog.messages] == ["t-0: leads", "t-1: leads", "t-2: leads"]
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)

@@ -12,6 +12,7 @@ from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord
 from tests.fakes.virtual_loop import run
+from tests.unit.broker.log.logs import write_catalog
 from tests.unit.broker.replication.rig import WALL_MS, records
 from tests.unit.broker.replication.test_manager import manager
 
@@ -53,7 +54,7 @@ def test_the_logs_of_a_large_topic_are_created_later_or_on_demand(tmp_path: Path
         assert rounds > 1
         assert len(list(replicas.partitions())) == len(folders(tmp_path)) == MANY
         assert ends == []
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -70,7 +71,7 @@ def test_a_leader_change_does_not_force_deferred_logs_to_be_created(tmp_path: Pa
             pass
         assert [partition.role for partition in replicas.partitions()] == [FollowerRole(1, 2)] * MANY
         assert ends == []
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -85,7 +86,7 @@ def test_a_topic_can_be_deleted_before_all_its_logs_are_created(tmp_path: Path) 
         assert not list(replicas.partitions())
         assert [name for name in folders(tmp_path) if not name.endswith("-delete")] == []
         assert ends == []
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -108,14 +109,14 @@ def test_deleting_many_partitions_needs_as_many_syncs_as_deleting_one(tmp_path: 
             replicas, logs, _ = manager(tmp_path, disk)
             image = MetadataImage().apply(topic(count), 1, 1)
             replicas.on_image(image)
-            logs.high_watermarks.start_writing(replicas.high_watermarks())
+            write_catalog(logs)
             disk.folder_syncs.clear()
             image = image.apply((RemoveTopicRecord(topic_id=TOPIC),), 2, 1)
             replicas.on_image(image)
             # The recreated topic inherits no state from the old partitions.
             replicas.on_image(image.apply(topic(count, Uuid(b"n" * 16)), 3, 1))
             syncs.append(disk.folder_syncs.total())
-            logs.close({}, None)
+            logs.close(None)
         assert syncs[0] == syncs[1]
 
     run(scene)
@@ -156,7 +157,7 @@ def test_only_active_partitions_are_ticked(tmp_path: Path) -> None:
         role = busy.role
         assert isinstance(role, LeaderRole)
         assert role.disconnected == 1
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 
@@ -182,7 +183,7 @@ def test_most_of_many_leader_changes_are_applied_later_or_on_demand(tmp_path, mo
             assert replicas.prepare_deferred_logs() is None
         assert [partition.role for partition in replicas.partitions()] == [FollowerRole(1, 2)] * MANY
         assert ends == []
-        logs.close({}, None)
+        logs.close(None)
 
     run(scene)
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
-from broker.log.validator import AppendOrigin
 from broker.replication.isr import CommittedIsr, PendingExpand, PendingShrink
 from broker.replication.partition import (
     ACKS_ALL,
@@ -139,7 +139,6 @@ def _needs_no_disk_any_more(partition: Partition) -> None:
         (lambda partition: partition.on_image(image(2, 5, partition_epoch=1), 1), ErrorCode.NOT_LEADER_OR_FOLLOWER),
         (lambda partition: partition.on_image(image(-1, 5, partition_epoch=1), 1), ErrorCode.NOT_LEADER_OR_FOLLOWER),
         (Partition.stop, ErrorCode.NOT_LEADER_OR_FOLLOWER),
-        (lambda partition: partition.go_offline("the disk failed"), ErrorCode.KAFKA_STORAGE_ERROR),
         (lambda partition: partition.on_tick(1000), ErrorCode.REQUEST_TIMED_OUT),
     ],
 )
@@ -400,18 +399,6 @@ def test_records_below_the_high_watermark_can_be_deleted_and_no_others(tmp_path:
     with pytest.raises(KafkaError) as error:
         partition.delete_records(3)
     assert error.value.code is ErrorCode.OFFSET_OUT_OF_RANGE
-
-
-def test_an_offline_replica_rejects_requests_and_stays_offline(tmp_path: Path) -> None:
-    partition = leader(tmp_path)
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
-    responses = wait(partition, 1)
-    partition.go_offline("the disk failed")
-    assert responses == [ErrorCode.KAFKA_STORAGE_ERROR]
-    partition.on_image(image(1, 9, partition_epoch=5), now_ms=1)
-    with pytest.raises(KafkaError) as error:
-        partition.leader_role()
-    assert error.value.code is ErrorCode.KAFKA_STORAGE_ERROR
 
 
 def _assigned(batch: bytearray, base_offset: int, leader_epoch: int) -> bytes:

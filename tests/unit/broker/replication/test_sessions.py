@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from broker.log.catalog.entry import Span
 from broker.log.file_records import RecordsTruncated
 from broker.quotas.token_bucket import TokenBucket
 from broker.replication.frames import FrameError, decode_follower_frame, decode_leader_frame, encode_frame
@@ -13,7 +14,7 @@ from broker.replication.partition import ACKS_ALL, DISCONNECTED_MS, Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
 from cluster.seams import Buffer
-from tests.unit.broker.log.cleaner.compacted import clean, keyed
+from tests.unit.broker.log.cleaner.compacted import clean, final_state, keyed
 from tests.unit.broker.log.cleaner.compacted import config as compacted
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, Stream, content, image, records, replica
 
@@ -511,4 +512,36 @@ def test_a_log_with_gaps_is_replicated_even_if_its_topic_is_no_longer_compacted(
     assert content(follower) == content(leader)
     assert len(content(leader)) < 40 * 60
     assert (follower.log.log_end_offset, follower.high_watermark) == (40, 40)
-    assert follower.log.may_have_gaps
+
+
+def out_of_sync_pair(tmp_path):
+    leader, follower = replica(tmp_path, 1, log_config=compacted(segment_bytes=200)), replica(tmp_path, 2)
+    for partition in (leader, follower):
+        partition.on_image(image(1, 1, isr=(1,)), now_ms=0)
+    leader.append(keyed((b"deleted", b"1"), (b"kept", b"1")), 1, WALL_MS)
+    follower.log.append_as_follower(content(leader))
+    return leader, follower
+
+
+def test_a_follower_that_has_missed_a_tombstone_starts_anew_once(tmp_path):
+    leader, follower = out_of_sync_pair(tmp_path)
+    leader.append(keyed((b"deleted", None)), 1, WALL_MS)
+    for seconds in (0, 2):
+        leader.append(keyed((b"busy", b"1")), 1, WALL_MS)
+        leader.log.roll()
+        clean(leader.log, WALL_MS + 1000 * seconds)
+    Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
+    assert final_state(follower.log) == {b"kept": b"1", b"busy": b"1"}
+    # As if the new fetch had been interrupted below the purge offset.
+    follower.truncate(2)
+    generation = follower.log.generation
+    Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
+    assert (content(follower), follower.log.generation) == (content(leader), generation)
+
+
+def test_leader_and_follower_adopt_the_offsets_that_the_other_has_given_up(tmp_path):
+    leader, follower = out_of_sync_pair(tmp_path)
+    leader.give_up([Span(1, 0, 1)])
+    follower.give_up([Span(1, 1, 2)])
+    Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
+    assert sorted(leader.log.to_remove) == sorted(follower.log.to_remove) == [Span(1, 0, 1), Span(1, 1, 2)]

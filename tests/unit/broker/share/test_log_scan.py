@@ -1,6 +1,6 @@
 """Which record batches a share fetch delivers."""
 
-from broker.log.txn_index import AbortedTxn
+from broker.log.storage.txn_index import AbortedTxn
 from broker.share.log_scan import scan_batches
 from cluster.records.record import NewRecord, build_batch
 

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from broker.api.fetch.handler import SMALL_RESPONSE_BYTES, UNSENT_BYTES_MAX
+from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
 from broker.log.partition_log import PartitionLog
-from broker.log.validator import AppendOrigin
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID
 from cluster.records.batch import iterate_batches, stamp
@@ -314,13 +314,13 @@ async def test_a_leader_change_completes_waiting_fetches(tmp_path: Path) -> None
 
 
 @on_loop
-async def test_a_log_failure_completes_waiting_fetches(tmp_path: Path) -> None:
+async def test_a_stopped_replica_completes_waiting_fetches(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     waiting = broker.ask_later(fetch_request(0, max_wait_ms=500), 12)
-    broker.replicas.partition("t", 0).go_offline("the disk is gone")
+    broker.replicas.partition("t", 0).stop()
     await turn()
     (data,) = partitions_of(waiting.response)
-    assert data.error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert data.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
 @on_loop

@@ -11,7 +11,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from broker.api.produce.bursts import find_burst
-from broker.log import clean_stop
 from broker.log.config import CleanupPolicy, LogConfig
 from cluster.errors import ErrorCode
 from cluster.records.batch import TimestampType, iterate_batches
@@ -267,7 +266,7 @@ def pipelines(draw):
 def stored(directory, *logs):
     """Close the logs and return the contents of their segments, indexes and producer snapshots."""
     for log in logs:
-        clean_stop.finish(log)
+        log.finish()
         log.close()
     return {path.relative_to(directory): path.read_bytes() for path in Path(directory).rglob("0000*")}
 

@@ -6,7 +6,7 @@ from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.config import CleanupPolicy, LogConfig
 from broker.log.partition_log import PartitionLog
-from broker.log.steps import Step
+from broker.log.storage.steps import Step
 from cluster.records.batch import NO_PRODUCER_ID, BatchHeader, iterate_batches
 from cluster.records.compression import CompressionType
 from cluster.records.record import (

@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
+from broker.log.append.validator import AppendOrigin
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner.records import empty_batch, iterate_keyed
 from broker.log.config import CleanupPolicy
-from broker.log.scan import LogCorrupt
-from broker.log.steps import CHUNK_BYTES, SyncDue
-from broker.log.validator import AppendOrigin
+from broker.log.storage.scan import LogCorrupt
+from broker.log.storage.steps import CHUNK_BYTES, SyncDue
 from cluster.errors import KafkaError
 from cluster.records import batch
 from cluster.records.batch import HEADER_SIZE, parse_header
@@ -25,7 +25,7 @@ from tests.unit.broker.log.cleaner.compacted import (
     keyed,
     visible_records,
 )
-from tests.unit.broker.log.logs import NOW, Broker, marker, plain, read_bytes, records_of
+from tests.unit.broker.log.logs import NOW, Broker, marker, plain, read_bytes, records_of, write_catalog
 
 
 @pytest.fixture
@@ -156,17 +156,17 @@ def test_a_new_leader_ends_its_log_with_a_batch(broker: Broker) -> None:
     write(broker, (b"m", b"1"))
     clean(broker.log)
     assert shapes(broker) == [(0, 0, 1), (3, 3, 1)]
-    broker.directory.write(broker.directory.clean_ends)
+    write_catalog(broker.directory)
     broker.flush()
     assert broker.log.truncate_to(3) == 3
     broker.log.start_epoch(4)
     assert broker.log.log_end_offset == 3
-    assert shapes(broker) == [(0, 0, 1), (1, 2, 0)]
+    assert shapes(broker) == [(0, 0, 1), (2, 2, 0)]
     broker.log.append_as_leader(keyed((b"k", b"2")), 4, NOW)
     for stop in (broker.kill, broker.stop):
         stop()
         broker.start()
-        assert shapes(broker) == [(0, 0, 1), (1, 2, 0), (3, 3, 1)]
+        assert shapes(broker) == [(0, 0, 1), (2, 2, 0), (3, 3, 1)]
         assert broker.log.latest_epoch == 4
     broker.log.roll()
     broker.log.append_as_leader(keyed((b"m", b"1")), 4, NOW)
@@ -208,7 +208,7 @@ def test_segments_are_merged_up_to_the_segment_size(broker: Broker) -> None:
     broker.log.roll()
     state = final_state(broker.log)
     clean(broker.log)
-    sizes = [segment.size for segment, _ in broker.log.sealed_segments()]
+    sizes = [segment.size for segment in list(broker.log.segments)[:-1]]
     assert emptied > len(sizes) > 2
     assert max(sizes) <= broker.config.segment_bytes
     assert final_state(broker.log) == state
@@ -401,10 +401,7 @@ def test_a_cleaning_yields_often_and_requests_the_syncs_that_it_needs(broker: Br
         steps.append(step)
     assert steps.count(None) >= 2 * 5000 // 256
     syncs = [step for step in steps if isinstance(step, SyncDue) and (step.files or step.directories)]
-    assert [(len(step.files), len(step.paths), step.directories) for step in syncs] == [
-        (1, 2, ()),
-        (0, 0, (broker.log.directory,)),
-    ]
+    assert [(len(step.files), len(step.paths), step.directories) for step in syncs] == [(1, 2, (broker.log.directory,))]
     assert cleaning.completed
 
 
@@ -473,7 +470,7 @@ def test_a_cleaned_log_is_intact_after_any_kind_of_stop(broker: Broker) -> None:
     for number in range(30):
         write(broker, (b"%d" % (number % 4), b"%d" % number))
     clean(broker.log)
-    broker.directory.write(broker.directory.clean_ends)
+    write_catalog(broker.directory)
     before = read_bytes(broker.log)
     end = broker.log.clean_end_offset
     broker.kill()
@@ -529,7 +526,6 @@ def test_a_marker_emptied_by_kafkas_compaction_ends_no_transaction(broker: Broke
 
 def test_a_segment_that_ends_in_a_gap_is_clean_after_one_pass(broker: Broker) -> None:
     write(broker, (b"a", b"1"))
-    broker.log.allow_gaps()
     broker.log.roll(5)
     write(broker, (b"b", b"2"))
     clean(broker.log)

@@ -4,16 +4,26 @@ import random
 
 import pytest
 
+from broker.log.append.validator import AppendOrigin
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
-from broker.log.validator import AppendOrigin
 from cluster.records.record import ControlType, Record
 from tests.sim.disk import Medium, SimDisk
 from tests.sim.loop import Process, ProcessExit
 from tests.unit.broker.log.cleaner.compacted import carry_out, config, final_state, keyed
-from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, NOW, PARTITION, TOPIC_ID, marker, read_bytes, records_of
+from tests.unit.broker.log.logs import (
+    CLUSTER,
+    DIRECTORY_ID,
+    NOW,
+    PARTITION,
+    TOPIC_ID,
+    marker,
+    read_bytes,
+    records_of,
+    write_catalog,
+)
 
 #: An upper bound on the disk operations in one cleaning of this log.
 CHANGES_MAX = 400
@@ -64,7 +74,7 @@ def filled(machine: Machine) -> PartitionLog:
             log.append_as_leader(marker(9, kind), 0, NOW, origin=AppendOrigin.COORDINATOR)
         log.roll()
     machine.directory.flush(log, log.flush_plan())
-    machine.directory.write(machine.directory.recovery_points)
+    write_catalog(machine.directory)
     log.on_high_watermark(log.log_end_offset)
     return log
 
@@ -75,7 +85,7 @@ def compact(log: PartitionLog, machine: Machine, now_ms: int = NOW) -> None:
     if dirty is not None:
         for step in CompactionPass(log, dirty, OffsetMap(100), now_ms).steps():
             carry_out(machine.disk, step)
-        machine.directory.write(machine.directory.clean_ends)
+        write_catalog(machine.directory)
 
 
 def records(log: PartitionLog) -> dict[int, Record]:
@@ -92,9 +102,9 @@ def test_a_crash_at_any_change_leaves_every_segment_old_or_new(seed: int, power_
     machine = Machine(seed)
     log = filled(machine)
     old, state, end_offset = records(log), final_state(log), log.log_end_offset
-    old_bases = [segment.base_offset for segment, _ in log.sealed_segments()]
+    old_bases = [segment.base_offset for segment in list(log.segments)[:-1]]
     compact(log, machine)
-    new, bases = records(log), [segment.base_offset for segment, _ in log.sealed_segments()]
+    new, bases = records(log), [segment.base_offset for segment in list(log.segments)[:-1]]
     assert len(bases) < len(old_bases)
     assert len(new) < len(old)
     seen = set()

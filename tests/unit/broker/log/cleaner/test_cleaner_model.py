@@ -9,11 +9,11 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from broker.log.validator import AppendOrigin
+from broker.log.append.validator import AppendOrigin
 from cluster.records.compression import CompressionType
 from cluster.records.record import ControlType
 from tests.unit.broker.log.cleaner.compacted import clean, config, final_state, headers_of, keyed
-from tests.unit.broker.log.logs import NOW, Broker, marker, read_bytes, records_of
+from tests.unit.broker.log.logs import NOW, Broker, marker, read_bytes, records_of, write_catalog
 
 keys = st.integers(0, 6).map(lambda number: b"key-%d" % number)
 pairs = st.lists(st.tuples(keys, st.none() | st.binary(max_size=12)), min_size=1, max_size=4)
@@ -110,7 +110,7 @@ class LogAgainstDictionary(RuleBasedStateMachine):
     def restart(self, flush: bool, clean_stop: bool) -> None:
         if flush:
             self.broker.flush()
-        self.broker.directory.write(self.broker.directory.clean_ends)
+        write_catalog(self.broker.directory)
         if clean_stop:
             self.broker.stop()
         else:

@@ -1,0 +1,83 @@
+"""Checks that batches continue a log: by producer epoch and sequence on a leader, by offset and epoch on a follower.
+
+`validator` has the checks that need no log. No I/O, and nothing is appended here.
+"""
+
+from broker.log.append.validator import AppendOrigin, Batches
+from broker.log.producers.state import SEQUENCE_MASK, ProducerBatch, ProducerStates
+from cluster.errors import ErrorCode, KafkaError
+from cluster.records import batch
+from cluster.records.record import decode_records, parse_end_txn_marker
+
+
+def check_producer(
+    producers: ProducerStates,
+    buffer: bytearray | memoryview,
+    checked: Batches,
+    origin: AppendOrigin,
+    transaction_verified: bool,
+) -> ProducerBatch | None:
+    """Check the producer's epoch and sequence. Return the original batch for a duplicate. Raises KafkaError."""
+    if origin is AppendOrigin.BURST:
+        _check_burst_sequences(producers, checked)
+        return None
+    if origin is AppendOrigin.CLIENT:
+        header = checked[0][1]
+        duplicate = producers.find_duplicate(header)
+        if duplicate is None:
+            producers.check(header, transaction_verified=transaction_verified)
+        return duplicate
+    for position, header in checked:
+        if header.is_control:
+            marker = parse_end_txn_marker(decode_records(buffer, header, position))
+            if marker is not None:
+                producers.check_marker(header.producer_id, header.producer_epoch, marker.coordinator_epoch)
+        elif header.producer_id >= 0:
+            producers.check_epoch(header.producer_id, header.producer_epoch)
+    return None
+
+
+def check_follower_batches(
+    batches: bytearray | memoryview | bytes, log_end_offset: int, latest_epoch: int
+) -> tuple[Batches, int]:
+    """Return the validated batches and the offset after the last one. They may have gaps.
+
+    Raises KafkaError.
+    """
+    checked: Batches = []
+    expected, epoch = log_end_offset, latest_epoch
+    position, size = 0, len(batches)
+    assert size, "an append needs at least one batch"
+    while position < size:
+        header = batch.parse_header(batches, position)
+        base_offset, delta = header.base_offset, header.last_offset_delta
+        if not batch.checksum_matches(batches, header, position) or delta < 0:
+            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {base_offset} is corrupt")
+        if base_offset < expected or header.leader_epoch < epoch:
+            raise KafkaError(
+                ErrorCode.OFFSET_OUT_OF_RANGE,
+                f"a batch at offset {base_offset} of epoch {header.leader_epoch} "
+                f"does not follow offset {expected} of epoch {epoch}",
+            )
+        checked.append((position, header))
+        expected, epoch = base_offset + delta + 1, header.leader_epoch
+        position += header.batch_length + batch.LOG_OVERHEAD
+    return checked, expected
+
+
+def _check_burst_sequences(producers: ProducerStates, checked: Batches) -> None:
+    """Reject a burst unless each batch continues the sequence of one known producer, or none has a producer id.
+
+    Retries, gaps and new producers are handled when the batches are then appended one by one.
+    """
+    first = checked[0][1]
+    producer_id, epoch = first.producer_id, first.producer_epoch
+    assert all(header.producer_id == producer_id for _, header in checked), "a burst must come from one producer"
+    if producer_id < 0:
+        return
+    expected = producers.next_sequence(producer_id, epoch)
+    for _, header in checked:
+        if (header.producer_epoch, header.base_sequence) != (epoch, expected):
+            raise KafkaError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, "a burst must continue a known sequence")
+        expected = (header.last_sequence + 1) & SEQUENCE_MASK
+    producers.check(first, transaction_verified=False)

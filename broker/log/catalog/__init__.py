@@ -1,0 +1,1 @@
+"""The one record of what the logs of a directory hold."""

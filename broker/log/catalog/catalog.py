@@ -1,0 +1,194 @@
+"""The catalog of a log directory in memory, and its writes beside the loop.
+
+`put` and `remove` collect changes, and `commit` writes them. One write runs at a time, and all commits that arrive
+meanwhile share the next. Whatever removes or replaces bytes that the catalog lists is passed to `commit`, which starts
+it only when the catalog on disk no longer lists them.
+"""
+
+import errno
+from collections.abc import Callable, Generator, Iterable
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from broker.log import names
+from broker.log.catalog.copies import Extents, find_damaged, write_copies
+from broker.log.catalog.edits import Contents
+from broker.log.catalog.entry import LogEntry
+from cluster.seams import Disk, Job, wait_ignoring_failure
+
+
+class Catalog:
+    """`stored` is what the files of `extents` hold."""
+
+    def __init__(self, disk: Disk, stored: Contents, extents: Extents) -> None:
+        self._disk = disk
+        #: The result of the last write that has completed.
+        self.stored = stored
+        self._extents = extents
+        #: The results of the later writes, which are running or have failed. A crash may leave any of them.
+        self._attempted: list[Contents] = []
+        #: The entries with all changes, the names of the changed ones, and the directories to sync before them.
+        self._logs = dict(stored.logs)
+        self._changed: dict[str, None] = {}
+        self._directories: dict[str, None] = {}
+        self._clean_epoch: int | None = None
+        self._waiting: list[Commit] = []
+        #: The running write, and the job that it waits for.
+        self._write: Generator[Job[Any], None, None] | None = None
+        self._job: Job[Any] | None = None
+        self._failure: OSError | None = None
+        self._is_closed = False
+        #: Called when a write has failed. Its commits wait on, and the next `commit` tries again.
+        self.on_failure: Callable[[OSError], None] = lambda error: None
+
+    def get(self, name: str) -> LogEntry | None:
+        """Return the latest entry of the log in the directory `name`, whether or not it is written."""
+        return self._logs.get(name)
+
+    def possible(self, name: str) -> list[LogEntry]:
+        """Return the entries of a log that a start could find, now or after the next write."""
+        candidates = (self.stored.logs, *(each.logs for each in self._attempted), self._logs)
+        return [logs[name] for logs in candidates if name in logs]
+
+    @property
+    def has_changes(self) -> bool:
+        return bool(self._changed) or len(self._extents) < len(names.CATALOGS)
+
+    def put(self, name: str, entry: LogEntry, sync_first: Iterable[str] = ()) -> None:
+        """Set the entry of a log. The directories `sync_first` are synced before it is written."""
+        self._directories.update(dict.fromkeys(sync_first))
+        if self._logs.get(name) != entry:
+            entry.check()
+            if name not in self._logs:
+                self._directories[names.ROOT] = None
+            self._logs[name] = entry
+            self._changed[name] = None
+
+    def remove(self, name: str) -> None:
+        if self._logs.pop(name, None) is not None:
+            self._changed[name] = None
+
+    def commit(self, then: Callable[[], None] = lambda: None) -> Job[None]:
+        """Make all changes durable, and then run `then` in order with the other changes of files."""
+        commit = Commit(self, then)
+        self._waiting.append(commit)
+        self._retry()
+        return commit
+
+    def commit_clean_shutdown(self, broker_epoch: int | None) -> None:
+        """Write the last edit. Blocks."""
+        self._clean_epoch = broker_epoch
+        self.commit().finish()
+
+    async def scrub(self) -> list[str]:
+        """Return the files that are damaged on the device. The next write replaces them."""
+        extents = self._extents
+        damaged = await self._disk.start(partial(find_damaged, self._disk, extents)).wait()
+        # A file that was written anew meanwhile has other extents.
+        while self._job is not None:
+            await wait_ignoring_failure(self._job)
+            self._advance()
+        now = self._extents
+        damaged = [name for name in damaged if name in now and now[name].last >= extents[name].last]
+        self._extents = {name: extent for name, extent in now.items() if name not in damaged}
+        return damaged
+
+    def close(self) -> None:
+        """Start nothing more, and wait for the running job."""
+        self._is_closed = True
+        if self._job is not None:
+            with suppress(OSError):
+                self._job.finish()
+
+    def jobs_until(self, is_done: Callable[[], bool]) -> Generator[Job[Any], None, None]:
+        """Yield the jobs to wait for until a commit `is_done`. Raises the OSError of a failed write."""
+        if not is_done():
+            self._retry()
+        while not is_done():
+            if self._is_closed or self._job is None:
+                raise self._failure or OSError(errno.EBADF, "the log directory is closed")
+            yield self._job
+            self._advance()
+
+    def _retry(self) -> None:
+        self._failure = None
+        self._advance()
+
+    def _advance(self) -> None:
+        while not self._is_closed and (self._job is None or self._job.done()):
+            if self._write is None:
+                if not self._waiting or self._failure is not None:
+                    return
+                self._write = self._write_changes()
+            self._job = next(self._write, None)
+            if self._job is None:
+                self._write = None
+                if self._failure is not None:
+                    self.on_failure(self._failure)
+            elif not self._job.done():
+                self._job.on_done(self._advance)
+
+    def _write_changes(self) -> Generator[Job[Any], None, None]:
+        disk, commits, changed, directories = self._disk, self._waiting, self._changed, self._directories
+        is_needed = self.has_changes or bool(directories) or self._clean_epoch != self.stored.clean_epoch
+        self._waiting, self._changed, self._directories = [], {}, {}
+        if is_needed:
+            new = Contents((self.stored, *self._attempted)[-1].sequence + 1, dict(self._logs), self._clean_epoch)
+            self._attempted = [*(each for each in self._attempted if each.logs != new.logs), new]
+            try:
+                for directory in directories:
+                    yield (synced := disk.start(partial(_sync_if_present, disk, directory)))
+                    synced.finish()
+                yield (written := disk.start(partial(write_copies, disk, self._extents, self.stored, new, changed)))
+                self._extents = written.finish()
+            except OSError as error:
+                self._failure, self._extents = error, {}
+                self._waiting[:0] = commits
+                self._directories |= directories
+                return
+            self.stored, self._attempted = new, []
+        for commit in commits:
+            commit.on_durable(disk)
+
+
+class Commit:
+    """The `Job` of one call of `Catalog.commit`. It is not done while the catalog cannot be written."""
+
+    def __init__(self, catalog: Catalog, then: Callable[[], None]) -> None:
+        self._catalog = catalog
+        self._then = then
+        self._job: Job[None] | None = None
+        self._callbacks: list[Callable[[], None]] = []
+
+    def on_durable(self, disk: Disk) -> None:
+        self._job = disk.start_in_order(self._then)
+        for callback in self._callbacks:
+            self._job.on_done(callback)
+
+    def done(self) -> bool:
+        return self._job is not None and self._job.done()
+
+    def on_done(self, callback: Callable[[], None]) -> None:
+        if self._job is None:
+            self._callbacks.append(callback)
+        else:
+            self._job.on_done(callback)
+
+    def finish(self) -> None:
+        for job in self._catalog.jobs_until(lambda: self._job is not None):
+            with suppress(OSError):
+                job.finish()
+        assert self._job is not None
+        self._job.finish()
+
+    async def wait(self) -> None:
+        for job in self._catalog.jobs_until(lambda: self._job is not None):
+            await wait_ignoring_failure(job)
+        assert self._job is not None
+        await self._job.wait()
+
+
+def _sync_if_present(disk: Disk, directory: str) -> None:
+    with suppress(FileNotFoundError):
+        disk.fsync_dir(directory)

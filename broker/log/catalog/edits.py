@@ -1,0 +1,124 @@
+"""The format of a catalog file: one edit on each line, as a CRC-32C and JSON, followed by zeros. No I/O.
+
+The first edit leads from an empty catalog to a whole one. Each later edit has the next sequence number, the logs that
+have changed, and of their segments only those that have changed.
+"""
+
+import json
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, NamedTuple
+
+from crc32c import crc32c
+
+from broker.log.catalog.entry import Checksum, Damage, LogEntry, Purge, SegmentEntry, Span, Timestamps
+from cluster.ids import Uuid
+
+_VERSION: Final = 1
+#: The JSON encoder holds the interpreter lock, so a job encodes only this many logs in one call.
+_LOGS_PER_CALL: Final = 200
+
+
+class Contents(NamedTuple):
+    """A catalog after the edit with the number `sequence`."""
+
+    sequence: int
+    #: By the name of the log's directory.
+    logs: Mapping[str, LogEntry]
+    #: The broker epoch, if this edit was the last before a clean shutdown.
+    clean_epoch: int | None = None
+
+
+NOTHING: Final = Contents(0, {})
+
+
+def render_line(body: bytes) -> bytes:
+    return b"%08x %s\n" % (crc32c(body), body)
+
+
+def parse_line(line: bytes) -> bytes | None:
+    """Return the body of a line, given without its newline, or None if the checksum does not match."""
+    body = line[9:]
+    return body if body and line[:9] == b"%08x " % crc32c(body) else None
+
+
+def render_whole(contents: Contents) -> bytes:
+    return render_edit(NOTHING, contents, contents.logs)
+
+
+def render_edit(old: Contents, new: Contents, changed: Iterable[str]) -> bytes:
+    """Return the line that turns `old` into `new`, which differ at most in the logs `changed`."""
+    rows: list[object] = [_VERSION, new.sequence, new.clean_epoch]
+    rows += [_row(name, old.logs.get(name), new.logs.get(name)) for name in changed]
+    parts = (rows[at : at + _LOGS_PER_CALL] for at in range(0, len(rows), _LOGS_PER_CALL))
+    text = ",".join(json.dumps(part, separators=(",", ":"))[1:-1] for part in parts)
+    return render_line(f"[{text}]".encode("ascii"))
+
+
+def parse(content: bytes) -> tuple[Contents, int]:
+    """Return the catalog and the position of its next edit. An incomplete last edit is ignored. Raises ValueError."""
+    lines = content.split(b"\n")[:-1]
+    bodies = list(map(parse_line, lines))
+    while bodies and bodies[-1] is None:
+        bodies.pop()
+    if not bodies:
+        raise ValueError("the first edit is corrupt")
+    logs: dict[str, LogEntry] = {}
+    contents = NOTHING
+    for body in bodies:
+        if body is None:
+            raise ValueError("an edit before the last is corrupt")
+        version, sequence, clean_epoch, *rows = json.loads(body)
+        if version != _VERSION or (contents is not NOTHING and sequence != contents.sequence + 1):
+            raise ValueError(f"edit {sequence} of version {version} does not follow edit {contents.sequence}")
+        for name, *fields in rows:
+            if fields:
+                logs[name] = _entry(logs.get(name), fields)
+            else:
+                logs.pop(name, None)
+        contents = Contents(sequence, logs, clean_epoch)
+    return contents, sum(len(line) + 1 for line in lines[: len(bodies)])
+
+
+def _row(name: str, old: LogEntry | None, new: LogEntry | None) -> list[object]:
+    if new is None:
+        return [name]
+    before = set(() if old is None else old.segments)
+    removed = sorted(each.base_offset for each in before.difference(new.segments))
+    return [name, new.topic_id.hex(), removed, [each for each in new.segments if each not in before], *new[2:]]
+
+
+def _entry(old: LogEntry | None, fields: list[Any]) -> LogEntry:
+    topic_id, removed, added, start, high_watermark, epochs, has_producers, clean_end, *rest = fields
+    purge, given_up, to_remove, lost_until = rest
+    segments = list(map(_segment, added))
+    if old is not None:
+        gone = set(removed)
+        segments = sorted([each for each in old.segments if each.base_offset not in gone] + segments)
+    return LogEntry(
+        Uuid(bytes.fromhex(topic_id)),
+        tuple(segments),
+        start,
+        high_watermark,
+        tuple(map(tuple, epochs)),
+        has_producers,
+        clean_end,
+        Purge(*purge),
+        tuple(map(Span._make, given_up)),
+        tuple(map(Span._make, to_remove)),
+        lost_until,
+    )
+
+
+def _segment(fields: list[Any]) -> SegmentEntry:
+    base_offset, next_offset, size, version, txn_index, gap_index, timestamps, index_entries, holes = fields
+    return SegmentEntry(
+        base_offset,
+        next_offset,
+        size,
+        version,
+        txn_index and Checksum(*txn_index),
+        gap_index and Checksum(*gap_index),
+        timestamps and Timestamps(*timestamps),
+        index_entries and tuple(index_entries),
+        tuple(map(Damage._make, holes)),
+    )

@@ -1,0 +1,1 @@
+"""Opens a log from its entry in the catalog, and infers an entry where there is none."""

@@ -1,0 +1,1 @@
+"""Finds and reads batches by offset and by time."""

@@ -1,0 +1,129 @@
+"""Finds offsets by timestamp, and aborted transactions by offset.
+
+A timestamp lookup returns the exact record, so it decodes the batch. Source: KIP-79, KIP-734 (the largest timestamp).
+"""
+
+from typing import NamedTuple
+
+from broker.log.epochs import UNDEFINED_EPOCH
+from broker.log.storage.scan import LogCorrupt
+from broker.log.storage.segment import Segment
+from broker.log.storage.segments import SegmentList
+from broker.log.storage.txn_index import AbortedTxn
+from cluster.errors import KafkaError
+from cluster.records.batch import NO_TIMESTAMP, BatchHeader, TimestampType, checksum_matches
+from cluster.records.record import Record, decode_records
+from cluster.seams import Unreadable
+
+
+class TimestampOffset(NamedTuple):
+    """A record's offset, timestamp and leader epoch. A value that is unknown or not requested is -1."""
+
+    offset: int
+    timestamp: int = NO_TIMESTAMP
+    leader_epoch: int = UNDEFINED_EPOCH
+
+
+def first_since(segments: SegmentList, timestamp: int, log_start_offset: int) -> TimestampOffset | None:
+    """The first record at or above `log_start_offset` whose timestamp is at least `timestamp`."""
+    for segment in segments.from_offset(log_start_offset):
+        if not segment.may_have_timestamp(timestamp):
+            continue
+        for position, header in segment.batches_since(timestamp, log_start_offset):
+            if header.last_offset < log_start_offset:
+                continue
+            for record in _readable_records(segment, position, header):
+                if record.timestamp >= timestamp and record.offset >= log_start_offset:
+                    return TimestampOffset(record.offset, record.timestamp)
+    return None
+
+
+def largest(segments: SegmentList, log_start_offset: int) -> TimestampOffset | None:
+    """Return the first record with the largest timestamp among the batches at or above `log_start_offset`."""
+    newest: Segment | None = None
+    for segment in segments.from_offset(log_start_offset):
+        if segment.size and (newest is None or segment.max_timestamp > newest.max_timestamp):
+            newest = segment
+    if newest is None or newest.max_timestamp == NO_TIMESTAMP:
+        return None
+    found = newest.locate(newest.offset_of_max_timestamp)
+    if found is None or found[1].last_offset < log_start_offset:
+        # That record is below the log start offset, so search the rest of the segment.
+        return _largest_in(newest, log_start_offset)
+    return _largest_of_batch(newest, *found)
+
+
+def aborted_transactions(segments: SegmentList, first_offset: int, end_offset: int) -> list[AbortedTxn]:
+    """Return the aborted transactions with records in `first_offset <= offset < end_offset`, by first offset."""
+    found = []
+    for segment in segments.from_offset(first_offset):
+        entries = segment.txn_index.entries()
+        if entries is None:
+            _check_ended_before(segments, segment, first_offset, end_offset)
+            break
+        for aborted in entries:
+            if aborted.last_offset >= first_offset and aborted.first_offset < end_offset:
+                found.append(aborted)
+            if aborted.last_stable_offset >= end_offset:
+                return sorted(found, key=lambda entry: entry.first_offset)
+    return sorted(found, key=lambda entry: entry.first_offset)
+
+
+def _check_ended_before(segments: SegmentList, unknown: Segment, first_offset: int, end_offset: int) -> None:
+    """Raise Unreadable unless all transactions with records in the range end before the segment `unknown`."""
+    open_producers: set[int] = set()
+    for segment in segments.from_offset(first_offset):
+        if segment.base_offset >= end_offset and not open_producers:
+            return
+        found = segment.locate(max(first_offset, segment.base_offset))
+        for _, header in () if found is None else segment.walk(found[0], found[1].base_offset):
+            if open_producers and segment.base_offset >= unknown.base_offset:
+                break
+            if header.is_control:
+                open_producers.discard(header.producer_id)
+            elif header.is_transactional and header.base_offset < end_offset:
+                open_producers.add(header.producer_id)
+            if header.next_offset >= end_offset and not open_producers:
+                return
+        if open_producers and segment.next_offset >= unknown.base_offset:
+            raise Unreadable(unknown.txn_index.path, "the aborted transactions are unknown until the index is rebuilt")
+
+
+def _largest_in(segment: Segment, log_start_offset: int) -> TimestampOffset | None:
+    best: tuple[int, BatchHeader] | None = None
+    for position, header in segment.walk(0, segment.base_offset):
+        if header.last_offset >= log_start_offset and (
+            best is None or header.latest_timestamp > best[1].latest_timestamp
+        ):
+            best = (position, header)
+    return _largest_of_batch(segment, *best) if best is not None else None
+
+
+def _largest_of_batch(segment: Segment, position: int, header: BatchHeader) -> TimestampOffset | None:
+    if header.timestamp_type is TimestampType.LOG_APPEND_TIME:
+        return TimestampOffset(header.base_offset, header.max_timestamp)
+    records = _readable_records(segment, position, header)
+    if not records:
+        return TimestampOffset(header.last_offset, header.latest_timestamp)
+    # Use the records' timestamps. In logs of release 66422b8, the header's value came from the producer unchecked.
+    newest = max(records, key=lambda record: record.timestamp)
+    return TimestampOffset(newest.offset, newest.timestamp)
+
+
+def _readable_records(segment: Segment, position: int, header: BatchHeader) -> list[Record]:
+    """Return the batch's records, or an empty list: a batch can have a valid checksum and undecodable records."""
+    try:
+        return records_at(segment, position, header)
+    except KafkaError:
+        return []
+
+
+def records_at(segment: Segment, position: int, header: BatchHeader) -> list[Record]:
+    """Return the records of the batch at `position`.
+
+    Raises LogCorrupt if the batch is damaged, and KafkaError if it is intact but its records cannot be decoded.
+    """
+    data = segment.file.pread(header.size, position)
+    if len(data) != header.size or not checksum_matches(data, header):
+        raise LogCorrupt(segment.file.path, position, header.base_offset, "the batch is corrupt")
+    return decode_records(data, header)

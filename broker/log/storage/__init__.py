@@ -1,0 +1,1 @@
+"""Segments with their indexes: reading, verifying, writing and syncing their files."""

@@ -1,0 +1,1 @@
+"""Finds damage in logs, and repairs it from the other replicas."""

@@ -1,0 +1,103 @@
+"""Replicas give a reader the same after a repair, and after offsets were given up."""
+
+import asyncio
+from itertools import product
+
+import pytest
+
+from cluster.records.batch import iterate_batches
+from tests.fakes.virtual_loop import run
+from tests.sim.disk import Medium
+from tests.unit.broker.log.logs import NOW, read_bytes
+from tests.unit.broker.maintenance.histories import (
+    DAY_MS,
+    committed,
+    latest_values,
+    replicas_on,
+    with_history,
+    write_round,
+)
+from tests.unit.broker.maintenance.rig import NAME
+
+
+def batch_offsets(broker):
+    return [header.base_offset for _, header in iterate_batches(read_bytes(broker.log))]
+
+
+async def replayed(broker):
+    """Return what a reader gets once all that derives from the batches has been made again."""
+    broker.stop()
+    broker.remove(".snapshot", ".txnindex")
+    broker.start()
+    await asyncio.sleep(0.1)
+    return committed(broker.log)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("passes", list(product((0, 1, 4), repeat=2)), ids=str)
+def test_a_repair_between_replicas_that_are_compacted_differently_revives_nothing(passes):
+    async def scene():
+        written = replicas_on([Medium(0)] * 2, "compact")
+        for broker, count in zip(written, passes, strict=True):
+            broker.start()
+            for number in range(6):
+                write_round(broker, number)
+                if number >= 6 - count:
+                    broker.log.roll()
+                    broker.compact(NOW + 2 * number * DAY_MS)
+            assert bool(broker.log.purge.offset) == (count > 1)
+        expected = latest_values(committed(written[0].log))
+        harms = [lambda each, at=at: each.flip(at, within=30) for at in batch_offsets(written[0])]
+        harms += [lambda each, at=at: each.remove(base_offset=at) for at in written[0].base_offsets]
+        for broker in written:
+            broker.stop()
+        for harm in harms:
+            damaged, other = replicas_on([each.medium for each in written], "compact")
+            harm(damaged)
+            damaged.start()
+            other.start()
+            await asyncio.sleep(7)
+            assert latest_values(committed(damaged.log)) == latest_values(await replayed(damaged)) == expected
+            assert not damaged.log.damage()
+            damaged.kill()
+            other.kill()
+
+    run(scene, limit_s=10_000)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("lost", ["batch", "log file", "segment"])
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_giving_up_any_offsets_leaves_all_replicas_equal_and_shows_no_aborted_record(policy, lost, caplog):
+    async def scene():
+        written, _ = with_history(policy)
+        before = committed(written[0].log)
+        offsets = batch_offsets(written[0]) if lost == "batch" else written[0].base_offsets
+        for broker in written:
+            broker.stop()
+        for offset in offsets:
+            caplog.clear()
+            *damaged, absent = brokers = replicas_on([each.medium for each in written], policy)
+            for broker in damaged:
+                if lost == "batch":
+                    broker.flip(offset, within=30)
+                else:
+                    broker.remove(*[".log"] * (lost == "log file"), base_offset=offset)
+                broker.start()
+            await asyncio.sleep(8)
+            ((_, first_offset, next_offset, _),) = damaged[1].repair.damaged_ranges()
+            damaged[1].repair.give_up(NAME, first_offset, next_offset)
+            await asyncio.sleep(3)
+            absent.start()
+            absent.replicas.partition(*NAME).give_up(damaged[0].log.given_up)
+            await asyncio.sleep(1)
+            kept = [record for record in before if not first_offset <= record[0] < next_offset]
+            found = committed(damaged[0].log)
+            is_outcome_lost = lost == "segment" and "the outcome of the transaction" in caplog.text
+            assert found == kept or (is_outcome_lost and set(found) < set(kept)), offset
+            for broker in brokers:
+                assert committed(broker.log) == await replayed(broker) == found, (offset, broker.broker_id)
+                assert broker.log.last_stable_offset(broker.log.log_end_offset) == broker.log.log_end_offset
+                broker.kill()
+
+    run(scene, limit_s=10_000)

@@ -1,0 +1,105 @@
+"""Every file of a log directory is harmed in every way. The files come from a listing, so a new kind is covered too.
+
+The rule: no reader ever gets another answer than before. While one intact copy exists, all answers come back.
+Otherwise the offsets are named as unavailable, or the broker refuses to start and names the file.
+"""
+
+import asyncio
+import random
+
+import pytest
+
+from broker.log import names
+from broker.log.log_dir import WrongDirectory
+from tests.fakes.virtual_loop import run
+from tests.unit.broker.maintenance.histories import answers, copy_of, put, replicas_on, with_history
+
+
+def flipped(content, rng, within=None):
+    used = min(len(content.rstrip(b"\0")), within or len(content))
+    at = rng.randrange(used or 1)
+    return content[:at] + bytes(byte ^ 1 << rng.randrange(8) for byte in content[at : at + 1]) + content[at + 1 :]
+
+
+HARMS = {
+    "deleted": lambda content, older, rng: None,
+    "emptied": lambda content, older, rng: b"",
+    "cut": lambda content, older, rng: content[: len(content.rstrip(b"\0")) // 2],
+    "older": lambda content, older, rng: older or content,
+    "one bit": lambda content, older, rng: flipped(content, rng),
+    # In a log file, these are the bytes that no checksum covers.
+    "one early bit": lambda content, older, rng: flipped(content, rng, 17),
+}
+
+
+async def trial(media, older, policy, expected, paths, harm, *, victims, is_running):
+    brokers, where = replicas_on(media, policy), f"{paths} {harm} on {victims}"
+    contents = {
+        (number, path): HARMS[harm](
+            media[number].content(path, 0), older[number].content(path, 0), random.Random(where)
+        )
+        for number in range(victims)
+        for path in paths
+    }
+    if all(content == media[number].content(path, 0) for (number, path), content in contents.items()):
+        return
+    for broker in brokers if is_running else ():
+        broker.start()
+    for (number, path), content in contents.items():
+        put(brokers[number].medium, path, content)
+    for broker in () if is_running else tuple(brokers):
+        try:
+            broker.start()
+        except WrongDirectory as refusal:
+            assert paths == [names.META_PROPERTIES], f"{where}: {refusal}"  # noqa: PT017
+            brokers.remove(broker)
+    for pause_s in (0, 0.5, 5.5):
+        await asyncio.sleep(pause_s)
+        found = [answers(broker) for broker in brokers[:victims]]
+        for each in found:
+            assert each == {question: expected.get(question) for question in each}, where
+    for broker, each in zip(brokers, found, strict=False):
+        named = broker.repair.damaged_ranges()
+        has_lost_batches = victims == len(media) and any(path.endswith(names.LOG_SUFFIX) for path in paths)
+        assert (each == expected and not named) or (has_lost_batches and named and named[0].is_lost), where
+    for broker in brokers:
+        broker.kill()
+
+
+def interrupted(policy, how):
+    brokers, older = with_history(policy)
+    expected = answers(brokers[0])
+    assert len(expected) == brokers[0].log.log_end_offset - brokers[0].log.log_start_offset + 7
+    for broker in brokers:
+        broker.stop() if how == "stopped" else broker.kill()
+    return [copy_of(broker.medium) for broker in brokers], older, expected
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("victims", [1, 3])
+@pytest.mark.parametrize("how", ["stopped", "killed", "running"])
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_no_damaged_file_changes_what_readers_get(policy, how, victims):
+    async def scene():
+        media, older, expected = interrupted(policy, how)
+        kinds = {}
+        for path in media[0].files():
+            kinds.setdefault(path.rpartition(".")[2], []).append(path)
+        assert {"log", "index", "timeindex", "txnindex", "snapshot", "copy"} <= kinds.keys()
+        assert ("gapindex" in kinds) == (policy == "compact")
+        alone = [[path] for path in media[0].files()]
+        for paths in (*alone, *(each for each in kinds.values() if len(each) > 1), list(names.CATALOGS)):
+            for harm in HARMS:
+                await trial(media, older, policy, expected, paths, harm, victims=victims, is_running=how == "running")
+
+    run(scene, limit_s=100_000)
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+@pytest.mark.parametrize("name", [*names.CHECKPOINTS, f"t-0/{names.LEADER_EPOCH_CHECKPOINT}", *names.CATALOGS])
+def test_no_older_checkpoint_changes_what_readers_get(policy, name):
+    async def scene():
+        media, older, expected = interrupted(policy, "stopped")
+        await trial(media, older, policy, expected, [name], "older", victims=3, is_running=False)
+
+    run(scene)
