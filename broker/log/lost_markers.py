@@ -29,12 +29,12 @@ class LostMarkers:
 
     def steps(self) -> Iterator[Step]:
         yield from self._find_next_markers()
-        due = [(producer, entry, self._missing_marker(producer, entry)) for producer, entry in self._open.items()]
-        # No more markers were lost than offsets.
-        for offset, (producer, entry, kind) in zip(
-            self._offsets, [each for each in due if each[2] is not None], strict=False
-        ):
-            assert kind is not None
+        kinds = {producer: self._missing_marker(producer, entry) for producer, entry in self._open.items()}
+        due = [(producer, kind) for producer, kind in kinds.items() if kind is not None]
+        # If there are more unknown outcomes than offsets, a later abort must serve for some.
+        due.sort(key=lambda each: self._next_markers.get(each[0]) is each[1])
+        for offset, (producer, kind) in zip(self._offsets, due, strict=False):
+            entry = self._open[producer]
             marker = EndTxnMarker(kind, max(entry.coordinator_epoch, 0))
             batch = build_end_txn_marker(
                 marker, producer_id=producer, producer_epoch=entry.epoch, timestamp=entry.last_timestamp
@@ -65,7 +65,7 @@ class LostMarkers:
             aborts = segment.txn_index.entries()
             if aborts is None and (segment.base_offset < self._offsets.stop or following is not ControlType.COMMIT):
                 self.unknown.append(producer)
-                return None if following is ControlType.ABORT else ControlType.ABORT
+                return ControlType.ABORT
             for aborted in aborts or ():
                 if (
                     aborted.producer_id == producer

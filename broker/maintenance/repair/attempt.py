@@ -8,39 +8,20 @@ with this log's batches, and all segments up to that point are taken from one re
 import logging
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
-from typing import NamedTuple
 
 from broker.log import names
 from broker.log.catalog.entry import Damage, Purge
-from broker.log.lost_markers import LostMarkers
 from broker.log.partition_log import PartitionLog
-from broker.log.producers.replay import Replay
 from broker.log.storage.damage import COPY_BYTES, Copy, fits_in_place
-from broker.log.storage.segment import RELATIVE_MAX, Segment, SegmentState
-from broker.log.storage.steps import Batch, SyncDue, read_batches
+from broker.log.storage.segment import Segment, SegmentState
+from broker.log.storage.steps import SyncDue
 from broker.log.storage.writer import SegmentWriter
-from broker.maintenance.repair.sources import GivenUp, Sources, Unavailable, given_up_in
+from broker.maintenance.repair.ranges import DamagedRange, offsets_text
+from broker.maintenance.repair.rewrite import Rewrite
+from broker.maintenance.repair.sources import Sources, Unavailable, given_up_in
 from broker.maintenance.step_runner import LogChanged, StepRunner
-from cluster.ids import TopicPartition
-from cluster.records.batch import iterate_batches, parse_header
-from cluster.records.record import build_empty_batch
-from cluster.seams import Buffer
 
 log = logging.getLogger(__name__)
-
-
-class DamagedRange(NamedTuple):
-    """Offsets that this replica cannot serve. `next_offset` is exclusive."""
-
-    partition: TopicPartition
-    first_offset: int
-    next_offset: int
-    #: Whether all other replicas have responded that they have no intact copy either.
-    is_lost: bool
-
-
-def offsets_text(first_offset: int, next_offset: int) -> str:
-    return f"offsets {first_offset} to {next_offset - 1}"
 
 
 class RepairAttempt:
@@ -138,7 +119,7 @@ class RepairAttempt:
         runner = self._runner_for(tuple(partition_log.segments) if partition_log.given_up else old)
         self._runner_for(old).check()
         partition_log.seal(old[-1])
-        rewrite = _Rewrite(partition_log, self._sources, runner, only_from)
+        rewrite = Rewrite(partition_log, self._sources, runner, only_from)
         with ExitStack() as stack:
             writers = []
             for segment in old:
@@ -152,7 +133,7 @@ class RepairAttempt:
             if only_from is not None:
                 offset, stamp = self._sources.histories[only_from].purge
                 purge = Purge(min(offset, old[-1].next_offset), stamp)
-            await self._install(old, writers, purge, has_given_up=bool(rewrite.given_up))
+            await self._install(old, writers, purge, has_given_up=rewrite.has_given_up)
         for first_offset, next_offset, size in rewrite.copied:
             self._on_copied(first_offset, next_offset, size)
         for line in rewrite.given_up:
@@ -179,112 +160,6 @@ class RepairAttempt:
         log.warning(
             "%s: %s are repaired from another replica", self._log.partition, offsets_text(first_offset, next_offset)
         )
-
-
-class _Rewrite:
-    """Writes segments anew. With `only_from`, none of their own batches is used."""
-
-    def __init__(
-        self, partition_log: PartitionLog, sources: Sources, runner: StepRunner, only_from: int | None
-    ) -> None:
-        self._log = partition_log
-        self._sources = sources
-        self._runner = runner
-        self._only_from = only_from
-        self._spans = given_up_in(partition_log, partition_log.given_up)
-        #: The producer state after the batches written so far. It is kept only in segments with offsets to give up.
-        self._replay: Replay | None = None
-        #: The replicas whose copies are used, the offsets and size of each copied range, and what was given up.
-        self.senders: set[int] = set()
-        self.copied: list[tuple[int, int, int]] = []
-        self.given_up: list[str] = []
-
-    async def write(self, old: Segment, writer: SegmentWriter) -> bool:
-        partition_log, end_offset, self._replay = self._log, old.next_offset, None
-        if any(span.first_offset < end_offset and old.base_offset < span.next_offset for span in self._spans):
-            self._replay = partition_log.replay_towards(old.base_offset)
-            await self._runner.run(self._replay.run(old.base_offset))
-        whole = [Damage(0, old.size, old.base_offset, end_offset)]
-        for item in read_batches(old, partition_log.epochs) if self._only_from is None else whole:
-            if isinstance(item, Batch):
-                await self._add(writer, item.data)
-            elif not isinstance(item, Damage):
-                await self._runner.step(item)
-            elif not await self._fill(writer, item):
-                return False
-        if writer.next_offset < end_offset == partition_log.log_end_offset:
-            # Readers reach the log end offset only through a batch that ends there.
-            writer.add(
-                build_empty_batch(end_offset - 1, end_offset, max(partition_log.epochs.epoch_of(end_offset - 1), 0))
-            )
-        # The markers in a hole are known from the old index alone, which holds if compaction has not thinned it out.
-        aborted = old.txn_index.entries()
-        if writer.segment.holes and aborted is not None and not old.gap_index.checksum.size:
-            writer.segment.txn_index.rewrite(aborted)
-        elif writer.has_transactions or writer.segment.holes:
-            writer.segment.txn_index.invalidate()
-        await self._runner.run(writer.finish(end_offset))
-        return True
-
-    async def _fill(self, writer: SegmentWriter, damage: Damage) -> bool:
-        offset = damage.first_offset
-        brokers = self._sources.compatible(offset) if self._only_from is None else [self._only_from]
-        while (first_offset := max(offset, self._log.log_start_offset)) < damage.next_offset:
-            piece, sender = await self._sources.piece(offset, damage.next_offset, brokers)
-            self._runner.check()
-            if isinstance(piece, Copy) and piece.batches:
-                first_offset = min(first_offset, parse_header(piece.batches).base_offset)
-                if max(writer.size + len(piece.batches), piece.next_offset - writer.segment.base_offset) > RELATIVE_MAX:
-                    piece = Unavailable(damage.next_offset, False)
-            # As a gap, deleted offsets would not end the transactions before them.
-            writer.add_hole(offset, first_offset)
-            if isinstance(piece, Copy) and sender is not None:
-                size_before = writer.size
-                for position, header in iterate_batches(piece.batches):
-                    await self._add(writer, memoryview(piece.batches)[position : position + header.size])
-                    await self._runner.step(None)
-                self._note_copy(sender, first_offset, piece.next_offset, writer.size - size_before)
-            elif self._only_from is not None:
-                return False
-            elif isinstance(piece, GivenUp):
-                await self._give_up(writer, first_offset, piece.next_offset)
-            else:
-                writer.add_hole(first_offset, piece.next_offset)
-            offset = piece.next_offset
-        writer.add_hole(offset, damage.next_offset)
-        return True
-
-    def _note_copy(self, sender: int, first_offset: int, next_offset: int, size: int) -> None:
-        self.senders.add(sender)
-        if self.copied and self.copied[-1][1] == first_offset:
-            first_offset, _, earlier_size = self.copied.pop()
-            size += earlier_size
-        if size:
-            self.copied.append((first_offset, next_offset, size))
-
-    async def _give_up(self, writer: SegmentWriter, first_offset: int, next_offset: int) -> None:
-        if self._replay is None:
-            # The offsets were given up after this rewrite had begun.
-            raise LogChanged
-        markers = LostMarkers(self._log, self._replay.states, first_offset, next_offset)
-        await self._runner.run(markers.steps())
-        for batch in markers.batches:
-            await self._add(writer, batch)
-        self.given_up.append(f"{offsets_text(first_offset, next_offset)} are given up, as the operator requested")
-        self.given_up += [
-            f"the outcome of the transaction of producer {producer} at offset {first_offset} is lost with them"
-            for producer in markers.unknown
-        ]
-
-    async def _add(self, writer: SegmentWriter, batch: Buffer) -> None:
-        if self._replay is not None:
-            header = parse_header(batch)
-            is_given_up = any(span.first_offset <= header.last_offset < span.next_offset for span in self._spans)
-            if is_given_up and not header.is_control:
-                return
-            self._replay.apply(header, batch)
-        if (due := writer.add(batch)) is not None:
-            await self._runner.step(due)
 
 
 def _has_intact_offsets(segment: Segment, first_offset: int, next_offset: int) -> bool:

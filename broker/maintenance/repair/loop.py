@@ -6,7 +6,7 @@ a replica has sent a copy or the operator gives the offsets up. So a long repair
 """
 
 import logging
-from collections.abc import Awaitable, Coroutine, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Coroutine, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
@@ -20,8 +20,9 @@ from broker.log.storage.damage import locate_damage
 from broker.log.storage.scan import FileMissing, LogCorrupt
 from broker.log.storage.segment import Segment, SegmentState
 from broker.maintenance.pacing import PAUSE_MS
-from broker.maintenance.repair.attempt import DamagedRange, RepairAttempt, offsets_text
+from broker.maintenance.repair.attempt import RepairAttempt
 from broker.maintenance.repair.file_watch import FileWatch
+from broker.maintenance.repair.ranges import DamagedRange, joined, offsets_text
 from broker.maintenance.repair.replica_copies import ReplicaCopies
 from broker.maintenance.repair.sources import Sources
 from broker.maintenance.step_runner import LogChanged, StepRunner
@@ -92,22 +93,17 @@ class LogRepair:
         partition_log = None if name is None else self._logs.logs.get(name)
         if partition_log is None:
             return
-        segment, suspects = partition_log.segment_with(error.path), {}
-        if segment is not None:
+        segment = partition_log.segment_with(error.path)
+        if segment is not None and _is_known(segment, error):
+            self._note(partition_log)
+            return
+        # Without a segment to read, the files of all segments are checked.
+        suspects = self._suspects.setdefault(partition_log, {})
+        if segment is not None and error.path in segment.index_paths():
+            segment.remove_indexes()
+        elif segment is not None and not isinstance(error, FileMissing):
             position = error.position if isinstance(error, LogCorrupt) else None
-            is_known = segment.is_lost or (position is not None and segment.damage_at(position) is not None)
-            if isinstance(error, FileMissing) and not segment.is_lost:
-                pass
-            elif error.path.endswith(names.TXN_INDEX_SUFFIX) or (is_known and error.path.endswith(names.LOG_SUFFIX)):
-                self._note(partition_log)
-                return
-            elif error.path in segment.index_paths():
-                segment.remove_indexes()
-            else:
-                # A second report for a segment has all of it read.
-                earlier = self._suspects.get(partition_log, {}).get(segment, position)
-                suspects[segment] = position if earlier == position else None
-        self._suspects.setdefault(partition_log, {}).update(suspects)
+            suspects[segment] = position if suspects.get(segment, position) == position else None
         self._has_suspects.set()
 
     # For the operator.
@@ -123,13 +119,13 @@ class LogRepair:
                     for known in case.without_copy
                 )
                 ranges += [DamagedRange(each.partition, first_offset, next_offset, is_lost)] * damage.has_offsets
-        return _joined(ranges)
+        return joined(ranges)
 
     def give_up(self, name: TopicPartition, first_offset: int, next_offset: int) -> None:
         """Remove offsets from all replicas. Raises KafkaError unless this replica has found no copy of them."""
         partition_log = self._logs.logs.get(name)
         case = None if partition_log is None else self._cases.get(partition_log)
-        waiting = _joined(each._replace(is_lost=False) for each in (() if case is None else case.without_copy))
+        waiting = joined(each._replace(is_lost=False) for each in (() if case is None else case.without_copy))
         is_named = any(each[:3] == (name, first_offset, next_offset) for each in self.damaged_ranges())
         is_waiting = any(each.first_offset <= first_offset and next_offset <= each.next_offset for each in waiting)
         if partition_log is None or not (is_named and is_waiting):
@@ -258,7 +254,7 @@ class LogRepair:
                 partition_log.partition,
                 deleted[-1],
             )
-        without_copy = _joined(each for each in attempt.without_copy if each.next_offset not in deleted)
+        without_copy = joined(each for each in attempt.without_copy if each.next_offset not in deleted)
         advice = f"waiting for brokers {sources.silent}" if sources.silent else "see `blumfeld topic give-up --help`"
         for each in [each for each in without_copy if each not in case.without_copy][:_LOGGED_MAX]:
             offsets = offsets_text(each.first_offset, each.next_offset)
@@ -281,6 +277,14 @@ class LogRepair:
                 self._replicas.on_storage_error(error)
 
 
+def _is_known(segment: Segment, error: Unreadable) -> bool:
+    if error.path == segment.txn_index.path:
+        return segment.txn_index.checksum is None
+    if error.path != segment.path(names.LOG_SUFFIX):
+        return False
+    return segment.is_lost or (type(error) is LogCorrupt and segment.damage_at(error.position) is not None)
+
+
 def _needs_rewrite(partition_log: PartitionLog) -> bool:
     is_unlinked = any(segment.state is SegmentState.UNLINKED for segment in partition_log.segments)
     return is_unlinked or bool(partition_log.damage() or partition_log.to_remove)
@@ -293,18 +297,3 @@ def _needs_repair(partition_log: PartitionLog) -> bool:
 def _replay_inputs(partition_log: PartitionLog) -> object:
     unknown = [segment for segment in partition_log.segments if segment.txn_index.checksum is None]
     return partition_log.generation, partition_log.damage(), unknown
-
-
-def _joined(ranges: Iterable[DamagedRange]) -> list[DamagedRange]:
-    joined: list[DamagedRange] = []
-    for each in sorted(ranges):
-        last = joined[-1] if joined else None
-        if last and (last.partition, last.next_offset, last.is_lost) == (
-            each.partition,
-            each.first_offset,
-            each.is_lost,
-        ):
-            joined[-1] = last._replace(next_offset=each.next_offset)
-        else:
-            joined.append(each)
-    return joined

@@ -9,7 +9,7 @@ import pytest
 
 from broker.log.config import LogConfig
 from broker.log.storage.scan import FileMissing
-from broker.maintenance.repair.attempt import DamagedRange
+from broker.maintenance.repair.ranges import DamagedRange
 from cluster.errors import KafkaError
 from cluster.metadata.log_ends import leader_after_crash
 from cluster.records.batch import iterate_batches

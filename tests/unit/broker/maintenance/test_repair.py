@@ -9,7 +9,7 @@ import pytest
 from broker.log.config import LogConfig
 from broker.log.reserve import DiskReserve
 from broker.log.storage.scan import LogCorrupt
-from broker.maintenance.repair.attempt import DamagedRange
+from broker.maintenance.repair.ranges import DamagedRange
 from broker.maintenance.space_reclaimer import reclaim_space
 from cluster.errors import KafkaError
 from cluster.records.record import ControlType, NewRecord, build_batch
