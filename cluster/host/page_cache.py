@@ -8,9 +8,10 @@ import errno
 import fcntl
 import mmap
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cache
+from pathlib import Path, PurePosixPath
 from typing import Final
 
 #: A range is probed at this distance. The cache is filled and emptied in longer runs.
@@ -21,7 +22,8 @@ _READ_AHEAD_BYTES: Final = 4 * 2**20
 _ALIGNMENT: Final = 4096
 #: SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER
 _WRITE_AND_WAIT: Final = 7
-_MEMORY_LIMIT_FILES: Final = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
+#: The types of ext4, XFS and btrfs in statfs(2). On overlayfs and ZFS, sync_file_range succeeds and writes nothing.
+_WRITING_RANGES: Final = (0xEF53, 0x58465342, 0x9123683E)
 _NO_WAIT: Final[int | None] = getattr(os, "RWF_NOWAIT", None)
 _PROBE: Final = (bytearray(1),)
 
@@ -73,9 +75,9 @@ def _read_into(path: str, buffer: mmap.mmap, offset: int, flags: int) -> int:
 
 
 def write_back(descriptor: int, length: int, offset: int) -> bool:
-    """Write a range to the device and wait for that. Return False if the system has no call for it. Blocks."""
+    """Write a range to the device and wait for that. Return False if the file system cannot do it. Blocks."""
     sync_file_range = _sync_file_range()
-    if sync_file_range is None:
+    if sync_file_range is None or not can_write_back(descriptor):
         return False
     if sync_file_range(descriptor, offset, length, _WRITE_AND_WAIT) == 0:
         return True
@@ -85,18 +87,47 @@ def write_back(descriptor: int, length: int, offset: int) -> bool:
     raise OSError(code, os.strerror(code))
 
 
+def can_write_back(descriptor: int) -> bool:
+    """Return whether sync_file_range is known to work on the file system of `descriptor`."""
+    return _sync_file_range() is not None and _file_system_type(descriptor) in _WRITING_RANGES
+
+
+def _file_system_type(descriptor: int) -> int | None:
+    status = ctypes.create_string_buffer(256)  # larger than Linux's struct statfs, which begins with the type
+    return ctypes.c_ulong.from_buffer(status).value if _libc().fstatfs(descriptor, status) == 0 else None
+
+
+@cache
+def _libc() -> ctypes.CDLL:
+    return ctypes.CDLL(None, use_errno=True)
+
+
 @cache
 def _sync_file_range() -> Callable[[int, int, int, int], int] | None:
-    function = getattr(ctypes.CDLL(None, use_errno=True), "sync_file_range", None)
+    function = getattr(_libc(), "sync_file_range", None)
     if function is not None:
         function.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
     return function
 
 
-def size_bytes() -> int:
-    """Return the most that the cache can hold: the machine's memory, or the limit of this process's container."""
+def size_bytes(root: str = "/") -> int:
+    """Return the most that the cache can hold: the machine's memory, or the lowest limit of this process's cgroups."""
     size = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    for path in _MEMORY_LIMIT_FILES:
-        with suppress(OSError, ValueError), open(path, "rb") as file:
-            size = min(size, int(file.read()))
+    for path in _memory_limit_files(Path(root)):
+        with suppress(OSError, ValueError):
+            size = min(size, int(path.read_bytes()))
     return size
+
+
+def _memory_limit_files(root: Path) -> Iterator[Path]:
+    """Yield the files that may limit this process's cgroup or one above it, in both versions of cgroups(7)."""
+    groups = [PurePosixPath()]
+    with suppress(OSError, ValueError):
+        for line in (root / "proc/self/cgroup").read_text().splitlines():
+            _, controllers, path = line.split(":", 2)
+            if not controllers or "memory" in controllers.split(","):
+                group = PurePosixPath(path.lstrip("/"))
+                groups += [group, *group.parents]
+    for group in groups:
+        yield root / "sys/fs/cgroup" / group / "memory.max"
+        yield root / "sys/fs/cgroup/memory" / group / "memory.limit_in_bytes"

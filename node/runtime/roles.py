@@ -130,10 +130,13 @@ def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: 
     def build(stalls: StallWatch) -> Server:
         spawner = TaskSpawner(_fail_stop)
         net, auth = _build_net("broker", config, spawner)
+        disk = HostDisk(config.log_dir)
+        if not disk.can_write_back_ranges():
+            log.info("%s is not on ext4, XFS or btrfs, so logs are written back with full syncs", config.log_dir)
         server = BrokerServer(
             config=config,
             net=net if wrap_net is None else wrap_net(net),
-            disk=HostDisk(config.log_dir),
+            disk=disk,
             clock=SystemClock(),
             rng=SystemRng(),
             spawner=spawner,

@@ -6,12 +6,15 @@ import fcntl
 import os
 import random
 import socket
+import threading
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
 import pytest
 
+from cluster.host import disk as host_disk
+from cluster.host import page_cache
 from cluster.host.disk import HostDisk, HostFileRange
 from cluster.seams import Buffer, Disk, Payload, Unreadable, WouldBlock
 from cluster.storage import TEMPORARY_SUFFIX, free_files, read_file, replace_file
@@ -435,3 +438,72 @@ def test_space_is_allocated_on_a_file_system_without_fallocate(tmp_path, monkeyp
     monkeypatch.setattr(os, "posix_fallocate", unsupported, raising=False)
     assert HostDisk(str(tmp_path)).allocate("a", 2**20)
     assert (tmp_path / "a").stat().st_size == 2**20
+
+
+@pytest.mark.parametrize(("file_system", "expected"), [(0xEF53, "range"), (0x794C7630, "sync"), (None, "sync")])
+def test_writing_back_is_a_sync_on_overlayfs_and_unknown_file_systems(tmp_path, monkeypatch, file_system, expected):
+    calls = []
+    monkeypatch.setattr(page_cache, "_file_system_type", lambda _: file_system)
+    monkeypatch.setattr(page_cache, "_sync_file_range", lambda: lambda *_: calls.append("range") or 0)
+    monkeypatch.setattr(host_disk, "sync_descriptor", lambda _: calls.append("sync"))
+    asyncio.run(HostDisk(str(tmp_path)).open("a", create=True).write_back(1, 0))
+    assert calls == [expected]
+
+
+def test_an_operation_of_several_reads_ends_where_nothing_ever_counts_as_cached(tmp_path, monkeypatch):
+    async def scene():
+        disk = HostDisk(str(tmp_path))
+        file = disk.open("a", create=True)
+        file.pwrite([b"abc"], 0)
+        disk.reads_may_block = False
+        for _ in range(10):
+            try:
+                return [file.pread(1, offset) for offset in range(3)]
+            except WouldBlock as blocked:
+                await blocked.job.wait()
+        return None
+
+    monkeypatch.setattr(page_cache, "is_cached", lambda *_: False)
+    assert asyncio.run(scene()) == [b"a", b"b", b"c"]
+
+
+def test_a_write_error_that_a_write_back_takes_fails_concurrent_and_later_syncs_of_that_file(tmp_path, monkeypatch):
+    has_taken_error, may_return = threading.Event(), threading.Event()
+
+    def take_error(*_arguments):
+        has_taken_error.set()
+        may_return.wait()
+        raise OSError(errno.EIO, "Input/output error")
+
+    async def scene():
+        disk = HostDisk(str(tmp_path))
+        file = disk.open("a", create=True)
+        write_back = asyncio.ensure_future(file.write_back(1, 0))
+        await asyncio.to_thread(has_taken_error.wait)
+        sync = asyncio.ensure_future(file.sync_async())
+        await disk.open("b", create=True).sync_async()
+        may_return.set()
+        for call in (write_back, sync, disk.open("a").sync_async()):
+            with pytest.raises(OSError, match="Input/output error"):
+                await call
+
+    monkeypatch.setattr(page_cache, "write_back", take_error)
+    asyncio.run(scene())
+
+
+@pytest.mark.parametrize(
+    ("membership", "limits"),
+    [
+        ("0::/", {"memory.max": 4096}),
+        ("0::/a.slice/b.service", {"a.slice/b.service/memory.max": 4096, "a.slice/memory.max": "max"}),
+        ("0::/a.slice/b.service", {"a.slice/b.service/memory.max": 8192, "a.slice/memory.max": 4096}),
+        ("5:cpu:/b\n4:memory:/a", {"memory/a/memory.limit_in_bytes": 4096, "memory/b/memory.limit_in_bytes": 1}),
+        ("4:memory:/docker/a", {"memory/memory.limit_in_bytes": 4096}),
+    ],
+)
+def test_the_page_cache_is_limited_by_the_cgroup_of_the_process_and_those_above_it(tmp_path, membership, limits):
+    files = {f"sys/fs/cgroup/{name}": limit for name, limit in limits.items()} | {"proc/self/cgroup": membership}
+    for name, content in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{content}\n")
+    assert page_cache.size_bytes(str(tmp_path)) == 4096
