@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from cluster.rpc.raft_pb2 import AppendEntries, Entry, Message, SnapshotChunk, WaitingForDisk
 from cluster.seams import File, Job
 from controller.raft.barrier import StorageFailed
+from controller.raft.divergence import command_checksum
 from controller.raft.journal import FIRST_INDEX, Journal
 from controller.raft.overlay import ControllerRaft
 from controller.raft.settings import RaftSettings
@@ -95,6 +96,7 @@ class Replication:
             prev_log_term=prev_term,
             entries=[Entry(term=entry.term, command=entry.command) for entry in entries],
             observer_index=self.observers.get(peer, 0),
+            command_checksum=command_checksum(self._journal, next_index - 1),
         )
         self._raft.set_next_index(peer, next_index + len(entries))
         self._send(peer, Message(append_entries=message))

@@ -86,6 +86,8 @@ class SnapshotStore:
         self._size_bytes_max = size_bytes_max
         #: How often the file was replaced.
         self.saves = 0
+        #: The last entry of the snapshot that was loaded or saved last.
+        self._last_index = 0
 
     def load(self) -> Snapshot | None:
         """Return the stored snapshot, or None if there is none. Raises StorageDamaged if it is corrupt. Blocks."""
@@ -105,18 +107,19 @@ class SnapshotStore:
         except OSError as error:
             raise StorageFailed(f"reading {self._path}: {error}") from error
         try:
-            return decode_snapshot(data)
+            snapshot = decode_snapshot(data)
         except ValueError as error:
             raise self._corrupt(str(error)) from error
+        self._last_index = snapshot.last_index
+        return snapshot
 
     def is_intact(self) -> bool:
-        """Return whether the file exists on the disk and matches its checksum. Blocks, and may run as a job."""
+        """Return whether the disk holds the current snapshot with its checksum. Blocks, and may run as a job."""
         try:
             size = min(self._disk.file_size(self._path), self._size_bytes_max + _HEADER.size)
-            decode_snapshot(self._disk.read_uncached(self._path, size, 0))
+            return decode_snapshot(self._disk.read_uncached(self._path, size, 0)).last_index == self._last_index
         except (FileNotFoundError, Unreadable, ValueError):
             return False
-        return True
 
     def _corrupt(self, reason: str) -> StorageDamaged:
         damage = f"raft snapshot {self._disk.full_path(self._path)}: {reason}"
@@ -130,6 +133,7 @@ class SnapshotStore:
         yield from write_temporary(self._disk, self._path, [content])
         yield from rename_into_place(self._disk, self._path)
         self.saves += 1
+        self._last_index = snapshot.last_index
 
     def open(self) -> File:
         """Open the snapshot for sending. The open file is unaffected by later saves. Raises StorageFailed."""

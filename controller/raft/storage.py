@@ -1,4 +1,4 @@
-"""The files of one Raft voter: its journal, its snapshot and its founding id.
+"""The files of one Raft voter: its journal, its snapshot, its commit mark and its founding id.
 
 This module recovers them at the start, and replaces them if they are damaged. It knows nothing of peers or messages.
 """
@@ -21,6 +21,7 @@ from controller.raft.barrier import (
     sync_each,
     write_temporary,
 )
+from controller.raft.commit_mark import CommitMark, CommitMarkFile
 from controller.raft.journal import FIRST_INDEX, Identity, Journal, VoterMembership
 from controller.raft.scrub import Scrub
 from controller.raft.settings import RaftSettings
@@ -47,6 +48,7 @@ class VoterStorage:
         #: Whether the configuration knows no other controller, from which lost data could be copied.
         self._is_configured_alone = set(identity.voters) == {identity.node_id}
         self._founding_id_path = f"{settings.directory}/founding"
+        self._mark = CommitMarkFile(disk, f"{settings.directory}/committed")
         #: The size of the journal when it was opened or last rewritten.
         self._journal_bytes_trimmed = 0
         #: `open` replaces this object if the files are damaged.
@@ -88,10 +90,12 @@ class VoterStorage:
         has_journal = self._disk.exists(f"{settings.directory}/journal")
         if has_journal:
             journal.recover()
-        snapshot = self.snapshots.load()
+        snapshot, mark = self.snapshots.load(), self._mark.load()
         if not has_journal:
             if snapshot is not None:
                 raise StorageDamaged(f"{directory} holds a snapshot but no journal", advice)
+            if mark is not None and mark.term:
+                raise StorageDamaged(f"{directory} has lost its journal", advice)
             if not settings.initial and self._is_configured_alone:
                 raise StorageCorrupt(
                     f"the cluster metadata is missing from {directory}, and there is no other controller to copy it "
@@ -103,6 +107,8 @@ class VoterStorage:
         covered = FIRST_INDEX if snapshot is None else snapshot.last_index
         if journal.first.index > covered:
             raise StorageDamaged(f"{directory}: the log begins at {journal.first.index}, after {covered}", advice)
+        if mark is not None:
+            self._apply_mark(mark, covered, advice)
         if snapshot is not None:
             if journal.term_at(covered) != snapshot.last_term:
                 # The installation of this snapshot was interrupted, or the entries that it covers were never synced.
@@ -111,6 +117,25 @@ class VoterStorage:
                 sync_each(journal.reset(covered, snapshot.last_term))
             self.restore(snapshot)
         return snapshot
+
+    def _apply_mark(self, mark: CommitMark, snapshot_index: int, advice: str) -> None:
+        """Advance the commit index to `mark`. Raises StorageDamaged if the files do not reach that far."""
+        journal = self.journal
+        has_entry = journal.term_at(mark.commit_index) == mark.commit_term
+        if journal.term < mark.term or not (has_entry or mark.commit_index <= snapshot_index):
+            raise StorageDamaged(
+                f"{self._disk.full_path(self._settings.directory)}: the journal was cut or replaced by an older copy: "
+                f"it ends at entry {journal.last.index} in term {journal.term}, but had reached entry "
+                f"{mark.commit_index} in term {mark.term}",
+                f"to go on without the lost changes, delete {self._disk.full_path(self._mark.path)}. Or {advice}",
+            )
+        if has_entry:
+            journal.commit_index = max(journal.commit_index, mark.commit_index)
+
+    def mark_committed(self) -> None:
+        """Note how far the journal reaches. The journal must be synced."""
+        committed = self.journal.last_committed
+        self._mark.write(CommitMark(self.journal.term, committed.index, committed.term))
 
     def _replace_damaged_files(self) -> str:
         """Continue as an observer with an empty log, and return the full path of the damaged directory. Blocks.
@@ -137,6 +162,7 @@ class VoterStorage:
         self.journal.write_commit_hint()
         sync_each(self.journal.barrier())
         self.journal.close()
+        self._mark.close()
 
     # The founding id
 
@@ -189,4 +215,5 @@ class VoterStorage:
         self._journal_bytes_trimmed = self.journal.size_bytes
 
     def start_scrub(self, *, has_snapshot: bool) -> Scrub:
+        self._mark.close()  # the next round writes the mark again, whatever has happened to its file
         return Scrub(self._disk, self.journal, self.snapshots, has_snapshot=has_snapshot)

@@ -22,11 +22,13 @@ from tests.unit.controller.raft.disk import MemoryDisk
 from tests.unit.controller.raft.rig import Checker, ListMachine
 from tests.unit.controller.raft.shell import Fabric, MemoryNet
 
+SETTINGS = RaftSettings(snapshot_entries=50)
+
 
 class Process:
     """One voter in a process of its own; its disk survives `kill`."""
 
-    def __init__(self, node_id, voters, fabric, disk, address=None) -> None:
+    def __init__(self, node_id, voters, fabric, disk, address=None, settings=SETTINGS) -> None:
         self.endpoint = address or voters[node_id]
         self.name = voter_name(node_id)
         self.failures: list[BaseException] = []
@@ -44,7 +46,7 @@ class Process:
             SimRng(node_id),
             self.spawner,
             self.machine,
-            RaftSettings(snapshot_entries=50),
+            settings,
             address,
         )
         quorum = self.quorum
@@ -60,7 +62,8 @@ class Process:
 
 
 class Cluster:
-    def __init__(self, size: int) -> None:
+    def __init__(self, size: int, settings=SETTINGS) -> None:
+        self.settings = settings
         self.fabric = Fabric()
         self.voters = {node_id: Endpoint("host", 9000 + node_id) for node_id in range(1, size + 1)}
         self.disks = {node_id: MemoryDisk() for node_id in self.voters}
@@ -68,7 +71,7 @@ class Cluster:
 
     async def start(self, *node_ids: int) -> None:
         for node_id in node_ids or self.voters:
-            process = Process(node_id, self.voters, self.fabric, self.disks[node_id])
+            process = Process(node_id, self.voters, self.fabric, self.disks[node_id], settings=self.settings)
             self.processes[node_id] = process
             await process.start()
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from controller.raft.barrier import StorageCorrupt
 from tests.unit.controller.raft.storm import storm
 
 
@@ -23,7 +24,7 @@ def test_without_the_sync_before_sending_a_power_loss_breaks_safety() -> None:
     for seed in range(10):
         try:
             storm(seed, is_synced=False)
-        except AssertionError:  # a Violation, or one of the voter's own assertions
+        except (AssertionError, StorageCorrupt):  # a Violation, or one of the voter's own checks
             violations += 1
     assert violations >= 3, f"only {violations} of 10 seeds notice the missing barrier"
 
