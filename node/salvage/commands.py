@@ -100,8 +100,8 @@ def aside(data: Path) -> None:
 def records(data: Path, topics: tuple[str, ...], target: Target) -> None:
     """Write the records of logs that were set aside into topics again.
 
-    Each partition gets its own records, with keys, headers and timestamps; a partition that already has records is
-    skipped, so the copies from several nodes can be tried in turn.
+    Each partition gets its committed records at their offsets. Run the command again to resume it, or to add the end
+    of another node's longer copy. It reads past damage, and fails if it has left anything out.
     """
     from client.cli.failures import run
     from cluster.host.disk import HostDisk

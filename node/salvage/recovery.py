@@ -5,34 +5,34 @@ These operations run while the node is stopped. Logs and metadata are renamed, n
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from broker.log import names
-from broker.log.log_dir import check_owner
-from broker.log.opening.importer import read_topic_id
-from broker.log.storage.scan import LogCorrupt, scan_batches
-from client.consumer.record_reader import ConsumerRecord, read_records
-from cluster.errors import KafkaError
+from broker.log.catalog.copies import read_copies
+from broker.log.catalog.edits import Contents, render_whole
+from broker.log.catalog.entry import LogEntry
+from broker.log.checkpoints import parse_clean_shutdown
+from broker.log.log_dir import check_owner, read_stray_entry
+from broker.log.opening import importer
 from cluster.host.disk import HostDisk
 from cluster.ids import ZERO_UUID, TopicPartition
 from cluster.seams import Disk
-from cluster.storage import read_file
+from cluster.storage import read_file, read_optional_file, replace_file
 from cluster.value_class import value_class
 from controller.raft.barrier import StorageCorrupt, StorageDamaged
 from controller.raft.copy import copy_voter, read_founding_id, read_voter_identity, read_voters
 from node.runtime import node_lock
 from node.runtime.roles import CONTROLLER_DIRECTORY
 
-_CHECKPOINTS: Final = (
-    names.RECOVERY_POINT_CHECKPOINT,
-    names.HIGH_WATERMARK_CHECKPOINT,
-    names.LOG_START_CHECKPOINT,
-    names.CLEANER_CHECKPOINT,
+#: The files that describe the logs and the owner of a directory.
+_NODE_FILES: Final = (
+    *names.CHECKPOINTS,
     names.CLEAN_SHUTDOWN,
-    names.CATALOG_SEQUENCE,
     *names.CATALOGS,
+    names.CATALOG_SEQUENCE,
+    names.META_PROPERTIES,
 )
 
 
@@ -118,37 +118,36 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
 
 def reset_node(disk: Disk) -> list[str]:
     """Reset the directory to that of a new node by setting its logs and metadata aside. Return their new names."""
+    moves = {}
+    for log, entry in _entries(disk):
+        target = moves[log.directory] = names.stray_directory(log.partition, entry.topic_id)
+        if disk.exists(target):
+            raise SalvageError(f"{target} exists already: move it out of this directory")
+        replace_file(disk, f"{log.directory}/{names.STRAY_ENTRY}", render_whole(Contents(1, {log.directory: entry})))
     renamed = _set_metadata_aside(disk)
+    for source, target in moves.items():
+        disk.rename(source, target)
+    disk.fsync_dir(names.ROOT)
+    importer.remove_earlier_files(disk)
+    for name in filter(disk.exists, _NODE_FILES):
+        disk.unlink(name)
+    disk.fsync_dir(names.ROOT)
+    return [*renamed, *moves.values()]
+
+
+def _entries(disk: Disk) -> Iterator[tuple[StoredLog, LogEntry]]:
+    """Yield each log that is not set aside, with the entry from which a starting broker would open it."""
+    has_catalog = any(map(disk.exists, (*names.CATALOGS, names.CATALOG_SEQUENCE)))
+    is_earlier = not has_catalog or importer.has_earlier_release_run(disk)
+    catalog, clean_epoch = None if is_earlier else read_copies(disk)[0], None
+    with suppress(ValueError):
+        clean_epoch = parse_clean_shutdown(read_optional_file(disk, names.CLEAN_SHUTDOWN, 4096) or b"")
+    hints = importer.read_hints(disk, clean_epoch, is_earlier=is_earlier) if catalog is None else {}
     for log in stored_logs(disk):
         if not log.is_stray:
-            target = names.stray_directory(log.partition, read_topic_id(disk, log.directory))
-            if disk.exists(target):
-                raise SalvageError(f"{target} exists already: move it out of this directory")
-            disk.rename(log.directory, target)
-            renamed.append(target)
-    for name in (*_CHECKPOINTS, names.META_PROPERTIES):
-        if disk.exists(name):
-            disk.unlink(name)
-    disk.fsync_dir("")
-    return renamed
-
-
-def records_of(disk: Disk, log: StoredLog) -> Iterator[list[ConsumerRecord]]:
-    """Yield a log's records, one batch at a time. Raises SalvageError at the first damaged batch."""
-    end_offset = 0
-    for name in _segments(disk, log.directory):
-        file = disk.open(f"{log.directory}/{name}")
-        try:
-            for position, header in scan_batches(
-                file, 0, file.size(), expected_offset=end_offset, gap_index=None, verify=True
-            ):
-                if not header.is_control:
-                    yield read_records(log.partition, file.pread(header.size, position), header, 0)
-                end_offset = header.next_offset
-        except (LogCorrupt, KafkaError) as error:
-            raise SalvageError(f"{log.directory}/{name} is corrupt after offset {end_offset - 1}: {error}") from None
-        finally:
-            file.close()
+            entry = None if catalog is None else catalog.logs.get(log.directory)
+            entry = entry or read_stray_entry(disk, log.directory)
+            yield log, entry or importer.import_log(disk, log.directory, hints.get(log.partition, importer.Hints()))
 
 
 def _segments(disk: Disk, directory: str) -> list[str]:

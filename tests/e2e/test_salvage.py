@@ -1,11 +1,13 @@
 """Salvaging the remaining data after a cluster has lost a majority of its disks."""
 
+import json
 import shutil
 
 import pytest
 from confluent_kafka import Producer
 
 from tests.e2e.harness import blumfeld, read_all, running_cluster
+from tests.unit.node.salvage.strays import write_stray
 
 
 @pytest.fixture
@@ -67,4 +69,41 @@ def test_a_node_joins_the_new_cluster_with_its_logs_set_aside_and_their_records_
     assert "orders-0: " in back
     assert values(survivor) == [b"%d" % number for number in range(500)]
     again = blumfeld("salvage", "records", data(survivor, 3), "--dir", directory).stdout
-    assert again.count("already has records") == 2
+    assert again.count("250 records restored") == 2
+    assert values(survivor) == [b"%d" % number for number in range(500)]
+
+
+def test_records_resume_and_fail_for_damage_or_other_records_and_warn_of_retention(tmp_path):
+    def salvage(name):
+        return blumfeld("salvage", "records", str(tmp_path / name), "--dir", str(tmp_path / "lab"), check=False)
+
+    def stored(topic):
+        lines = blumfeld(
+            "consume", topic, "--from=beginning", "-e", "--json", "--dir", str(tmp_path / "lab")
+        ).stdout.splitlines()
+        return {record["offset"]: record["value"].encode() for record in map(json.loads, lines)}
+
+    write_stray(tmp_path / "short", rounds=2)
+    _, expected = write_stray(tmp_path / "whole")
+    damaged, _ = write_stray(tmp_path / "damaged")
+    sorted(damaged.glob("*.log"))[1].write_bytes(b"")
+    with running_cluster(tmp_path / "lab") as cluster:
+        cluster.create_topic("orders")
+        short = salvage("short").stdout
+        assert "retention.ms=604800000 will delete restored records" in short
+        assert "can be removed" not in short
+        blumfeld(*short.partition("-> blumfeld ")[2].split(), "--dir", str(tmp_path / "lab"))
+        whole = salvage("whole")
+        assert (whole.returncode, "can be removed" in whole.stdout) == (0, True)
+        assert stored("orders") == expected
+
+        damaged.rename(damaged.with_name(damaged.name.replace("orders", "other")))
+        cluster.create_topic("other")
+        partial = salvage("damaged")
+        assert (partial.returncode, "left out: the offsets" in partial.stdout) == (1, True)
+        assert max(stored("other")) == max(expected)
+
+        (stray,) = (tmp_path / "whole").glob("*-stray")
+        stray.rename(stray.with_name(stray.name.replace("orders", "other")))
+        refused = salvage("whole")
+        assert (refused.returncode, "already has records that differ" in refused.stdout) == (1, True)
