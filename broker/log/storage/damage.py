@@ -121,17 +121,30 @@ def check_bytes(segment: Segment, epochs: LeaderEpochs, data: bytes, position: i
     return Checked(batches, None, at, offset, _is_end(segment, at, offset)) if batches else None
 
 
-def fits_in_place(segment: Segment, epochs: LeaderEpochs, damage: Damage, batches: bytes) -> bool:
-    """Return whether `batches` are the ones that the damaged bytes were."""
-    if len(batches) != damage.size or any(damage.start <= hole.start < damage.end for hole in segment.holes):
-        return False
+def repair_in_place(segment: Segment, epochs: LeaderEpochs, damage: Damage, batches: bytes) -> Damage | None:
+    """Write `batches` over the start of `damage` if they are what the damaged bytes were. Return the repaired part."""
+    end = damage.start + len(batches)
+    if end > damage.end or any(damage.start <= hole.start < damage.end for hole in segment.holes):
+        return None
     checked = check_bytes(segment, epochs, batches, damage.start, damage.first_offset)
-    return (
-        checked is not None
-        and checked.position == damage.end
-        and _offset_at(segment, damage.end, checked.offset) == damage.next_offset
-        and segment.gap_index.is_intact()
+    if checked is None or checked.position != end or not segment.gap_index.is_intact():
+        return None
+    gaps = segment.gap_index.between(damage.start, end)
+    is_more_compacted = any(
+        gap_entry(at, header, header.base_offset) and at not in gaps for at, header in checked.batches
     )
+    if is_more_compacted or (end == damage.end) != (_offset_at(segment, end, checked.offset) >= damage.next_offset):
+        return None
+    if segment.is_lost and end < damage.end:
+        return None
+    segment.overwrite(damage, batches)
+    # The rest may have intact batches that could not be confirmed before.
+    position, offset = end, checked.offset
+    while position < damage.end:
+        _, rest, position, offset, _ = check_batches(segment, epochs, position, offset)
+        if rest is not None:
+            segment.add_damage(rest)
+    return damage if end == damage.end else damage._replace(end=end, next_offset=checked.offset)
 
 
 def read_copy(segments: SegmentList, epochs: LeaderEpochs, first_offset: int, next_offset: int) -> Copy:
@@ -242,6 +255,14 @@ def _is_confirmed(segment: Segment, position: int, header: BatchHeader, expected
         if following is None:
             return position == known and _is_end(segment, position, offset)
         return position == known and not batch_error(following, known, segment.size, offset, gaps)
-    following = _header(segment, position + header.size)
-    next_offset = segment.next_offset if following is None else following.base_offset
-    return header.base_offset == expected_offset or header.next_offset == next_offset
+    if header.base_offset == expected_offset:
+        return True
+    # The next batches may be damaged too, so any of them that has the offset that follows from this one will do.
+    position, offset = position + header.size, header.next_offset
+    for _ in range(STEP_BATCHES):
+        if (following := _header(segment, position)) is None:
+            return (position, offset) == (segment.size, segment.next_offset)
+        if following.base_offset == offset:
+            return True
+        position, offset = position + max(following.size, HEADER_SIZE), offset + following.last_offset_delta + 1
+    return False

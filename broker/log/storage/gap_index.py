@@ -1,9 +1,9 @@
-"""The places where a segment lacks offsets, because of compaction or because they were given up.
+"""The places where a segment differs from what was appended, because of compaction or because offsets were given up.
 
-A batch's checksum does not cover its base offset. This index has an entry for each batch that follows a gap or has
-lost records, and one for a gap at the segment's end. Every other batch must continue the one before it, so a changed
-offset never passes for a gap. If the index and a batch disagree, the catalog's checksum of the index says which is
-wrong. A segment without gaps has no file.
+A batch's checksum does not cover its base offset. This index has an entry for each batch that follows a gap or that
+compaction has changed, and one for a gap at the segment's end. Every other batch must continue the one before it. So a
+changed offset never passes for a gap, nor a file from before a compaction for the new one. If the index and a batch
+disagree, the catalog's checksum of the index says which is wrong. Most segments have no entry and no file.
 """
 
 from bisect import bisect_left
@@ -28,7 +28,11 @@ NO_GAPS: Final[Gaps] = {}
 
 def gap_entry(position: int, header: BatchHeader, previous_end_offset: int) -> bytes:
     """Return the entry of a batch, or nothing if the batch needs none."""
-    if header.base_offset == previous_end_offset and header.record_count > header.last_offset_delta:
+    if (
+        header.base_offset == previous_end_offset
+        and header.record_count > header.last_offset_delta
+        and not header.has_delete_horizon
+    ):
         return b""
     return GAP_ENTRY.pack(position, header.base_offset, header.batch_length)
 

@@ -481,8 +481,8 @@ class Segment:
         return self.size
 
     def overwrite(self, damage: Damage, batches: bytes) -> None:
-        """Write the original `batches` over `damage`, and forget that damage. A crash leaves at worst the damage."""
-        assert len(batches) == damage.size
+        """Write the original `batches` over the start of `damage`, and forget that damage."""
+        assert len(batches) <= damage.size
         if self.is_lost and not self.is_open:
             self._files.discard(self.path(names.LOG_SUFFIX))
             self._files.write_at(self.path(names.LOG_SUFFIX), batches, 0)

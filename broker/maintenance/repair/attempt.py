@@ -12,7 +12,7 @@ from contextlib import ExitStack, closing
 from broker.log import names
 from broker.log.catalog.entry import Damage, Purge
 from broker.log.partition_log import PartitionLog
-from broker.log.storage.damage import COPY_BYTES, Copy, fits_in_place
+from broker.log.storage.damage import COPY_BYTES, Copy, repair_in_place
 from broker.log.storage.segment import Segment, SegmentState
 from broker.log.storage.steps import SyncDue
 from broker.log.storage.writer import SegmentWriter
@@ -52,8 +52,10 @@ class RepairAttempt:
 
     async def _repair(self, segment: Segment, *, must_rewrite: bool) -> None:
         runner, sources = self._runner_for([segment]), self._sources
-        for damage in self._damage_in(segment):
-            await self._repair_in_place(segment, damage, runner)
+        tried: set[Damage] = set()
+        while untried := [damage for damage in self._damage_in(segment) if damage not in tried]:
+            tried.add(untried[0])
+            await self._repair_in_place(segment, untried[0], runner)
         for damage in self._damage_in(segment):
             if must_rewrite or await self._missing_of(damage, sources.compatible(damage.first_offset), runner) is None:
                 must_rewrite = True
@@ -77,13 +79,14 @@ class RepairAttempt:
             piece, _ = await self._sources.piece(offset, damage.next_offset, list(self._sources.histories))
             runner.check()
             if not isinstance(piece, Copy):
-                return
+                break
             batches, offset = batches + piece.batches, piece.next_offset
         given_up = given_up_in(self._log, self._log.given_up)
         is_given_up = any(span.first_offset < offset and damage.first_offset < span.next_offset for span in given_up)
-        if damage in segment.damage and not is_given_up and fits_in_place(segment, self._log.epochs, damage, batches):
-            segment.overwrite(damage, batches)
-            self._on_copied(damage.first_offset, damage.next_offset, len(batches))
+        if damage not in segment.damage or is_given_up:
+            return
+        if (repaired := repair_in_place(segment, self._log.epochs, damage, batches)) is not None:
+            self._on_copied(repaired.first_offset, repaired.next_offset, repaired.size)
             await runner.step(SyncDue(paths=(segment.path(names.LOG_SUFFIX),), directories=(self._log.directory,)))
 
     async def _missing_of(self, damage: Damage, brokers: list[int], runner: StepRunner) -> list[DamagedRange] | None:

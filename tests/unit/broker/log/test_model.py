@@ -143,7 +143,7 @@ class LogAgainstList(RuleBasedStateMachine):
         bases = [int(path.stem) for path in before]
         listed = [
             0,
-            *(base for log in self.broker.directory.manifest.stored.logs.values() for base, _, _ in log.segments),
+            *(base for log in self.broker.directory.catalog.stored.logs.values() for base, *_ in log.segments),
         ]
         for number, base in enumerate(bases):
             path = self.broker.folder / before[number].name

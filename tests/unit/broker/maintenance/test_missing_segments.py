@@ -544,6 +544,7 @@ def test_a_deleted_directory_is_restored_while_changes_in_it_keep_failing():
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 def test_a_power_cut_at_any_moment_of_a_restoration_loses_nothing(what, policy, monkeypatch):
     monkeypatch.setattr("broker.log.storage.damage.COPY_BYTES", 500)
+    monkeypatch.setattr("broker.maintenance.repair.attempt.COPY_BYTES", 500)
 
     async def scene():
         for after_ms in range(2, 1000, 3 if what != "folder" else 13):
