@@ -16,7 +16,7 @@ from broker.log.checkpoints import render_partition_metadata
 from broker.log.config import LogConfig
 from broker.log.epochs import LeaderEpochs
 from broker.log.files import FileCache
-from broker.log.integrity import restore_derived_state, size_if_present
+from broker.log.integrity import lacks_derived_state, restore_derived_state, size_if_present
 from broker.log.partition_log import LogParts, PartitionLog
 from broker.log.storage.damage import locate_damage
 from broker.log.storage.removal import removal_of
@@ -83,10 +83,12 @@ def load_log(
     if log.log_end_offset < entry.start_offset:
         # The lost tail reached below the log start offset, so no remaining record may be read.
         log.truncate_fully_and_start_at(entry.start_offset)
-    _restore_derived_state(log)
+    if lacks_derived_state(log):
+        _restore_derived_state(log)
     if log.segments.active.is_lost:
         log.mark_lost(log.segments.active)
-    log.record()
+    if not log.is_recorded(with_high_watermark=False):
+        log.record()
     return log
 
 
@@ -114,6 +116,7 @@ class _Recovery:
         self._disk = files.disk
         self._directory = directory
         self._entry = entry
+        self._recovery_point = entry.recovery_point
         self._interval_bytes = interval_bytes
         self._is_clean = is_clean
         self._segments = SegmentList()
@@ -134,7 +137,7 @@ class _Recovery:
             for offset, suffixes in self._found.items()
             if names.LOG_SUFFIX in suffixes and last.base_offset < offset >= last.next_offset
         ]
-        if entry.recovery_point < entry.start_offset:
+        if self._recovery_point < entry.start_offset:
             # Deleted records that were never synced must not end the log.
             del rows[: sum(row.base_offset <= entry.start_offset for row in entry.segments) - 1]
         for row, following in zip(rows, [*(each.base_offset for each in rows[1:]), None], strict=True):
@@ -153,28 +156,32 @@ class _Recovery:
             segments=segments,
             epochs=self._epochs,
             recovery_point=self._scanned[0].entry().next_offset if self._scanned else end_offset,
-            has_producers=entry.has_producers or end_offset != entry.recovery_point,
+            has_producers=entry.has_producers or end_offset != self._recovery_point,
             is_clean=self._is_clean and not self._scanned,
             unsynced=tuple(self._scanned),
             removed=tuple(self._removed),
+            is_recorded=entry is self._entry
+            and len(segments) == len(entry.segments)
+            and not self._scanned
+            and end_offset == self._recovery_point,
         )
 
     def leftovers(self) -> list[tuple[int, list[str]]]:
         """Return the offsets and suffixes of the files that are no part of the log."""
-        segments = {segment.base_offset: segment for segment in self._segments}
-        # A snapshot that the catalog does not vouch for may describe truncated batches.
-        snapshots = segments.keys() & {row.base_offset for row in self._entry.segments} | {self._entry.recovery_point}
         leftovers = []
         for offset, suffixes in self._found.items():
-            kept = {names.SNAPSHOT_SUFFIX} if offset in snapshots else set()
-            if (segment := segments.get(offset)) is not None:
-                kept.update(names.SEGMENT_SUFFIXES)
-                if segment.txn_index.checksum == EMPTY:
-                    kept.remove(names.TXN_INDEX_SUFFIX)
-                if segment.gap_index.checksum == EMPTY:
-                    kept.remove(names.GAP_INDEX_SUFFIX)
-            if unwanted := suffixes.intersection(names.ALL_SUFFIXES) - kept:
-                leftovers.append((offset, sorted(unwanted)))
+            segment, kept = self._segments.floor(offset), set()
+            if segment.base_offset == offset:
+                kept = {names.LOG_SUFFIX, names.INDEX_SUFFIX, names.TIME_INDEX_SUFFIX}
+                if segment.txn_index.checksum != EMPTY:
+                    kept.add(names.TXN_INDEX_SUFFIX)
+                if segment.gap_index.checksum != EMPTY:
+                    kept.add(names.GAP_INDEX_SUFFIX)
+            # A snapshot that the catalog does not vouch for may describe truncated batches.
+            if offset == self._recovery_point or (kept and offset <= self._entry.segments[-1].base_offset):
+                kept.add(names.SNAPSHOT_SUFFIX)
+            if not suffixes <= kept:
+                leftovers.append((offset, sorted((suffixes - kept).intersection(names.ALL_SUFFIXES))))
         return leftovers
 
     def _list_files(self) -> None:
@@ -222,9 +229,7 @@ class _Recovery:
             segment.mark_lost()
         elif is_short:
             _run(locate_damage(segment, self._epochs, size))
-        elif (size > row.size and row.next_offset >= self._entry.recovery_point) or not (
-            is_complete or following is None
-        ):
+        elif (size > row.size and row.next_offset >= self._recovery_point) or not (is_complete or following is None):
             self._scan(segment, following)
         elif row.gap_index is None:
             segment.gap_index.truncate(row.size + is_complete)

@@ -294,3 +294,17 @@ def test_files_that_have_changed_since_a_clean_stop_are_read(tmp_path: Path, cha
     assert read_values(log)[:4] == [b"%d" % number * 30 for number in range(4)]
     assert len(read_values(log)) == log.log_end_offset
     assert_derived_state_matches_a_rebuild(broker)
+
+
+def test_a_lookup_by_time_opens_only_the_segment_that_has_the_answer(tmp_path: Path) -> None:
+    broker = Broker(tmp_path)
+    for number in range(30):
+        broker.log.append_as_leader(plain(bytes(400), timestamp=NOW + number), 0, NOW)
+    broker.stop()
+    disk = ReadingDisk(str(tmp_path))
+    directory = open_log_dir(disk, cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
+    directory.load(lambda _: SMALL)
+    disk.opened.clear()
+    assert directory.logs[PARTITION].offset_for_timestamp(NOW + 25).offset == 25
+    assert {int(Path(path).stem) for path in disk.opened} == {25}
+    directory.abandon()

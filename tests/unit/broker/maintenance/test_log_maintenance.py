@@ -3,6 +3,7 @@
 import asyncio
 import errno
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -244,5 +245,47 @@ def test_completed_segments_are_below_the_recovery_point_within_seconds(tmp_path
         log = house.partition.log
         assert house.logs.catalog.stored.logs["t-0"].recovery_point >= log.segments.active.base_offset > 0
         task.cancel()
+
+    run(scene)
+
+
+def test_an_unexpected_error_in_compaction_stops_only_that_compaction(tmp_path, monkeypatch, caplog):
+    async def scene():
+        house = House(tmp_path)
+        house.fill()
+        state = house.state
+        monkeypatch.setattr("broker.log.cleaner.rewrite.Rewriter.rewrite", lambda *_, **__: 1 / 0)
+        task = asyncio.ensure_future(house.keeper.compactor.run())
+        await asyncio.sleep(5)
+        assert (task.done(), house.state, house.ends, caplog.text.count("t-0: compaction failed")) == (
+            False,
+            state,
+            [],
+            1,
+        )
+        task.cancel()
+
+    run(scene)
+
+
+@pytest.mark.parametrize("failing", [["rename"], ["rmdir"], ["rename", "rmdir"]], ids="+".join)
+def test_a_directory_that_cannot_be_renamed_or_removed_does_not_end_the_broker(tmp_path, caplog, failing):
+    def refuse(call, path, *more):
+        if path.startswith("t-0") and "/" not in path:
+            raise OSError(errno.EXDEV, "refused")
+        call(path, *more)
+
+    async def scene():
+        house = House(tmp_path)
+        house.fill()
+        for name in failing:
+            setattr(house.disk, name, partial(refuse, getattr(house.disk, name)))
+        tasks = [asyncio.ensure_future(task) for _, task in house.keeper.tasks()]
+        house.replicas.on_image(house.replicas.image.apply((RemoveTopicRecord(topic_id=TOPIC_ID),), 2, 1))
+        await asyncio.sleep(70)
+        assert (house.ends, house.errors, list(tmp_path.glob("t-0*/*"))) == ([], [], [])
+        assert caplog.text.count("refused") == len(list(tmp_path.glob("t-0*"))) == ("rmdir" in failing)
+        for task in tasks:
+            assert task.cancel() or task.exception() is None
 
     run(scene)

@@ -530,3 +530,12 @@ def test_a_segment_that_ends_in_a_gap_is_clean_after_one_pass(broker: Broker) ->
     write(broker, (b"b", b"2"))
     clean(broker.log)
     assert dirty_part_of(broker.log, now_ms=NOW, high_watermark=6) is None
+
+
+def test_the_largest_delete_retention_keeps_a_tombstone_and_its_timestamp(broker: Broker) -> None:
+    broker.set_config(config(delete_retention_ms=2**63 - 1))
+    for years in range(2):
+        write(broker, (b"%d" % years, None))
+        broker.log.roll()
+        clean(broker.log, NOW + years * 10**11)
+    assert [(each.key, each.timestamp) for each in visible_records(broker.log)] == [(b"0", NOW), (b"1", NOW)]
