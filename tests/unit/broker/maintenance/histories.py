@@ -20,7 +20,7 @@ def replicas_on(media, policy):
     """Return brokers, not started yet, with copies of `media`."""
     brokers, ids = [], tuple(range(1, len(media) + 1))
     for broker_id, medium in zip(ids, media, strict=True):
-        brokers.append(Broker(broker_id, brokers, policy, partition_image(leader=-1, replicas=ids, isr=ids)))
+        brokers.append(Broker(broker_id, brokers, policy, partition_image(leader=-1, epoch=9, replicas=ids, isr=ids)))
         brokers[-1].medium = copy_of(medium)
     return brokers
 

@@ -211,7 +211,8 @@ def three_replicas(policy="delete", replicas=(1, 2, 3)):
     """Return brokers with equal logs, and their batches. Every third batch has a key that no later batch has."""
     brokers = []
     brokers += [
-        Broker(each, brokers, policy, partition_image(leader=-1, replicas=replicas, isr=replicas)) for each in replicas
+        Broker(each, brokers, policy, partition_image(leader=-1, epoch=9, replicas=replicas, isr=replicas))
+        for each in replicas
     ]
     batches = [
         stamped(plain(b"a" * 20, b"b" * 20, key=b"%02d" % (n if n % 3 == 0 else 99), timestamp=NOW + n), 2 * n, n // 7)

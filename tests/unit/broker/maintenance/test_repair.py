@@ -451,3 +451,17 @@ def test_damage_on_the_device_is_rewritten_from_the_page_cache_although_there_is
         assert read_bytes(broker.log) == expected
 
     run(scene)
+
+
+@pytest.mark.parametrize("number", [0, 1])
+def test_a_raised_leader_epoch_in_unsynced_records_ends_the_log_before_it(number):
+    async def scene():
+        (broker, *_), _ = three_replicas()
+        for offset in (2 * BATCHES, 2 * BATCHES + 1):
+            broker.log.append_as_follower(stamped(plain(b"x"), offset, 4))
+        broker.kill()
+        broker.flip(2 * BATCHES + number, within=13)
+        broker.start()
+        assert (broker.log.log_end_offset, broker.log.latest_epoch) == (2 * BATCHES + number, 4)
+
+    run(scene)

@@ -545,3 +545,15 @@ def test_leader_and_follower_adopt_the_offsets_that_the_other_has_given_up(tmp_p
     follower.give_up([Span(1, 1, 2)])
     Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
     assert sorted(leader.log.to_remove) == sorted(follower.log.to_remove) == [Span(1, 0, 1), Span(1, 1, 2)]
+
+
+def test_a_follower_whose_compacted_records_are_truncated_gets_the_older_values_back(tmp_path):
+    leader, follower = out_of_sync_pair(tmp_path)
+    follower.log.update_config(compacted())
+    follower.log.append_as_leader(keyed((b"kept", b"lost")), 1, WALL_MS)
+    follower.log.roll()
+    clean(follower.log, WALL_MS)
+    for partition in (leader, follower):
+        partition.on_image(image(1, 2, isr=(1,), partition_epoch=1), now_ms=0)
+    Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
+    assert final_state(follower.log) == {b"deleted": b"1", b"kept": b"1"}
