@@ -29,7 +29,7 @@ def check_log_start(offset: int) -> None:
 def check_restored(
     batches: bytearray, previous_end_offset: int, log_start_offset: int
 ) -> list[tuple[int, BatchHeader]]:
-    """Return the position and header of each batch. Raises KafkaError unless all are sound and in order."""
+    """Return the position and header of each batch. Raises KafkaError unless all are intact and in order."""
     checked = list(islice(batch.iterate_batches(batches), _BATCHES_MAX + 1))
     if len(checked) > _BATCHES_MAX:
         raise KafkaError(ErrorCode.RECORD_LIST_TOO_LARGE, f"a request may restore at most {_BATCHES_MAX} batches")

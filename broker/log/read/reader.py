@@ -183,7 +183,7 @@ class LogReader:
         return RecordsToSend(chunk.segment.file.file_range(size, chunk.position), next_offset)
 
     def _verify_after(self, first: _Chunk, max_bytes: int, limit_offset: int, log_end_offset: int) -> tuple[int, int]:
-        """Return the size and the next offset of `first` together with the sound batches that follow and fit."""
+        """Return the size and the next offset of `first` together with the intact batches that follow and fit."""
         size, next_offset = first.size, first.next_offset
         while size < max_bytes and next_offset < limit_offset and first.position + size < first.segment.size:
             try:
@@ -260,7 +260,7 @@ class LogReader:
     ) -> _Chunk:
         """Read a chunk, and return its whole batches up to any damage. Raises LogCorrupt if the first is damaged."""
         expected_offset, start = first_batch
-        left = segment.sound_until(start) - start
+        left = segment.intact_until(start) - start
         data = segment.file.pread(min(max(max_bytes, HEADER_SIZE), left), start)
         if len(data) < HEADER_SIZE:
             raise LogCorrupt(segment.file.path, start, expected_offset, "the batch is corrupt or missing")
@@ -278,7 +278,7 @@ class LogReader:
     def _verify(
         self, segment: Segment, data: bytes, start: int, first_offset: int, limit_offset: int
     ) -> tuple[int, int]:
-        """Return the size and the next offset of the sound batches below `limit_offset` that `data` starts with.
+        """Return the size and the next offset of the intact batches below `limit_offset` that `data` starts with.
 
         `data` was read at `start` of the segment, and must hold all of its first batch.
         """

@@ -92,7 +92,7 @@ def check_batches(segment: Segment, epochs: LeaderEpochs, position: int, offset:
     """Verify some batches from the batch boundary `position` on, where `offset` is expected. Stops after damage."""
     batches: list[tuple[int, BatchHeader]] = []
     stop = position + STEP_BYTES
-    for header in _intact_batches(segment, epochs, position, segment.sound_until(position), offset):
+    for header in _intact_batches(segment, epochs, position, segment.intact_until(position), offset):
         batches.append((position, header))
         position, offset = position + header.size, header.next_offset
         if position < segment.size and (position >= stop or len(batches) == STEP_BATCHES):
@@ -202,7 +202,7 @@ def _offset_at(segment: Segment, position: int, previous_end_offset: int) -> int
 
 def _next_intact_batch(segment: Segment, epochs: LeaderEpochs, position: int, offset: int) -> tuple[int, int]:
     """Return the position and offset at which the damage at `position` ends: at an intact batch or at other damage."""
-    limit = segment.sound_until(position)
+    limit = segment.intact_until(position)
     # Usually the lengths and record counts of the damaged batches are intact, and lead to it.
     candidate, expected = position, _offset_at(segment, position, offset)
     while (damaged := _header(segment, candidate)) is not None and HEADER_SIZE <= damaged.size < limit - candidate:

@@ -473,7 +473,7 @@ class Segment:
     def ends_in_gap(self) -> bool:
         return self.gap_index.between(self.size, self.size).get(self.size) == (self.next_offset, 0)
 
-    def sound_until(self, position: int) -> int:
+    def intact_until(self, position: int) -> int:
         """Return where the first known damage at or after `position` starts, or the size if there is none."""
         for damage in self.damage:
             if damage.end > position:
@@ -525,7 +525,7 @@ class Segment:
         for candidate in range(number, -1, -1):
             position = entries[candidate][1]
             header = self._header_for_entry(entries[candidate])
-            if header is not None and self.sound_until(position) > position:
+            if header is not None and self.intact_until(position) > position:
                 try:
                     next(self.walk(position, header.base_offset))
                 except LogCorrupt:

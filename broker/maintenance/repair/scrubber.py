@@ -1,4 +1,4 @@
-"""Reads all logs in the background at a bounded rate, so that damage is found while sound copies still exist.
+"""Reads all logs in the background at a bounded rate, so that damage is found while intact copies still exist.
 
 It reads the device and not the page cache, which it leaves as it is. Damaged batches are reported for repair, or
 written again if the cache still has them. Indexes are rebuilt from the batches, and small files from memory.
