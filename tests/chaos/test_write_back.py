@@ -29,6 +29,9 @@ def test_a_failed_sync_is_forgotten_until_the_file_is_settled(tmp_path: Path) ->
         with pytest.raises(OSError):
             file.sync()
         room.free_space()
+        # The process that saw the failure remembers it. The next one does not.
+        file.close()
+        file = HostDisk(str(mounted)).open("file")
         file.sync()
         assert file.pread(SIZE, 0) == b"x" * SIZE, "the page cache returns data that is not on disk"
         file.sync_and_drop_cache()
