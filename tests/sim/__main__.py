@@ -10,7 +10,7 @@ import logging
 import multiprocessing
 import sys
 import time
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import count, islice
@@ -21,7 +21,7 @@ from typing import Final
 from tests.sim import coverage, ledger
 from tests.sim.loop import PROCESS
 from tests.sim.run import Result, run
-from tests.sim.scenario import Scenario, draw
+from tests.sim.scenario import Scenario, draw, draw_with_file_faults
 from tests.sim.schedule import format_schedule, parse_schedule
 from tests.sim.shrink import shrink
 
@@ -113,7 +113,7 @@ def _seeds(options: argparse.Namespace) -> list[Result]:
 
 
 def _scenario(options: argparse.Namespace, seed: int) -> Scenario:
-    scenario = draw(seed, options.duration)
+    scenario = (draw_with_file_faults if options.storage else draw)(seed, options.duration)
     if options.schedule is None:
         return scenario
     return replace(scenario, faults=parse_schedule(options.schedule.read_text()))
@@ -125,9 +125,8 @@ def _explain(options: argparse.Namespace, result: Result) -> None:
     if options.shrink and not result.violation.startswith(_TWO_TRACES):
         faults = shrink(_scenario(options, result.seed), result.violation)
         print(f"# needs, with DURATION={options.duration:g}:\n{format_schedule(faults)}", end="")
-    print(
-        f"replay it with: make sim SEED={result.seed} DURATION={options.duration:g}, and SCHEDULE=file for other faults"
-    )
+    settings = f"SEED={result.seed} DURATION={options.duration:g}{' STORAGE=1' * options.storage}"
+    print(f"replay it with: make sim {settings}, and SCHEDULE=file for other faults")
 
 
 def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
@@ -140,10 +139,14 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--duration", type=float, default=40.0, help="simulated seconds with faults, a seed")
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     either.add_argument("--schedule", type=Path, help="a file with faults, in place of those of the seed")
+    parser.add_argument("--storage", action="store_true", help="harm files in every seed, under little other load")
     parser.add_argument("--log", action="store_true", help="what the servers log, in virtual time")
     parser.add_argument("--verbose", action="store_true", help="the scenarios, and what the runs came by")
     parser.add_argument("--no-shrink", dest="shrink", action="store_false", help="leave a failing schedule as it is")
-    return parser.parse_args(arguments)
+    options = parser.parse_args(arguments)
+    if options.storage and options.hours is not None:
+        parser.error("the ledger counts only the standard seeds: use --storage with --count")
+    return options
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -159,7 +162,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         results = _seeds(options)
     else:
         results = _soak(options)
-    counted: Counter[str] = coverage.total(results)
     simulated_s, cpu_s = sum(result.simulated_s for result in results), sum(result.cpu_s for result in results)
     if len(results) > 1:
         acknowledged = sum(result.acknowledged for result in results)
@@ -167,7 +169,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
             f"{len(results)} seeds, {simulated_s / 3600:.2f} simulated hours, {simulated_s / cpu_s:.0f} times as fast "
             f"as a clock, {sum(result.faults for result in results)} faults, {acknowledged} writes acknowledged"
         )
-    unseen = coverage.missing(counted) if len(results) >= coverage.SEEDS_MIN and options.schedule is None else []
+    unseen = []
+    if len(results) >= coverage.SEEDS_MIN and options.schedule is None and not options.storage:
+        unseen = coverage.missing(results)
+        for first, second in coverage.unmet_pairs(results):
+            print(f"never met: {first} and {second}")
     for what in unseen:
         print(f"never happened: {what}")
     failed = [result for result in results if result.violation is not None]

@@ -10,7 +10,7 @@ over (T3).
 import asyncio
 import random
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
@@ -324,10 +324,9 @@ def _bytes_of(found: PartitionData) -> bytes:
     return bytes(records)
 
 
-def committed_keys(found: PartitionData, position: int) -> Iterator[int]:
-    """Yield the record keys of a response, skipping aborted transactions as Kafka clients do."""
-    data = _bytes_of(found)
-    aborted = sorted((each.first_offset, each.producer_id) for each in found.aborted_transactions or ())
+def committed_records(data: bytes, transactions: Iterable[Any], position: int) -> Iterator[Any]:
+    """Yield the records from `position` on, skipping the aborted `transactions` as Kafka clients do."""
+    aborted = sorted((each.first_offset, each.producer_id) for each in transactions)
     ignored: set[int] = set()
     for at, header in iterate_batches(data):
         while aborted and aborted[0][0] <= header.last_offset:
@@ -338,7 +337,7 @@ def committed_keys(found: PartitionData, position: int) -> Iterator[int]:
             if marker is not None and marker.control_type is ControlType.ABORT:
                 ignored.discard(header.producer_id)
         elif header.producer_id not in ignored:
-            yield from (int(record.key or b"-1") for record in records if record.offset >= position)
+            yield from (record for record in records if record.offset >= position)
 
 
 class CommittedReader:
@@ -365,8 +364,8 @@ class CommittedReader:
     async def read(self) -> None:
         """Fetch once. Raises ClientError and _Refused."""
         found = await fetch(self._client, self._target, self._position, isolation_level=_READ_COMMITTED)
-        for key in committed_keys(found, self._position):
-            if key != self.count:
+        for record in committed_records(_bytes_of(found), found.aborted_transactions or (), self._position):
+            if (key := int(record.key)) != self.count:
                 raise Violation(f"T1: {self._target} holds a copy of record {key} where that of {self.count} is due")
             self.count += 1
         self._position = _end_of(found, self._position)

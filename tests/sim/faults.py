@@ -7,10 +7,11 @@ loses unsynced data, so these are injected only while all replicas are in sync, 
 import asyncio
 from typing import assert_never
 
+from tests.sim.file_faults import FileFaults
 from tests.sim.invariants import Observer
 from tests.sim.rot import Rot
 from tests.sim.scenario import NODES
-from tests.sim.schedule import Fault, FaultKind, Target
+from tests.sim.schedule import FILE_FAULTS, Fault, FaultKind, Target
 from tests.sim.world import Machine, World
 
 ROLES = ("controller", "broker")
@@ -42,6 +43,7 @@ class Injector:
         self._fragile: dict[int, int] = {}
         self._cuts: list[tuple[str, str]] = []
         self._rot = Rot(world)
+        self.files = FileFaults(world)
 
     async def run(self) -> None:
         """Start each fault at its time, and return when the last one has started."""
@@ -83,7 +85,7 @@ class Injector:
         world = self._world
         machine = world.machines[self._node_of(fault)]
         if not self._may_happen(fault):
-            self._observer.count(f"left out: {fault.kind}")
+            self._count(fault, has_happened=False)
             return
         world.loop.note(fault.kind, machine.name)
         match fault.kind:
@@ -124,8 +126,12 @@ class Injector:
                 await self._fill_all(fault)
             case FaultKind.BIT_ROT:
                 flipped = self._rot.flip(machine)
-                self._observer.count(f"left out: {fault.kind}" if flipped is None else f"fault {fault.kind}")
+                self._count(fault, has_happened=flipped is not None)
                 self._observer.count(f"rot in: {flipped}")
+            case FaultKind.LOSE_FILE | FaultKind.CUT_FILE | FaultKind.OLD_FILE | FaultKind.FLIP_FILE:
+                self._count(fault, has_happened=self.files.harm(machine, fault.kind))
+            case FaultKind.LOSE_ALL_COPIES:
+                self._count(fault, has_happened=await world.wait_for(self.files.lose_all_copies, fault.duration_s))
             case FaultKind.CLOCK_JUMP:
                 self._jump(machine, fault)
             case _:
@@ -143,8 +149,8 @@ class Injector:
                     return node
         return fault.node
 
-    def _count(self, fault: Fault) -> None:
-        self._observer.count(f"fault {fault.kind}")
+    def _count(self, fault: Fault, *, has_happened: bool = True) -> None:
+        self._observer.count(f"fault {fault.kind}" if has_happened else f"left out: {fault.kind}")
 
     async def _kill(self, machines: list[Machine], roles: tuple[str, ...], fault: Fault) -> None:
         self._count(fault)
@@ -199,7 +205,7 @@ class Injector:
         to acknowledge, no other node may even become unreachable.
         """
         lazy = [topic for topic in self._world.scenario.topics if not topic.group_commit]
-        if not lazy or fault.kind in (FaultKind.SLOW_DISK, FaultKind.CLOCK_JUMP, FaultKind.BIT_ROT):
+        if not lazy or fault.kind in (FaultKind.SLOW_DISK, FaultKind.CLOCK_JUMP, FaultKind.BIT_ROT, *FILE_FAULTS):
             return True
         image = self._observer.image
         whole = all(set(state.isr) == set(state.replicas) for _, _, state in image.partitions())

@@ -64,6 +64,7 @@ class WatchedBroker:
     server: BrokerServer
     medium: Medium
     replicas: dict[TopicIdPartition, Watched] = field(default_factory=dict)
+    lossy_logs: set[PartitionLog] = field(default_factory=set)
 
 
 @dataclass(slots=True)
@@ -125,7 +126,7 @@ class Observer:
         self.committed: dict[TopicIdPartition, Committed] = {}
         self.image = MetadataImage()
         self.coverage: dict[str, int] = {}
-        #: The replicas in whose log a bit was flipped, by node. Only they may be found damaged.
+        #: The replicas whose files were harmed, by node. Only they may be found damaged.
         self.rotted: set[tuple[int, TopicPartition]] = set()
         #: Topics that lose committed records by design. Their replicas are not observed.
         self.lossy_topics: set[str] = set()
@@ -384,14 +385,14 @@ class Observer:
             del broker.replicas[key]
         for key, partition in replicas._partitions.items():
             if partition.topic in self.lossy_topics:
+                self._on_lossy_step(broker, partition)
                 continue
             watched, log, role = broker.replicas.get(key), partition.log, partition.role
             if dies_in_step and (watched is None or watched.generation != log.generation):
                 # The log was opened or truncated in this step, possibly incompletely.
                 continue
             if watched is None or watched.partition is not partition:
-                if log.damage() and (broker.node, log.partition) not in self.rotted:
-                    raise Violation(f"S23: broker {broker.node} found {log.partition} damaged: {log.damage()}")
+                self._check_undamaged(broker, log)
                 watched = broker.replicas[key] = self._on_opened(broker, key, partition)
             if (
                 watched.end != log.log_end_offset
@@ -406,6 +407,22 @@ class Observer:
                 for follower, progress in role.followers.items():
                     if progress.disconnected_since_ms is not None:
                         self._check_gone(broker, partition, follower, progress.broker_epoch)
+
+    def _on_lossy_step(self, broker: WatchedBroker, partition: Partition) -> None:
+        log, role = partition.log, partition.role
+        if log not in broker.lossy_logs:
+            broker.lossy_logs.add(log)
+            self._check_undamaged(broker, log)
+        if isinstance(role, LeaderRole):
+            if role.hands_over:
+                self.coverage["runs in which a damaged leader hands over"] = 1
+        elif log.log_start_offset == log.log_end_offset < log.purge.offset:
+            self.coverage["runs in which a follower fetches anew after a purge"] = 1
+
+    def _check_undamaged(self, broker: WatchedBroker, log: PartitionLog) -> None:
+        """S23: no crash looks like damage."""
+        if log.damage() and (broker.node, log.partition) not in self.rotted:
+            raise Violation(f"S23: broker {broker.node} found {log.partition} damaged: {log.damage()}")
 
     @staticmethod
     def _check_gone(broker: WatchedBroker, partition: Partition, follower: int, broker_epoch: int) -> None:

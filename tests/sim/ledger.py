@@ -12,7 +12,7 @@ from typing import Final, Self
 from tests.sim.run import Result
 
 PATH: Final = Path(__file__).resolve().with_name("ledger.tsv")
-_HEADER: Final = "date\tcommit\tseeds\tsimulated hours\tfaults\tacknowledged writes\tviolations\tfixed in"
+_HEADER: Final = "date\tcommit\tseeds\tsimulated hours\tfaults\tacknowledged writes\tviolations\tfixed in\tfix changed"
 _ROOT: Final = PATH.parents[2]
 #: What no seed runs: the command line, the simulator's own tests, and the ledger.
 _NOT_RUN: Final = ("client/cli", "tests/sim/test_*", PATH.relative_to(_ROOT))
@@ -36,18 +36,20 @@ class Line:
     violations: int = 0
     #: The commit that fixed the violation, entered by hand; "-" if there is none.
     fix: str = "-"
+    #: What was wrong, and was changed by that commit: "product" or "check".
+    changed: str = "-"
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        date, commit, seeds, simulated_h, faults, acknowledged, violations, fix = text.split("\t")
+        date, commit, seeds, simulated_h, faults, acknowledged, violations, fix, changed = text.split("\t")
         first, last = map(int, seeds.split("-"))
         counts = int(faults), int(acknowledged), int(violations)
-        return cls(date, commit, first, last + 1, float(simulated_h), *counts, fix)
+        return cls(date, commit, first, last + 1, float(simulated_h), *counts, fix, changed)
 
     def __str__(self) -> str:
         seeds = f"{self.first_seed}-{self.next_seed - 1}"
-        counts = (self.faults, self.acknowledged, self.violations)
-        return "\t".join((self.date, self.commit, seeds, f"{self.simulated_h:.2f}", *map(str, counts), self.fix))
+        rest = (self.faults, self.acknowledged, self.violations, self.fix, self.changed)
+        return "\t".join((self.date, self.commit, seeds, f"{self.simulated_h:.2f}", *map(str, rest)))
 
     def add(self, result: Result) -> None:
         """Add the result of `next_seed`."""

@@ -72,6 +72,7 @@ from controller.raft.scrub import Scrub
 from controller.raft.voter import Voter
 from controller.raft.voter_set import VoterHistory, initial_set
 from tests.sim import balancing_mutants as balancing
+from tests.sim import storage_mutants as storage
 from tests.sim.disk import Inode, SimFile
 from tests.sim.run import run
 from tests.sim.scenario import (
@@ -79,6 +80,7 @@ from tests.sim.scenario import (
     draw_with_balancing,
     draw_with_bit_rot,
     draw_with_copiers,
+    draw_with_file_faults,
     draw_with_groups,
     draw_with_share_group,
     draw_with_unclean_elections,
@@ -806,6 +808,14 @@ MUTANTS: Final = (
         test="tests/unit/controller/raft/test_quorum.py::"
         "test_a_voter_with_a_damaged_file_keeps_it_aside_and_votes_only_after_it_has_copied_from_a_majority",
     ),
+    Mutant(storage.a_follower_that_missed_a_purge_keeps_its_log, ("F2", "F3", "F4"), draw=draw_with_file_faults),
+    Mutant(
+        storage.a_repair_mixes_batches_from_before_and_after_a_purge,
+        test="tests/unit/broker/maintenance/test_agreement.py",
+    ),
+    Mutant(storage.an_unknown_index_of_aborted_transactions_counts_as_empty, ("F1", "F3"), draw=draw_with_file_faults),
+    Mutant(storage.compaction_takes_aborted_records_for_committed, ("F1", "F3"), draw=draw_with_file_faults),
+    Mutant(storage.giving_up_does_nothing, ("F2",), draw=draw_with_file_faults),
     Mutant(balancing.brokers_are_replaced_as_soon_as_they_stop, ("B2",), draw=draw_with_balancing),
     Mutant(balancing.balancing_ignores_the_list_of_drained_brokers, ("B4",), draw=draw_with_balancing),
     Mutant(balancing.running_moves_do_not_count_toward_the_limit, ("B3",), draw=draw_with_balancing),

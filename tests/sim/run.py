@@ -24,9 +24,9 @@ from tests.sim.counters import leaks
 from tests.sim.faults import Injector
 from tests.sim.groups import REST_S
 from tests.sim.loop import Violation
-from tests.sim.lost_files import LostFiles
 from tests.sim.rot import changed_batches, remaining_rot
 from tests.sim.scenario import Scenario
+from tests.sim.stored_topics import StoredTopics
 from tests.sim.unclean_elections import UncleanElections
 from tests.sim.workload import Workload
 from tests.sim.world import World
@@ -125,7 +125,7 @@ def _run(scenario: Scenario) -> Result:
 
 
 async def _story(world: World, workload: Workload) -> None:
-    lost_files = LostFiles(world, workload)
+    stored_topics = StoredTopics(world, workload)
     world.start()
     watching = world.act(world.watch_bounds(), "bounds")
     if not await workload.create_topics(START_S):
@@ -135,7 +135,7 @@ async def _story(world: World, workload: Workload) -> None:
     workload.start()
     workload.groups.start(injector)
     workload.copying.start(injector)
-    scripts = (Balancing(world, workload), UncleanElections(world, workload), lost_files)
+    scripts = (Balancing(world, workload), UncleanElections(world, workload), stored_topics)
     for script in scripts:
         script.start(injector)
     await injector.run()

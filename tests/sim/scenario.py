@@ -8,13 +8,13 @@ import random
 from dataclasses import dataclass, replace
 from typing import Final
 
-from tests.sim.schedule import Fault, FaultKind, Target, format_schedule
+from tests.sim.schedule import FILE_FAULTS, Fault, FaultKind, Target, format_schedule
 from tests.sim.wire import Weather
 
 NODES: Final = (1, 2, 3)
 CLIENT_MACHINES: Final = ("client-1", "client-2")
 #: Few partitions, so that every coordinator is used, and durability settings that no fault may defeat. Compaction is
-#: off because the observer compares log bytes; it has its own tests.
+#: off because the observer compares log bytes, except in seeds with stored topics.
 OFFSETS_PROPERTIES: Final = {
     "offsets.topic.num.partitions": "2",
     "min.insync.replicas": "2",
@@ -47,7 +47,16 @@ HEALING_PROPERTIES: Final = {
     "blumfeld.log.scrub.backoff.ms": "4000",
     "blumfeld.log.scrub.bytes.per.second": str(64 * 2**20),
 }
-_DRAWN_APART: Final = (FaultKind.BIT_ROT, FaultKind.FILL_ALL)
+#: Frequent compaction and retention, also of the internal topics.
+_REMOVING_PROPERTIES: Final = {
+    **TRANSACTION_PROPERTIES,
+    "log.cleaner.enable": "true",
+    "log.cleaner.backoff.ms": "500",
+    "log.retention.check.interval.ms": "1000",
+    "offsets.topic.segment.bytes": "2048",
+    "transaction.state.log.segment.bytes": "2048",
+}
+_DRAWN_APART: Final = (FaultKind.BIT_ROT, FaultKind.FILL_ALL, FaultKind.LOSE_ALL_COPIES, *FILE_FAULTS)
 #: Between two writes of one producer -> how often that is drawn. Little is written in most seeds: an hour takes less of
 #: the processor then, and it is faults that find bugs.
 _PAUSES_S: Final = {(0.005, 0.03): 1, (0.02, 0.1): 1, (0.1, 0.4): 3, (0.1, 0.6): 3, (0.3, 1.2): 3}
@@ -79,6 +88,18 @@ class TopicPlan:
     min_insync_replicas: int
     group_commit: bool
     segment_bytes: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StoredPlan:
+    """A topic that removes records, and whose files may be harmed."""
+
+    name: str
+    is_compacted: bool = False
+    has_retention: bool = False
+    deletes_records: bool = False
+    gives_up: bool = False
+    transactional_producers: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -162,8 +183,7 @@ class Scenario:
     raft_heartbeat_ms: int = 100
     #: Whether a script brings about unclean elections in a topic of its own.
     unclean_elections: bool = False
-    #: Whether a script deletes files of logs, which are compacted and trimmed meanwhile.
-    lost_files: bool = False
+    stored: tuple[StoredPlan, ...] = ()
 
     def describe(self) -> str:
         lines = [
@@ -171,22 +191,24 @@ class Scenario:
             f"  writes {self.pause_s}, chores {self.chores_s}, changes of voters {self.voter_changes_s}",
         ]
         lines += [
-            f"  {each}" for each in (*self.topics, *self.shifting, *self.groups, self.copying, self.sharing) if each
+            f"  {each}"
+            for each in (*self.topics, *self.shifting, *self.stored, *self.groups, self.copying, self.sharing)
+            if each
         ]
         return "\n".join([*lines, format_schedule(self.faults)])
 
 
 def draw(seed: int, duration_s: float = 40.0) -> Scenario:
-    """The scenario of a seed. Every third has a share group, which is drawn apart from the rest."""
-    if seed % 9 == 7:
-        return draw_with_lost_files(seed, duration_s)
+    """The scenario of a seed. Each workload and each family of faults is drawn apart, so that any two can meet."""
     drawn = _with_disk_faults(draw_without_share_group(seed, duration_s), _disk_faults(seed, duration_s))
     drawn = _with_balancing(drawn) if seed % 4 == 2 else drawn
     drawn = replace(drawn, unclean_elections=seed % 7 == 6)
     if random.Random(seed * 104_395_301 + 13).random() < 1 / 4:
         drawn = _with_voter_changes(drawn)
     rng = random.Random(seed * 67_867_967 + 7)
-    return _with_share_group(drawn, rng) if rng.random() < 1 / 3 else drawn
+    drawn = _with_share_group(drawn, rng) if rng.random() < 1 / 3 else drawn
+    rng = random.Random(seed * 198_491_317 + 29)
+    return _with_file_faults(_with_stored_topics(drawn, (_stored(rng),)), rng) if seed % 5 == 2 else drawn
 
 
 def draw_without_share_group(seed: int, duration_s: float = 40.0) -> Scenario:
@@ -287,27 +309,65 @@ def draw_with_unclean_elections(seed: int, duration_s: float = 40.0) -> Scenario
     return replace(drawn, unclean_elections=True, groups=(), copying=None, committers=0)
 
 
-def draw_with_lost_files(seed: int, duration_s: float = 40.0) -> Scenario:
-    """The scenario of a seed with compaction, retention and lost files, and without groups or transactions."""
-    drawn = draw_without_share_group(seed, duration_s)
-    properties = {
-        **OFFSETS_PROPERTIES,
-        "log.cleaner.enable": "true",
-        "log.cleaner.backoff.ms": "500",
-        "log.retention.check.interval.ms": "1000",
-        "offsets.topic.segment.bytes": "1024",
-    }
-    return replace(
-        drawn,
-        properties=drawn.properties | properties,
-        lost_files=True,
-        groups=(),
-        copying=None,
-        committers=2,
-        pause_s=_SLOW_DISK_PAUSE_S,
-        # Files are deleted only from partitions whose replicas are all in sync.
-        faults=drawn.faults[::2],
+def _stored(rng: random.Random) -> StoredPlan:
+    return StoredPlan(
+        name="stored",
+        is_compacted=rng.random() < 0.7,
+        has_retention=rng.random() < 0.4,
+        deletes_records=rng.random() < 0.4,
+        gives_up=rng.random() < 0.5,
+        transactional_producers=rng.choice((0, 1, 2)),
     )
+
+
+def _with_stored_topics(drawn: Scenario, stored: tuple[StoredPlan, ...]) -> Scenario:
+    properties = drawn.properties | _REMOVING_PROPERTIES
+    # The other clients do little, so that these seeds cost no more than the rest.
+    return replace(
+        drawn, properties=properties, stored=stored, pause_s=max(_PAUSES_S), consumers=1, raft_heartbeat_ms=300
+    )
+
+
+def _with_file_faults(drawn: Scenario, rng: random.Random) -> Scenario:
+    """Add harm to files, some of it while their brokers are away."""
+    faults, at_s = [], 2.0
+    while (at_s := round(at_s + rng.uniform(0.3, 2.0), 3)) < drawn.duration_s - 1.0:
+        if rng.random() < 0.25:
+            faults.append(Fault(at_s=at_s, kind=FaultKind.LOSE_ALL_COPIES, duration_s=2.0))
+            continue
+        for node in rng.sample(NODES, rng.choice((1, 1, 2))):
+            if rng.random() < 0.25:
+                kind = rng.choice((FaultKind.KILL_BROKER, FaultKind.STOP_BROKER, FaultKind.POWER))
+                faults.append(Fault(at_s=at_s, kind=kind, node=node, duration_s=rng.choice((0.6, 0.6, 4.0))))
+            kinds = rng.choices(FILE_FAULTS, k=rng.randint(1, 3))
+            faults += [Fault(at_s=round(at_s + 0.5, 3), kind=kind, node=node) for kind in kinds]
+    return _with_disk_faults(drawn, tuple(faults))
+
+
+def draw_with_stored_topics(seed: int, stored: tuple[StoredPlan, ...], duration_s: float = 40.0) -> Scenario:
+    """The scenario of a seed with these topics, and without groups or copiers."""
+    drawn = _with_stored_topics(draw_without_share_group(seed, duration_s), stored)
+    return replace(drawn, groups=(), copying=None, committers=2, pause_s=_SLOW_DISK_PAUSE_S)
+
+
+def draw_with_file_faults(seed: int, duration_s: float = 40.0) -> Scenario:
+    """The scenario of a seed with a stored topic and harm to files, and with as little else as possible."""
+    rng = random.Random(seed * 198_491_317 + 29)
+    drawn = draw_with_stored_topics(seed, (_stored(rng),), duration_s)
+    light = replace(
+        drawn,
+        topics=(replace(drawn.topics[0], partitions=1, group_commit=True),),
+        producers=0,
+        idempotent_producers=1,
+        consumers=0,
+        committers=0,
+        pause_s=(1.0, 2.0),
+        chores_s=None,
+        sync_s=min(drawn.sync_s, _SYNCS_S[1]),
+        weather=Weather(),
+        faults=drawn.faults[::3],
+    )
+    return _with_file_faults(_with_disk_faults(light, _disk_faults(seed, duration_s)[-1:]), rng)
 
 
 def _with_voter_changes(drawn: Scenario) -> Scenario:

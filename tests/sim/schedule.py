@@ -43,6 +43,16 @@ class FaultKind(StrEnum):
     FILL_ALL = "fill all"
     #: One bit changes in some file of the node.
     BIT_ROT = "bit rot"
+    #: A file of the broker is deleted, shortened, replaced by an earlier version, or changed by one bit.
+    LOSE_FILE = "lose file"
+    CUT_FILE = "cut file"
+    OLD_FILE = "old file"
+    FLIP_FILE = "flip file"
+    #: Some records are damaged on all their replicas.
+    LOSE_ALL_COPIES = "lose all copies"
+
+
+FILE_FAULTS: Final = (FaultKind.LOSE_FILE, FaultKind.CUT_FILE, FaultKind.OLD_FILE, FaultKind.FLIP_FILE)
 
 
 class Target(StrEnum):
@@ -54,7 +64,7 @@ class Target(StrEnum):
 
 
 #: Kinds that strike everybody, and so have no target.
-_EVERYBODY: Final = (FaultKind.KILL_ALL, FaultKind.POWER_ALL, FaultKind.FILL_ALL)
+_EVERYBODY: Final = (FaultKind.KILL_ALL, FaultKind.POWER_ALL, FaultKind.FILL_ALL, FaultKind.LOSE_ALL_COPIES)
 _BETWEEN: Final = (FaultKind.CUT, FaultKind.CUT_ONE_WAY)
 _CRASHES: Final = (FaultKind.CRASH_BROKER, FaultKind.CRASH_CONTROLLER)
 

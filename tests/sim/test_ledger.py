@@ -29,9 +29,18 @@ def test_a_line_grows_until_the_code_changes(tmp_path: Path) -> None:
     _run(path, "abc", 2)
     _run(path, "def", 1)
     assert _rows(path) == [
-        ["commit", "seeds", "simulated hours", "faults", "acknowledged writes", "violations", "fixed in"],
-        ["abc", "1-3", "6.00", "9", "150", "0", "-"],
-        ["def", "4-4", "2.00", "3", "50", "0", "-"],
+        [
+            "commit",
+            "seeds",
+            "simulated hours",
+            "faults",
+            "acknowledged writes",
+            "violations",
+            "fixed in",
+            "fix changed",
+        ],
+        ["abc", "1-3", "6.00", "9", "150", "0", "-", "-"],
+        ["def", "4-4", "2.00", "3", "50", "0", "-", "-"],
     ]
 
 
@@ -52,9 +61,14 @@ def test_a_line_is_not_extended_after_a_violation_or_for_uncommitted_code(tmp_pa
 def test_the_fix_of_a_violation_is_kept_by_later_runs(tmp_path: Path) -> None:
     path = tmp_path / "ledger.tsv"
     _run(path, "abc", 1, violation="S1: lost")
-    path.write_text(path.read_text().replace("\t-\n", "\tdef\n"))
+    path.write_text(path.read_text().replace("\t-\t-\n", "\tdef\tcheck\n"))
     _run(path, "def", 1)
-    assert [row[-1] for row in _rows(path)[1:]] == ["def", "-"]
+    assert [row[-2:] for row in _rows(path)[1:]] == [["def", "check"], ["-", "-"]]
+
+
+def test_each_fix_says_whether_it_changed_the_product_or_the_check() -> None:
+    for *_, fix, changed in _rows(ledger.PATH)[1:]:
+        assert changed in (("-",) if fix == "-" else ("product", "check")), fix
 
 
 def test_a_line_names_a_commit_that_has_the_same_code(tmp_path: Path) -> None:

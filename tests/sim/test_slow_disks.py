@@ -10,16 +10,17 @@ from cluster.metadata.commands import AllocateProducerIds
 from cluster.seams import NotLeader, UnknownOutcome
 from cluster.wire.messages.topics import CreateTopicsRequest, DeleteTopicsRequest
 from tests.sim.clients import creatable
-from tests.sim.lost_files import LostFiles
 from tests.sim.run import RECOVERY_S, START_S, recover, run_story
-from tests.sim.scenario import NODES, draw_with_lost_files
+from tests.sim.scenario import NODES, StoredPlan, draw_with_stored_topics
+from tests.sim.stored_topics import StoredTopics
 from tests.sim.wire import Weather
 from tests.sim.workload import Workload
 from tests.sim.world import World
 
 
 def calm_world(seed, **changes):
-    drawn = replace(draw_with_lost_files(seed), **changes)
+    stored = (StoredPlan(name="compacted", is_compacted=True), StoredPlan(name="trimmed", has_retention=True))
+    drawn = replace(draw_with_stored_topics(seed, stored), **changes)
     topics = tuple(replace(topic, group_commit=False, segment_bytes=1500) for topic in drawn.topics)
     properties = drawn.properties | {"leader.imbalance.check.interval.seconds": "300"}
     return World(replace(drawn, weather=Weather(), faults=(), chores_s=None, topics=topics, properties=properties))
@@ -28,7 +29,7 @@ def calm_world(seed, **changes):
 async def under_load(world):
     """Start the cluster and its clients, also those of a compacted and a trimmed topic."""
     workload = Workload(world)
-    more = LostFiles(world, workload)
+    more = StoredTopics(world, workload)
     world.start()
     assert await workload.create_topics(START_S)
     workload.start()
@@ -76,7 +77,7 @@ def run_on_slow_disks(world, story):
 
     async def whole_story():
         workload = Workload(world)
-        more = LostFiles(world, workload)
+        more = StoredTopics(world, workload)
         world.start()
         assert await workload.create_topics(START_S)
         workload.start()

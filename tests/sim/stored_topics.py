@@ -1,0 +1,280 @@
+"""The clients and the operator of topics that remove records: by compaction, retention, DeleteRecords and giving up.
+
+The replication invariants compare logs byte for byte, so they leave out these topics, and the internal ones, which are
+compacted beside them. `stored_ledger.py` judges what readers get. F2: after the faults, every replica becomes whole.
+"""
+
+import asyncio
+from contextlib import suppress
+from itertools import count
+
+from client.errors import ClientError
+from cluster.errors import ErrorCode
+from cluster.ids import Endpoint
+from cluster.records.batch import iterate_batches
+from cluster.records.record import NewRecord, build_batch
+from cluster.topic_names import INTERNAL_TOPICS
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from cluster.wire.messages.groups import FindCoordinatorRequest
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from cluster.wire.messages.topics import (
+    DAMAGED_RECORDS,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsTopic,
+)
+from cluster.wire.messages.transactions import EndTxnRequest, InitProducerIdRequest
+from tests.sim.clients import NAMES_ONLY, creatable
+from tests.sim.copiers import committed_records
+from tests.sim.file_faults import exposed_partitions, is_whole, logs_of
+from tests.sim.loop import Violation
+from tests.sim.scenario import TopicPlan
+from tests.sim.stored_ledger import Outcome, StoredLedger
+from tests.sim.world import CLIENT_PORT
+
+_PAUSE_S = (0.05, 0.4)
+
+
+class StoredTopics:
+    """Does nothing unless the scenario has such topics."""
+
+    def __init__(self, world, workload):
+        self._world = world
+        self._workload = workload
+        self._observer = world.observer
+        self._ledgers = [StoredLedger(plan) for plan in world.scenario.stored]
+        self._clients = []
+        self._operators = []
+        if self._ledgers:
+            self._observer.lossy_topics.update(INTERNAL_TOPICS, (plan.name for plan in world.scenario.stored))
+
+    def start(self, injector):
+        self.start_clients()
+        self._operators = [self._act(self._give_up, ledger, injector.files) for ledger in self._ledgers]
+
+    def start_clients(self):
+        for ledger in self._ledgers:
+            work = [_write, self._read, *[_write_transactions] * ledger.plan.transactional_producers]
+            work += [_delete_records] * ledger.plan.deletes_records
+            self._clients += [self._act(each, ledger) for each in work]
+
+    def calm(self):
+        for task in self._clients:
+            task.cancel()
+
+    async def finish(self, timeout_s):
+        """Raises Violation."""
+        if not await self._world.wait_for(lambda: not self._check_replicas(), timeout_s, 0.5):
+            raise Violation(f"F2: {timeout_s} s after all faults, {self._check_replicas()}")
+        for task in self._operators:
+            task.cancel()
+
+    def _act(self, work, ledger, *arguments):
+        client, process = self._workload.client()
+        return self._world.act(work(client, ledger, *arguments), ledger.plan.name, process)
+
+    def _check_replicas(self):
+        """Judge the records of all replicas, or return why that is not possible yet."""
+        ledgers = {ledger.partition: ledger for ledger in self._ledgers}
+        logs = {name: logs_of(self._world, name) for name in exposed_partitions(self._world)}
+        for name, replicas in logs.items():
+            for node, log in replicas.items():
+                if not is_whole(self._world, node, name):
+                    return f"{name} is not whole on broker {node}: {log and log.damage()}"
+        for name, replicas in logs.items():
+            ends = {(log.last_stable_offset(log.high_watermark), log.log_end_offset) for log in replicas.values()}
+            if name in ledgers and len({offset for pair in ends for offset in pair}) > 1:
+                return f"the last stable offsets and ends of {name} are {sorted(ends)}"
+            try:
+                found = {node: (log.log_start_offset, _records_in(log)) for node, log in replicas.items()}
+            except OSError as error:
+                return f"a replica cannot be read: {error}"
+            if name in ledgers:
+                ledgers[name].check_replicas(found)
+        return ""
+
+    async def _read(self, client, ledger):
+        """Read the topic from its start again and again."""
+        offset = 0
+        while True:
+            await asyncio.sleep(client.random.uniform(*_PAUSE_S))
+            start_offset = self._observe_logs(ledger)
+            size = client.random.choice((1, 2000, 2000))
+            wanted = FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=size)
+            topics = (FetchTopic(topic=ledger.plan.name, partitions=(wanted,)),)
+            request = FetchRequest(isolation_level=1, topics=topics)
+            try:
+                found = await _ask_leader(client, ledger, request, lambda each: each.responses[0].partitions[0])
+            except ClientError:
+                offset = start_offset
+                continue
+            data = bytes(found.records or b"")
+            next_offset = max((header.next_offset for _, header in iterate_batches(data)), default=offset)
+            records = list(committed_records(data, found.aborted_transactions or (), offset))
+            ledger.check_start("a leader", found.log_start_offset)
+            ledger.check_read("a leader", records, offset, next_offset)
+            offset = next_offset if data else found.log_start_offset
+
+    def _observe_logs(self, ledger):
+        """Note what the replicas have removed, and return their highest log start offset."""
+        logs = logs_of(self._world, ledger.partition).values()
+        entries = [log and log._catalog.stored.logs.get(log.directory) for log in logs]
+        starts = [entry.start_offset if entry else 0 for entry in entries] or [0]
+        ledger.deleted_until = max(ledger.deleted_until, min(starts))
+        if max(starts) > ledger.deletable_until:
+            self._observer.count("reads after retention")
+        if any(entry and entry.purge.offset for entry in entries):
+            self._observer.count("reads after a purge")
+        return max(starts)
+
+    async def _give_up(self, client, ledger, files):
+        """Give up what a broker reports as lost, but only after a fault that has left no copy."""
+        while True:
+            await asyncio.sleep(client.random.uniform(0.2, 1.5))
+            lost = [
+                (node, each)
+                for node, broker in self._observer.brokers.items()
+                if broker.server._repair is not None and ledger.partition in files.without_copy
+                for each in broker.server._repair.damaged_ranges()
+                if each.is_lost and each.partition == ledger.partition
+            ]
+            if lost:
+                node, (_, first, end, _) = client.random.choice(lost)
+                ledger.given_up.add(range(first, end))
+                request = _deletion(ledger, DAMAGED_RECORDS, first_damaged_offset=first, last_damaged_offset=end - 1)
+                with suppress(ClientError):
+                    connection = await client.connection(Endpoint(f"node-{node}", CLIENT_PORT))
+                    _checked((await connection.call(request)).topics[0].partitions[0])
+                    self._observer.count("offsets given up")
+
+
+async def _create(client, plan):
+    wanted = creatable(
+        TopicPlan(
+            name=plan.name,
+            partitions=1,
+            replication_factor=3,
+            min_insync_replicas=2,
+            group_commit=True,
+            segment_bytes=1024,
+        )
+    )
+    compact = "compact,delete" if plan.has_retention or plan.deletes_records else "compact"
+    configs = {
+        "cleanup.policy": compact if plan.is_compacted else "delete",
+        "min.cleanable.dirty.ratio": "0.1",
+        "delete.retention.ms": "300",
+        "retention.bytes": "4096" if plan.has_retention else "-1",
+        "file.delete.delay.ms": client.random.choice(("0", "3000")),
+    }
+    wanted.configs = (*wanted.configs, *(CreatableTopicConfig(name=k, value=v) for k, v in configs.items()))
+    while client.world.observer.image.topic(plan.name) is None:
+        with suppress(ClientError):
+            await client.ask_anybody(CreateTopicsRequest(topics=(wanted,), timeout_ms=2000))
+        await client.pause()
+
+
+def _changes(client):
+    """Yield keys with values. A key is updated a few times, and is then left alone or deleted."""
+    keys = {}
+    for number in count():
+        slot, dice = client.random.randrange(4), client.random.random()
+        if slot in keys and dice < 0.3:
+            yield keys.pop(slot), None
+            continue
+        if slot not in keys or dice < 0.45:
+            keys[slot] = f"{client.name} {number}".encode()
+        yield keys[slot], b"%060d" % number
+
+
+async def _write(client, ledger):
+    await _create(client, ledger.plan)
+    changes = _changes(client)
+    while True:
+        outcome = Outcome(is_transaction=False, may_be_committed=True)
+        with suppress(ClientError):
+            await _produce(client, ledger, changes, outcome)
+            outcome.is_committed = True
+
+
+async def _write_transactions(client, ledger):
+    changes, earlier = _changes(client), []
+    while True:
+        await asyncio.sleep(client.random.uniform(*_PAUSE_S))
+        with suppress(ClientError):
+            connection = await client.any_connection()
+            found = _checked(await connection.call(FindCoordinatorRequest(key=client.name, key_type=1), version_max=3))
+            coordinator = await client.connection(Endpoint(found.host, found.port))
+            request = InitProducerIdRequest(transactional_id=client.name, transaction_timeout_ms=3000)
+            response = _checked(await coordinator.call(request))
+            while True:
+                producer = {"producer_id": response.producer_id, "producer_epoch": response.producer_epoch}
+                outcome, sequence = Outcome(is_transaction=True), 0
+                for _ in range(client.random.choice((1, 2, 4))):
+                    writes = await _produce(client, ledger, changes, outcome, base_sequence=sequence, **producer)
+                    sequence += len(writes)
+                    while earlier:
+                        earlier.pop().end_offset = writes[0].offset
+                earlier.append(outcome)
+                commits = outcome.may_be_committed = client.random.random() < 0.6
+                request = EndTxnRequest(transactional_id=client.name, committed=commits, **producer)
+                response = _checked(await coordinator.call(request))
+                outcome.is_committed = commits
+                client.world.observer.count("stored transactions")
+
+
+async def _produce(client, ledger, changes, outcome, **producer):
+    await asyncio.sleep(client.random.uniform(*_PAUSE_S))
+    writes = [ledger.begin(*next(changes), outcome) for _ in range(client.random.randint(1, 3))]
+    records = [NewRecord(each.key, each.value, client.clock.wall_ms()) for each in writes]
+    data = PartitionProduceData(index=0, records=build_batch(records, transactional=bool(producer), **producer))
+    request = ProduceRequest(
+        transactional_id=client.name if producer else None,
+        acks=-1,
+        timeout_ms=1000,
+        topic_data=(TopicProduceData(name=ledger.plan.name, partition_data=(data,)),),
+    )
+    result = await _ask_leader(client, ledger, request, lambda each: each.responses[0].partition_responses[0])
+    for offset, written in enumerate(writes, result.base_offset):
+        ledger.place("an acknowledgement", written, offset)
+    return writes
+
+
+async def _delete_records(client, ledger):
+    while True:
+        await asyncio.sleep(client.random.uniform(1.0, 6.0))
+        offset = int((max(ledger.at, default=-1) + 1) * min(client.random.uniform(0.1, 1.1), 1))
+        ledger.deletable_until = max(ledger.deletable_until, offset)
+        with suppress(ClientError):
+            await _ask_leader(client, ledger, _deletion(ledger, offset), lambda each: each.topics[0].partitions[0])
+            client.world.observer.count("records deleted")
+
+
+def _deletion(ledger, offset, **damaged):
+    partitions = (DeleteRecordsPartition(partition_index=0, offset=offset, **damaged),)
+    return DeleteRecordsRequest(topics=(DeleteRecordsTopic(name=ledger.plan.name, partitions=partitions),))
+
+
+async def _ask_leader(client, ledger, request, partition_of):
+    try:
+        connection, _ = await client.leader(ledger.partition)
+        return _checked(partition_of(await connection.call(request, version_max=NAMES_ONLY)))
+    except ClientError:
+        client.forget_leader(ledger.partition)
+        raise
+
+
+def _checked(result):
+    if result.error_code != ErrorCode.NONE:
+        raise ClientError(ErrorCode(result.error_code), "the request was refused")
+    return result
+
+
+def _records_in(log):
+    records, offset = [], log.log_start_offset
+    while (piece := log.read(offset, 1 << 20)).data:
+        records += committed_records(bytes(piece.data), log.aborted_transactions(offset, piece.next_offset), offset)
+        offset = piece.next_offset
+    return records
