@@ -1,0 +1,40 @@
+"""Damage that meets a truncation, a compaction, a deletion or a crash."""
+
+import pytest
+
+from tests.fakes.virtual_loop import run
+from tests.unit.broker.log.cleaner.compacted import keyed
+from tests.unit.broker.log.logs import read_bytes
+from tests.unit.broker.maintenance.histories import put
+from tests.unit.broker.maintenance.rig import assert_whole, settle, stamped, three_replicas
+
+
+def test_a_torn_write_after_a_batch_that_follows_a_gap_is_no_damage():
+    async def scene():
+        (broker,), _ = three_replicas("compact", (1,))
+        broker.log.roll()
+        broker.compact()
+        assert broker.offsets()[-2:] == [55, 59]
+        expected, path = read_bytes(broker.log), broker.log.segments.active.path(".log")
+        await broker.lose_power()
+        put(broker.medium, path, stamped(keyed((b"k", b"v")), 60, 9)[:23])
+        broker.start()
+        assert_whole([broker], expected)
+
+    run(scene)
+
+
+@pytest.mark.parametrize("method", ["truncate_to", "truncate_fully_and_start_at"])
+def test_a_truncation_in_a_vanished_directory_waits_for_the_repair(method):
+    async def scene():
+        brokers, expected = three_replicas()
+        log = brokers[0].log
+        read_bytes(log)
+        brokers[0].remove_folder()
+        with pytest.raises(FileNotFoundError) as failure:
+            getattr(log, method)(20)
+        brokers[0].replicas.on_storage_error(failure.value)
+        await settle(brokers)
+        assert_whole(brokers, expected)
+
+    run(scene)
