@@ -121,7 +121,7 @@ class Unsynced:
         return FlushPlan(
             end_offset=end_offset,
             jobs=jobs,
-            files=(*(segment.file for segment in self.sealed), *(segment.keep_open() for segment in active)),
+            files=tuple([segment.keep_open() for segment in (*self.sealed, *active)]),
             paths=tuple(self.paths),
             directories=tuple(self.directories),
             sizes=tuple((segment, segment.size, segment.next_offset) for segment in (*self.sealed, *active)),

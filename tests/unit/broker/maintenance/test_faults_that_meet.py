@@ -38,3 +38,17 @@ def test_a_truncation_in_a_vanished_directory_waits_for_the_repair(method):
         assert_whole(brokers, expected)
 
     run(scene)
+
+
+def test_a_flush_outlasts_the_removal_of_a_segment_that_was_sealed_while_idle():
+    async def scene():
+        (broker,), _ = three_replicas(replicas=(1,))
+        log = broker.log
+        log.close_idle_file()
+        log.roll()
+        plan = log.flush_plan()
+        log.increment_log_start_offset(log.log_end_offset)
+        log.delete_segments_below_start()
+        assert broker.logs.flush(log, plan)
+
+    run(scene)
