@@ -14,7 +14,7 @@ from typing import Final
 from broker.log.catalog.entry import EMPTY, Checksum
 from broker.log.files import FileCache
 from cluster.records.batch import BatchHeader
-from cluster.seams import Unreadable
+from cluster.seams import Job, Unreadable, WouldBlock
 from cluster.storage import read_optional_file, replace_file
 
 #: The position, base offset and length of a batch. For a gap at the end: the size, the next offset, and 0.
@@ -59,6 +59,14 @@ class GapIndex:
         except (FileNotFoundError, Unreadable):
             return NO_GAPS
         return {position: (offset, length) for position, offset, length in GAP_ENTRY.iter_unpack(content)}
+
+    def load(self, start: int, end: int) -> Job[None] | None:
+        """Return a job to wait for, or None if `between` would not wait for the disk."""
+        try:
+            self._files.without_blocking(lambda: self.between(start, end))
+        except WouldBlock as blocked:
+            return blocked.job
+        return None
 
     def append(self, entries: bytes) -> None:
         if entries:

@@ -76,6 +76,8 @@ def read_batches(
             length = max(size, min(CHUNK_BYTES, segment.size - position))
             yield from () if may_block else load(segment, length, position)
             chunk, at = memoryview(read_or_zeros(segment.file, length, position)), 0
+            while not may_block and (job := segment.gap_index.load(position, position + length)) is not None:
+                yield SyncDue(jobs=(job,))
             gaps = segment.gap_index.between(position, position + length)
             yield None
             continue
