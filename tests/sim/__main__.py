@@ -25,8 +25,8 @@ from tests.sim.scenario import Scenario, draw, draw_with_file_faults
 from tests.sim.schedule import format_schedule, parse_schedule
 from tests.sim.shrink import shrink
 
-#: Every n-th seed runs twice, and both runs must have the same trace.
-REPEAT_EVERY: Final = 20
+#: Every n-th seed runs twice, and both runs must have the same trace. A prime reaches every kind of seed.
+REPEAT_EVERY: Final = 23
 _TWO_TRACES: Final = "determinism"
 #: The number of seeds by which each job may run ahead of a slow seed.
 _AHEAD: Final = 8
