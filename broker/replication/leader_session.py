@@ -450,6 +450,7 @@ class LeaderSession:
                     )
                 except WouldBlock as blocked:
                     subscription.is_loading = True
+                    partition.on_loading_for(self.broker_id, is_loading=True)
                     blocked.job.on_done(partial(self._on_loaded, subscription))
                     return 0
                 except Unreadable as error:
@@ -500,6 +501,7 @@ class LeaderSession:
     def _on_loaded(self, subscription: Subscription) -> None:
         subscription.is_loading = False
         if self._is_current(subscription):
+            subscription.partition.on_loading_for(self.broker_id, is_loading=False)
             self.enqueue(subscription)
 
     def _is_current(self, subscription: Subscription) -> bool:

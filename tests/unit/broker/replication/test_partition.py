@@ -268,6 +268,15 @@ def test_a_lagging_follower_leaves_the_isr_only_when_the_controller_confirms(tmp
     assert partition.high_watermark == 1
 
 
+def test_a_follower_that_waits_for_the_leaders_disk_stays_in_the_isr(tmp_path: Path) -> None:
+    partition = leader(tmp_path, isr=(1, 2))
+    partition.append(records("a"), ACKS_ALL, WALL_MS)
+    partition.on_loading_for(2, is_loading=True)
+    assert partition.decide_isr(5000, everybody, EPOCHS) is None
+    partition.on_loading_for(2, is_loading=False)
+    assert partition.decide_isr(5000, everybody, EPOCHS) is not None
+
+
 def test_a_follower_at_the_log_end_stays_caught_up_while_the_partition_is_idle(tmp_path: Path) -> None:
     """The follower is not removed at the first write after an idle period, and it can join the ISR without a write."""
     partition = leader(tmp_path, isr=(1, 2))
