@@ -214,6 +214,7 @@ class BrokerServer:
             listeners=tuple(advertised),
             node_endpoint=node_endpoint,
             rack=self._config.rack,
+            machine_name=self._config.properties.string("blumfeld.machine"),
             previous_broker_epoch=-1 if logs.previous_broker_epoch is None else logs.previous_broker_epoch,
             directory_id=logs.meta.directory_id,
             founding_id=logs.meta.founding_id,

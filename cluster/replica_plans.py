@@ -1,11 +1,12 @@
 """Plans moves of replicas that rebalance, drain a broker, or change the replication factor. No I/O.
 
-A replica moves only if that fixes something. The goals, in order: no replica on a leaving broker; each partition in as
-many racks as possible; even counts for each topic, and in total; similar sizes; even numbers of preferred leaders.
+A replica moves only if that fixes something. The goals, in order: no replica on a leaving broker; each partition on as
+many machines, and in as many racks, as possible; even counts for each topic, and in total; similar sizes; even numbers
+of preferred leaders. A broker that is not in `machines` counts as alone on its machine.
 """
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import pairwise
@@ -20,6 +21,7 @@ _SIZE_TOLERANCE_BYTES: Final = 64 * 2**20
 _SWAPS_MAX: Final = 200
 #: A swap is chosen among this many of the largest and of the smallest replicas.
 _SWAP_CANDIDATES: Final = 50
+_UNKNOWN: Final[Mapping[int, str]] = {}
 
 
 class PlanError(Exception):
@@ -56,11 +58,14 @@ class Move:
         return len(self.added) * self.placement.size_bytes
 
 
-def plan_balance(placements: Sequence[Placement], racks: Mapping[int, str | None]) -> list[Move]:
+def plan_balance(
+    placements: Sequence[Placement], racks: Mapping[int, str | None], machines: Mapping[int, str] = _UNKNOWN
+) -> list[Move]:
     """Spread replicas and leaders over the brokers in `racks`, which must include all that hold replicas."""
-    layout = _Layout(placements, racks)
+    layout = _Layout(placements, racks, machines)
     for partition in layout.replicas:
-        layout.spread_over_racks(partition)
+        while layout.spread_further(partition):
+            pass
     layout.even_out_counts()
     layout.even_out_sizes()
     layout.even_out_leaders(layout.replicas)
@@ -68,10 +73,16 @@ def plan_balance(placements: Sequence[Placement], racks: Mapping[int, str | None
 
 
 def plan_drain(
-    placements: Sequence[Placement], racks: Mapping[int, str | None], leaving: int, drained: Collection[int] = ()
+    placements: Sequence[Placement],
+    racks: Mapping[int, str | None],
+    leaving: int,
+    drained: Collection[int] = (),
+    machines: Mapping[int, str] = _UNKNOWN,
 ) -> list[Move]:
     """Move all replicas of one broker to the others in `racks`. Raises PlanError."""
-    layout = _Layout(placements, {broker: rack for broker, rack in racks.items() if broker != leaving}, drained)
+    layout = _Layout(
+        placements, {broker: rack for broker, rack in racks.items() if broker != leaving}, machines, drained
+    )
     affected = sorted((each for each in placements if leaving in each.replicas), key=lambda each: -each.size_bytes)
     for each in affected:
         layout.replace(each.partition, leaving, layout.best_target(each.partition, without=leaving))
@@ -85,9 +96,10 @@ def plan_replication(
     topic: str,
     replica_count: int,
     drained: Collection[int] = (),
+    machines: Mapping[int, str] = _UNKNOWN,
 ) -> list[Move]:
     """Give each partition of `topic` that many replicas. Out-of-sync replicas are dropped first. Raises PlanError."""
-    layout = _Layout(placements, racks, drained)
+    layout = _Layout(placements, racks, machines, drained)
     for each in placements:
         while each.partition.topic == topic and len(layout.replicas[each.partition]) < replica_count:
             layout.replace(each.partition, None, layout.best_target(each.partition))
@@ -102,15 +114,17 @@ def plan_fill(
     receivers: Collection[int],
     movable: Collection[TopicPartition],
     limit: int,
+    machines: Mapping[int, str] = _UNKNOWN,
 ) -> list[Move]:
     """Plan the next `limit` moves that give `receivers` their share.
 
     Each move replaces one replica of a partition in `movable`.
     """
-    layout = _Step(placements, racks, receivers, movable, limit)
-    if len(set(racks.values())) > 1:
+    layout = _Step(placements, racks, machines, receivers, movable, limit)
+    if len(set(racks.values())) > 1 or 1 < len(set(machines.values())) < len(machines):
         for partition in sorted(movable):
-            layout.spread_to_receivers(partition)
+            if layout.is_movable(partition):
+                layout.spread_further(partition)
     layout.even_out_counts()
     layout.even_out_leaders([move.placement.partition for move in layout.moves()])
     return layout.moves()
@@ -123,12 +137,13 @@ def plan_replacement(
     gone: Collection[int],
     movable: Collection[TopicPartition],
     limit: int,
+    machines: Mapping[int, str] = _UNKNOWN,
 ) -> list[Move]:
     """Plan the next `limit` moves from `gone` to `receivers`, starting with the fewest in-sync replicas.
 
     Each `movable` partition must have a replica on a broker that is gone. Those with no free receiver are left out.
     """
-    layout = _Step(placements, racks, receivers, movable, limit)
+    layout = _Step(placements, racks, machines, receivers, movable, limit)
     for each in sorted((each for each in placements if each.partition in movable), key=lambda each: len(each.isr)):
         if layout.is_movable(each.partition) and not set(receivers).issubset(each.replicas):
             source = next(broker for broker in each.replicas if broker in gone)
@@ -143,11 +158,16 @@ class _Layout:
     """
 
     def __init__(
-        self, placements: Sequence[Placement], racks: Mapping[int, str | None], drained: Collection[int] = ()
+        self,
+        placements: Sequence[Placement],
+        racks: Mapping[int, str | None],
+        machines: Mapping[int, str],
+        drained: Collection[int] = (),
     ) -> None:
         self._drained = drained
         self._placements = {each.partition: each for each in placements}
         self._racks = racks
+        self._machines = machines
         self._brokers = self._receivers = sorted(racks)
         self.replicas = {each.partition: list(each.replicas) for each in placements}
         self._counts: Counter[int] = Counter()
@@ -179,14 +199,16 @@ class _Layout:
         else:
             del self._held[partition.topic][broker][partition]
 
-    def _rack_count(self, brokers: Iterable[int]) -> int:
-        return len({self._racks.get(broker) for broker in brokers})
+    def _spread(self, brokers: Sequence[int]) -> tuple[int, int]:
+        """Return on how many machines, and in how many racks, the brokers are."""
+        machines = {self._machines.get(broker, broker) for broker in brokers}
+        return len(machines), len({self._racks.get(broker) for broker in brokers})
 
     def _load(self, topic: str, broker: int) -> tuple[int, int, int]:
         return len(self._held[topic][broker]), self._counts[broker], self._bytes[broker]
 
     def best_target(self, partition: TopicPartition, without: int | None = None) -> int:
-        """Return the least loaded broker for a further replica, in a new rack if possible. Raises PlanError."""
+        """Return the least loaded broker for a further replica, apart from the others if possible. Raises PlanError."""
         replicas = self.replicas[partition]
         others = [broker for broker in replicas if broker != without]
         candidates = [broker for broker in self._receivers if broker not in replicas]
@@ -197,17 +219,17 @@ class _Layout:
                 f"-> add a broker{fewer if others else ''}"
             )
         candidates = [broker for broker in candidates if broker not in self._drained] or candidates
-        return min(candidates, key=lambda each: (-self._rack_count([*others, each]), self._load(partition.topic, each)))
+        candidates.sort(key=partial(self._load, partition.topic))
+        return max(candidates, key=lambda each: self._spread([*others, each]))
 
     def most_dispensable(self, placement: Placement) -> int:
-        """Return the replica to drop: out of sync, in a rack with another, not the preferred leader, most loaded."""
+        """Return the replica to drop: out of sync, close to another, not the preferred leader, most loaded."""
         replicas = self.replicas[placement.partition]
 
         def dispensability(broker: int) -> tuple[object, ...]:
-            racks_left = self._rack_count(each for each in replicas if each != broker)
             return (
                 broker not in placement.isr,
-                racks_left,
+                self._spread([each for each in replicas if each != broker]),
                 broker != replicas[0],
                 self._load(placement.partition.topic, broker),
             )
@@ -217,22 +239,27 @@ class _Layout:
     def _may_move(self, partition: TopicPartition, source: int, target: int) -> bool:
         replicas = self.replicas[partition]
         after = [target if broker == source else broker for broker in replicas]
-        return target not in replicas and self._rack_count(after) >= self._rack_count(replicas)
+        return target not in replicas and self._spread(after) >= self._spread(replicas)
 
-    def spread_over_racks(self, partition: TopicPartition) -> None:
+    def spread_further(self, partition: TopicPartition) -> bool:
+        """Move one replica to a further machine or rack, and return whether that was possible."""
         replicas = self.replicas[partition]
-        while self._rack_count(replicas) < min(len(replicas), self._rack_count(self._brokers)):
-            self._move_to_new_rack(partition)
+        spread = self._spread(replicas)
+        if spread == tuple(min(len(replicas), each) for each in self._spread([*replicas, *self._receivers])):
+            return False
+        targets = {source: self.best_target(partition, without=source) for source in replicas}
 
-    def _move_to_new_rack(self, partition: TopicPartition) -> None:
-        replicas = self.replicas[partition]
-        per_rack = Counter(self._racks.get(broker) for broker in replicas)
-        crowded = (broker for broker in replicas if per_rack[self._racks.get(broker)] > 1)
-        source = max(crowded, key=lambda broker: self._load(partition.topic, broker))
-        self.replace(partition, source, self.best_target(partition))
+        def spread_after(source: int) -> tuple[int, int]:
+            return self._spread([targets[source] if broker == source else broker for broker in replicas])
+
+        best = max(replicas, key=lambda source: (spread_after(source), self._load(partition.topic, source)))
+        if spread_after(best) <= spread:
+            return False
+        self.replace(partition, best, targets[best])
+        return True
 
     def even_out_counts(self) -> None:
-        """Make the brokers' counts differ by at most one, for each topic and in total, as far as the racks allow."""
+        """Make the brokers' counts differ by at most one, for each topic and in total, as far as the spread allows."""
         # The loop ends because every move lowers the sum of the squared replica counts of one topic, or leaves that sum
         # unchanged and lowers the sum of the squared total counts.
         # The totals come last: a broker that had reached its total would still need its share of the later topics.
@@ -339,11 +366,12 @@ class _Step(_Layout):
         self,
         placements: Sequence[Placement],
         racks: Mapping[int, str | None],
+        machines: Mapping[int, str],
         receivers: Collection[int],
         movable: Collection[TopicPartition],
         limit: int,
     ) -> None:
-        super().__init__(placements, racks)
+        super().__init__(placements, racks, machines)
         self._receivers = sorted(receivers)
         self._movable = set(movable)
         self._remaining = limit
@@ -355,12 +383,6 @@ class _Step(_Layout):
         super().replace(partition, old, new)
         self._movable.remove(partition)
         self._remaining -= 1
-
-    def spread_to_receivers(self, partition: TopicPartition) -> None:
-        replicas = self.replicas[partition]
-        racks_max = min(len(replicas), self._rack_count([*replicas, *self._receivers]))
-        if self.is_movable(partition) and self._rack_count(replicas) < racks_max:
-            self._move_to_new_rack(partition)
 
     def _uneven(self, topic: str, totals_too: bool) -> Iterator[tuple[int, int]]:
         return super()._uneven(topic, totals_too) if self._remaining > 0 else iter(())

@@ -34,12 +34,14 @@ from cluster.metadata.records import ResourceType
 #: - 5: the feature `kraft.version`.
 #: - 6: the retry delay of share groups.
 #: - 7: the last known leader is elected only after its log was compared with the others; mirrored topics.
-#: - 8: a change of configs keeps the state of a mirror; a copy gets no more partitions than its source has.
+#: - 8: a change of configs keeps the state of a mirror; a copy gets no more partitions than its source has;
+#:   replicas are spread over machines.
 RULES: Final = 8
 SECURITY_RULES: Final = 3
 RESTORE_RULES: Final = 4
 CRASH_ELECTION_RULES: Final = 7
 MIRROR_STATE_RULES: Final = 8
+MACHINE_RULES: Final = 8
 _MIRROR_RULES: Final = 7
 _SHARE_RULES: Final = 4
 _RETRY_DELAY_RULES: Final = 6
@@ -129,6 +131,8 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     key = table.get(name)
     if key is not None and rules < _SHARE_RULES:
         key = _key_before_rules_4(key)
+    if rules < MACHINE_RULES and name == "blumfeld.machine":
+        key = None
     if key is not None and rules < _RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every broker is newer than 0.3.0")
     if key is not None and rules < _MIRROR_RULES and name.startswith(MIRROR_KEY_PREFIX):

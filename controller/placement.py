@@ -1,14 +1,18 @@
-"""Place the replicas of new partitions, balanced across racks, brokers and leaders. No I/O.
+"""Place the replicas of new partitions, balanced across machines, racks, brokers and leaders. No I/O.
 
 Each partition takes its replicas from the racks in turn, starting one rack later than the previous partition, and takes
 the brokers of each rack round-robin. As a result, replicas span as many racks as possible, leaders are spread as evenly
 as rack sizes allow, and a leader's followers vary. Fenced brokers are used only if a rack has no active broker left,
 and never as the preferred leader.
 
+If there are several machines and some have several brokers, replicas are chosen one by one instead, so that they also
+span as many machines as possible.
+
 Randomness comes from a seed. Source: loosely based on KRaft's striped placer (KIP-631).
 """
 
 import hashlib
+from collections import Counter
 from collections.abc import Sequence
 
 from cluster.errors import ErrorCode, KafkaError
@@ -22,6 +26,7 @@ class Candidate:
     broker_id: int
     rack: str | None
     active: bool
+    machine: str | None = None
 
 
 class SeededRng:
@@ -77,6 +82,42 @@ class _Rack:
         return self._remaining.pop(0) if self._remaining else None
 
 
+class _SharedMachines:
+    """Brokers that share machines, and what each has received so far."""
+
+    def __init__(self, candidates: Sequence[Candidate], rng: SeededRng) -> None:
+        self._brokers = {candidate.broker_id: candidate for candidate in candidates}
+        self._order = sorted(self._brokers)
+        rng.shuffle(self._order)
+        self._rng = rng
+        self._leads: Counter[int] = Counter()
+        self._machine_leads: Counter[str | None] = Counter()
+        self._follows: Counter[int] = Counter()
+
+    def place_one(self, replication_factor: int) -> tuple[int, ...]:
+        # The order breaks ties. It varies, so that a leader's followers vary.
+        brokers = [self._brokers[each] for each in _rotated(self._order, self._rng.below(len(self._order)))]
+        leader = min(
+            (each for each in brokers if each.active),
+            key=lambda each: (self._leads[each.broker_id], self._machine_leads[each.machine]),
+        )
+        self._leads[leader.broker_id] += 1
+        self._machine_leads[leader.machine] += 1
+        replicas, machines, racks = [leader.broker_id], [leader.machine], [leader.rack or ""]
+
+        def cost(each: Candidate) -> tuple[int, ...]:
+            held = self._leads[each.broker_id] + self._follows[each.broker_id]
+            return machines.count(each.machine), racks.count(each.rack or ""), not each.active, held
+
+        while len(replicas) < replication_factor:
+            follower = min((each for each in brokers if each.broker_id not in replicas), key=cost)
+            self._follows[follower.broker_id] += 1
+            replicas.append(follower.broker_id)
+            machines.append(follower.machine)
+            racks.append(follower.rack or "")
+        return tuple(replicas)
+
+
 def _rotated(items: list[int], turn: int) -> list[int]:
     start = turn % len(items) if items else 0
     return items[start:] + items[:start]
@@ -102,6 +143,9 @@ def place(
             f"Unable to place replicas: none of the {len(candidates)} registered broker(s) is active.",
         )
     rng = SeededRng(seed)
+    if 1 < len({candidate.machine for candidate in candidates}) < len(candidates):
+        machines = _SharedMachines(candidates, rng)
+        return [machines.place_one(replication_factor) for _ in range(partitions)]
     names = sorted({candidate.rack or "" for candidate in candidates})
     order = list(range(len(names)))
     rng.shuffle(order)

@@ -41,7 +41,7 @@ from cluster.metadata.results import (
     TopicsDeleted,
 )
 from cluster.topic_names import CLUSTER_METADATA, check_topic_name
-from controller.config_rules import check_consistency, validate
+from controller.config_rules import MACHINE_RULES, check_consistency, validate
 from controller.decision import (
     DEFAULT_REPLICATION_FACTOR,
     NUM_PARTITIONS,
@@ -220,7 +220,7 @@ def _extend_topic(context: Context, topic: NewPartitions, seed: bytes) -> list[C
         replicas = list(topic.assignments)
         rule = "replicas assigned by the client"
     else:
-        replicas = place(_candidates(context.image), added, replication_factor, seed)
+        replicas = place(_candidates(context), added, replication_factor, seed)
         rule = "replicas spread over racks and brokers"
     epoch = context.image.removed_topics.get(topic.name, 0)
     records = []
@@ -257,7 +257,7 @@ def _place_replicas(context: Context, topic: NewTopic, topic_id: Uuid) -> list[t
             ErrorCode.INVALID_REPLICATION_FACTOR,
             f"Replication factor must be larger than 0 and at most {REPLICAS_MAX}, or -1 for the default.",
         )
-    return place(_candidates(context.image), count, factor, topic_id)
+    return place(_candidates(context), count, factor, topic_id)
 
 
 def _manual_replicas(assignments: tuple[Assignment, ...]) -> list[tuple[int, ...]]:
@@ -304,10 +304,11 @@ def _partition_record(
     )
 
 
-def _candidates(image: MetadataImage) -> list[Candidate]:
+def _candidates(context: Context) -> list[Candidate]:
+    knows_machines = context.stamp.rules >= MACHINE_RULES
     return [
-        Candidate(broker_id, image.brokers[broker_id].rack, image.brokers[broker_id].active)
-        for broker_id in sorted(image.brokers)
+        Candidate(broker_id, broker.rack, broker.active, broker.machine if knows_machines else None)
+        for broker_id, broker in sorted(context.image.brokers.items())
     ]
 
 

@@ -173,8 +173,8 @@ class InternalTopic:
 def missing_replicas(image: MetadataImage, name: str, replica_count: int) -> tuple[PartitionReassignment, ...]:
     """Return the reassignments that bring a topic's partitions up to `replica_count` replicas, as far as brokers allow.
 
-    Existing replicas stay. New ones prefer other racks, and then the brokers with the fewest replicas of the topic.
-    Partitions that are being reassigned are skipped.
+    Existing replicas stay. New ones prefer other machines, other racks, and then the brokers with the fewest replicas
+    of the topic. Partitions that are being reassigned are skipped.
     """
     topic = image.topic(name)
     if topic is None:
@@ -200,6 +200,8 @@ def _with_added_replicas(
         free = [broker_id for broker_id in active if broker_id not in replicas]
         if not free:
             break
+        machines = {image.brokers[replica].machine for replica in replicas if replica in image.brokers}
+        free = [broker_id for broker_id in free if image.brokers[broker_id].machine not in machines] or free
         best = min(free, key=lambda broker_id: (image.brokers[broker_id].rack in racks, load[broker_id], broker_id))
         load[best] += 1
         replicas = (*replicas, best)

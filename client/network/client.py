@@ -396,13 +396,16 @@ class Cluster:
             return ClusterDescription(
                 cluster_id=metadata.cluster_id, controller_id=metadata.controller_id, brokers=brokers_of(metadata)
             )
-        request = DescribeClusterRequest(include_fenced_brokers=version >= _FIRST_VERSION_WITH_FENCED)
+        request = DescribeClusterRequest(
+            include_fenced_brokers=version >= _FIRST_VERSION_WITH_FENCED, include_machines=True
+        )
         response = await connection.call(request, timeout_ms=timeout_ms)
         if response.error_code != ErrorCode.NONE:
             raise failure(response.error_code, "cluster", response.error_message)
         brokers: dict[bool, list[Broker]] = {False: [], True: []}
         for each in sorted(response.brokers, key=lambda each: each.broker_id):
-            brokers[each.is_fenced].append(Broker(each.broker_id, Endpoint(each.host, each.port), each.rack))
+            broker = Broker(each.broker_id, Endpoint(each.host, each.port), each.rack, each.machine or None)
+            brokers[each.is_fenced].append(broker)
         return ClusterDescription(
             cluster_id=response.cluster_id,
             controller_id=response.controller_id,

@@ -7,7 +7,7 @@ Source: KIP-320 (leader epochs), KIP-516 (topic ids), KIP-951 (leader hints).
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from client.former_names import add_former_names
@@ -25,6 +25,8 @@ class Broker:
     node_id: int
     endpoint: Endpoint
     rack: str | None = None
+    #: Only `describe_cluster` reports the machine, and only that of a Blumfeld broker.
+    machine: str | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -45,6 +45,8 @@ class Durability:
     unclean_elections: bool = False
     #: None if the controllers are unknown.
     controllers: Controllers | None = None
+    #: The most replicas that a partition has on one machine; 0 if no replicas are known to share one.
+    replicas_together: int = 0
 
     @property
     def flush(self) -> str:
@@ -56,6 +58,7 @@ class Durability:
     def describe(self) -> str:
         sentences = (
             self._broker_loss_text(),
+            self._machine_loss_text(),
             self._controller_loss_text(),
             self._unclean_election_text(),
             self._power_loss_text(),
@@ -86,6 +89,16 @@ class Durability:
             return f"{survives}; {available}with {down} down writes may stop for lack of controllers{no_loss}."
         available = f"writes continue with {count(spare, 'broker')} down" if spare else "writes need every replica"
         return f"{survives}; {available}; with {spare + 1} down they stop{no_loss}."
+
+    def _machine_loss_text(self) -> str:
+        together = self.replicas_together
+        if not together:
+            return ""
+        if together >= self.replication_factor:
+            return "But all replicas of a partition share one machine, and are lost with it."
+        return (
+            f"But {together} replicas of a partition share one machine, whose loss counts as that of {together} disks."
+        )
 
     def _controller_loss_text(self) -> str:
         controllers = self.controllers

@@ -10,6 +10,7 @@ from client.admin.health import is_outage, try_describe_quorum
 from client.admin.quorum import QuorumDescription
 from client.network.metadata import Broker, ClusterDescription, TopicMetadata
 from client.reports.guarantee import Controllers, Durability
+from client.reports.machines import machines_of, most_shared
 from cluster.errors import KafkaError
 
 _NEVER: Final = (1 << 63) - 1
@@ -47,6 +48,7 @@ class TopicView:
     @property
     def durability(self) -> Durability:
         values = {entry.name: entry.value for entry in self.configs}
+        machines = machines_of(self.brokers.values())
         return Durability(
             replication_factor=min((len(each.replicas) for each in self.topic.partitions.values()), default=0),
             min_insync_replicas=int(values.get("min.insync.replicas") or 1),
@@ -54,6 +56,9 @@ class TopicView:
             flush_ms=int(values.get("flush.ms") or _NEVER),
             unclean_elections=(values.get("unclean.leader.election.enable") or "").strip().lower() == "true",
             controllers=self.controllers,
+            replicas_together=max(
+                (len(most_shared(each.replicas, machines)) for each in self.topic.partitions.values()), default=0
+            ),
         )
 
     @property

@@ -103,6 +103,8 @@ class RegisterBroker(CommandOf[BrokerRegistered]):
     #: The random id of the cluster's bootstrap, as stored in the log directory. Operators choose `cluster_id`, so only
     #: this id shows that the controllers have lost their disks and have started a new cluster of the same name.
     founding_id: Uuid | None = None
+    #: The value of blumfeld.machine.
+    machine_name: str | None = None
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

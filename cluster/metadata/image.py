@@ -65,6 +65,13 @@ class BrokerImage:
     directory_id: Uuid | None = None
     #: The broker epoch at which this log directory replaced a previous one, or 0 if it was never replaced.
     directory_epoch: int = 0
+    #: The value of blumfeld.machine.
+    machine_name: str | None = None
+
+    @property
+    def machine(self) -> str:
+        """The machine that the broker runs on: by default, the host that it advertises to other nodes."""
+        return self.machine_name or self.node_endpoint.host
 
     @property
     def active(self) -> bool:
@@ -369,6 +376,7 @@ class _Builder:
             listeners=record.listeners,
             node_endpoint=record.node_endpoint,
             rack=record.rack,
+            machine_name=record.machine_name,
             feature_level_max=record.feature_level_max,
             fenced=True,
             in_controlled_shutdown=False,

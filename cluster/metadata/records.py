@@ -94,6 +94,8 @@ class RegisterBrokerRecord:
     #: The highest feature level that this broker's software supports.
     feature_level_max: int = 1
     directory_id: Uuid | None = None
+    #: The value of blumfeld.machine.
+    machine_name: str | None = None
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

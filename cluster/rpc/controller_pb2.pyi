@@ -74,7 +74,7 @@ class FeatureLevelRecord(_message.Message):
     def __init__(self, name: _Optional[str] = ..., level: _Optional[int] = ...) -> None: ...
 
 class RegisterBrokerRecord(_message.Message):
-    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "listeners", "node_endpoint", "rack", "feature_level_max", "directory_id")
+    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "listeners", "node_endpoint", "rack", "feature_level_max", "directory_id", "machine_name")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -83,6 +83,7 @@ class RegisterBrokerRecord(_message.Message):
     RACK_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_MAX_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
+    MACHINE_NAME_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     incarnation_id: bytes
     broker_epoch: int
@@ -91,7 +92,8 @@ class RegisterBrokerRecord(_message.Message):
     rack: str
     feature_level_max: int
     directory_id: bytes
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., directory_id: _Optional[bytes] = ...) -> None: ...
+    machine_name: str
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., machine_name: _Optional[str] = ...) -> None: ...
 
 class BrokerRegistrationChangeRecord(_message.Message):
     __slots__ = ("broker_id", "broker_epoch", "fenced", "in_controlled_shutdown")
@@ -328,7 +330,7 @@ class MetadataEntry(_message.Message):
     def __init__(self, offset: _Optional[int] = ..., controller_epoch: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., records: _Optional[_Iterable[_Union[CausedRecord, _Mapping]]] = ...) -> None: ...
 
 class BrokerImage(_message.Message):
-    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "listeners", "node_endpoint", "rack", "feature_level_max", "fenced", "in_controlled_shutdown", "directory_id", "directory_epoch")
+    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "listeners", "node_endpoint", "rack", "feature_level_max", "fenced", "in_controlled_shutdown", "directory_id", "directory_epoch", "machine_name")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -340,6 +342,7 @@ class BrokerImage(_message.Message):
     IN_CONTROLLED_SHUTDOWN_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    MACHINE_NAME_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     incarnation_id: bytes
     broker_epoch: int
@@ -351,7 +354,8 @@ class BrokerImage(_message.Message):
     in_controlled_shutdown: bool
     directory_id: bytes
     directory_epoch: int
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., directory_id: _Optional[bytes] = ..., directory_epoch: _Optional[int] = ...) -> None: ...
+    machine_name: str
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., directory_id: _Optional[bytes] = ..., directory_epoch: _Optional[int] = ..., machine_name: _Optional[str] = ...) -> None: ...
 
 class PartitionImage(_message.Message):
     __slots__ = ("replicas", "isr", "leader", "leader_epoch", "partition_epoch", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state", "is_automatic_move")
@@ -566,7 +570,7 @@ class AnnounceController(_message.Message):
     def __init__(self, controller_id: _Optional[int] = ..., previous_id: _Optional[int] = ...) -> None: ...
 
 class RegisterBroker(_message.Message):
-    __slots__ = ("broker_id", "incarnation_id", "cluster_id", "listeners", "node_endpoint", "rack", "feature_level_max", "previous_broker_epoch", "directory_id", "founding_id")
+    __slots__ = ("broker_id", "incarnation_id", "cluster_id", "listeners", "node_endpoint", "rack", "feature_level_max", "previous_broker_epoch", "directory_id", "founding_id", "machine_name")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -577,6 +581,7 @@ class RegisterBroker(_message.Message):
     PREVIOUS_BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     FOUNDING_ID_FIELD_NUMBER: _ClassVar[int]
+    MACHINE_NAME_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     incarnation_id: bytes
     cluster_id: str
@@ -587,7 +592,8 @@ class RegisterBroker(_message.Message):
     previous_broker_epoch: int
     directory_id: bytes
     founding_id: bytes
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., cluster_id: _Optional[str] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., previous_broker_epoch: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., founding_id: _Optional[bytes] = ...) -> None: ...
+    machine_name: str
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., cluster_id: _Optional[str] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., previous_broker_epoch: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., founding_id: _Optional[bytes] = ..., machine_name: _Optional[str] = ...) -> None: ...
 
 class UnfenceBroker(_message.Message):
     __slots__ = ("broker_id", "broker_epoch")

@@ -168,7 +168,9 @@ def _replacements(
     if not movable:
         return []
     racks = {broker_id: broker.rack for broker_id, broker in image.brokers.items() if broker_id not in situation.gone}
-    planned = plan_replacement(_placements(partitions), racks, situation.receivers, situation.gone, movable, limit)
+    planned = plan_replacement(
+        _placements(partitions), racks, situation.receivers, situation.gone, movable, limit, _machines(image)
+    )
     return [_start(image, move, _gone_reason(move.removed[0], situation)) for move in planned]
 
 
@@ -197,14 +199,18 @@ def _shares(
         and not is_reassigning(partitions[key])
     }
     placements = _placements(partitions)
-    planned = plan_fill(placements, racks, receivers, in_sync, limit)
+    planned = plan_fill(placements, racks, receivers, in_sync, limit, _machines(image))
     moves = [_start(image, move, f"broker {move.added[0]} joined and gets its share") for move in planned]
     if moves:
         return moves, joined - receivers
     is_waiting = any(state.is_automatic_move for state in partitions.values()) or (
-        in_sync != eligible and bool(plan_fill(placements, racks, receivers, eligible, 1))
+        in_sync != eligible and bool(plan_fill(placements, racks, receivers, eligible, 1, _machines(image)))
     )
     return [], joined - receivers if is_waiting else joined
+
+
+def _machines(image: MetadataImage) -> dict[int, str]:
+    return {broker_id: broker.machine for broker_id, broker in image.brokers.items()}
 
 
 def _placements(partitions: dict[TopicPartition, PartitionImage]) -> list[Placement]:

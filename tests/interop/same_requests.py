@@ -33,6 +33,7 @@ _CLUSTER_SPECIFIC = frozenset(
         "last_fetch_timestamp",
         "last_caught_up_timestamp",
         "history",
+        "machine",
         "acknowledge_error_message",
         "counts",
         "given_up_count",

@@ -70,7 +70,14 @@ class ClusterApi:
             cluster_id=image.cluster_id,
             controller_id=controller_id(brokers, self._broker_id),
             brokers=[
-                DescribeClusterBroker(broker_id=b.node_id, host=b.host, port=b.port, rack=b.rack, is_fenced=b in fenced)
+                DescribeClusterBroker(
+                    broker_id=b.node_id,
+                    host=b.host,
+                    port=b.port,
+                    rack=b.rack,
+                    is_fenced=b in fenced,
+                    machine=image.brokers[b.node_id].machine if request.include_machines else "",
+                )
                 for b in sorted([*brokers, *fenced])
             ],
             cluster_authorized_operations=(

@@ -22,6 +22,7 @@ class BrokerIdentity:
     listeners: tuple[Listener, ...]
     node_endpoint: Endpoint
     rack: str | None = None
+    machine_name: str | None = None
     #: The highest feature level that this release supports. It also selects the rules in `controller.machine`.
     feature_level_max: int = BROKER_LEVEL
     previous_broker_epoch: int = -1

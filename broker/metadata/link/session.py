@@ -186,6 +186,7 @@ class BrokerSession:
             listeners=identity.listeners,
             node_endpoint=identity.node_endpoint,
             rack=identity.rack,
+            machine_name=identity.machine_name,
             feature_level_max=identity.feature_level_max,
             previous_broker_epoch=identity.previous_broker_epoch,
             directory_id=identity.directory_id,

@@ -46,7 +46,7 @@ def status(wait: bool, style: str, target: Target) -> None:
 @_DRY_RUN
 @target_options
 def balance(throttle: int, dry_run: bool, target: Target) -> None:
-    """Spread replicas and leaders evenly over the brokers and racks, by count and by size.
+    """Spread replicas and leaders evenly over brokers, machines and racks, by count and size.
 
     Shows the plan and carries it out. After an interruption, run it again to continue. In the end it removes all
     replication throttles that no running move uses.

@@ -26,6 +26,7 @@ from client.cli.options import Target
 from client.cli.output import count, format_size, join_ids, table
 from client.cli.terminal import echo
 from client.errors import failure
+from client.reports.machines import machines_of
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.balancing import DRAINED_BROKERS, format_broker_list
@@ -40,6 +41,7 @@ _PLANS_MAX: Final = 10
 class _ClusterState:
     #: The racks of the brokers in service.
     racks: Mapping[int, str | None]
+    machines: Mapping[int, str]
     #: The brokers that are registered or hold replicas, but are not in service.
     down: frozenset[int]
     drained: frozenset[int]
@@ -60,7 +62,7 @@ async def balance(target: Target, *, throttle: int, dry_run: bool) -> None:
             raise PlanError(
                 f"broker {down[0]} is down -> start it, or move its replicas: blumfeld cluster drain {down[0]}"
             )
-        return plan_balance(state.placements, state.racks)
+        return plan_balance(state.placements, state.racks, state.machines)
 
     await _plan_and_move(target, plan, throttle, dry_run=dry_run, undrain=True)
 
@@ -69,7 +71,7 @@ async def drain(target: Target, broker: int, *, throttle: int, dry_run: bool) ->
     def plan(state: _ClusterState) -> list[Move]:
         if broker not in state.racks and broker not in state.down:
             raise _no_such_broker(broker)
-        return plan_drain(state.placements, state.racks, broker, state.drained)
+        return plan_drain(state.placements, state.racks, broker, state.drained, state.machines)
 
     if dry_run:
         await _plan_and_move(target, plan, throttle, dry_run=True)
@@ -97,7 +99,7 @@ async def remove(
             )
         skipped = {each.partition for each in surplus}
         replaced = [each for each in state.placements if each.partition not in skipped]
-        moves = plan_drain(replaced, state.racks, broker, state.drained)
+        moves = plan_drain(replaced, state.racks, broker, state.drained, state.machines)
         # Internal topics regain their replicas on any broker in service, so these are dropped after it has stopped.
         if broker not in state.racks:
             moves += [Move(each, tuple(other for other in each.replicas if other != broker)) for each in surplus]
@@ -142,7 +144,7 @@ async def set_replica_count(target: Target, topic: str, replica_count: int, *, t
     def plan(state: _ClusterState) -> list[Move]:
         if not any(each.partition.topic == topic for each in state.placements):
             raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, topic)
-        return plan_replication(state.placements, state.racks, topic, replica_count, state.drained)
+        return plan_replication(state.placements, state.racks, topic, replica_count, state.drained, state.machines)
 
     await _plan_and_move(target, plan, throttle, dry_run=False)
     echo(f"{topic} has {count(replica_count, 'replica')}; for its new guarantee see: blumfeld topic describe {topic}")
@@ -255,6 +257,7 @@ async def _read_state(admin: Admin) -> _ClusterState:
     known = {broker.node_id for broker in cluster.fenced} | {broker for each in placements for broker in each.replicas}
     return _ClusterState(
         racks=racks,
+        machines=machines_of((*cluster.brokers, *cluster.fenced)),
         down=frozenset(known - racks.keys()),
         drained=await drained_brokers(admin),
         topic_ids={topic.name: topic.topic_id for topic in topics},

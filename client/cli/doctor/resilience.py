@@ -5,6 +5,7 @@ from typing import Final
 
 from client.admin.health import ControllerState, Health
 from client.cli.doctor.findings import Finding, Severity
+from client.cli.doctor.placement import placement_findings
 from client.cli.output import join_ids
 from client.network.metadata import TopicMetadata
 from client.wording import count
@@ -29,6 +30,7 @@ def health_findings(health: Health) -> Iterator[Finding]:
         return
     yield from _controller_findings(health)
     yield from _topic_findings(health)
+    yield from placement_findings(health)
 
 
 def _controller_findings(health: Health) -> Iterator[Finding]:

@@ -18,6 +18,7 @@ class DescribeClusterRequest(Request["DescribeClusterResponse"], api=DESCRIBE_CL
     endpoint_type: int8 = field("1+", default=1)
     include_fenced_brokers: bool = field("2+")
     history: HistoryFilter | None = field("0+", tag=PRIVATE_TAG)
+    include_machines: bool = field("0+", tag=PRIVATE_TAG + 1)
 
 
 class DescribeClusterResponse(Response, api=DESCRIBE_CLUSTER):
@@ -38,6 +39,8 @@ class DescribeClusterBroker(Struct):
     port: int32 = field("0+")
     rack: str | None = field("0+", nullable="0+")
     is_fenced: bool = field("2+")
+    #: Empty unless it was requested.
+    machine: str = field("0+", tag=PRIVATE_TAG)
 
 
 UNREGISTER_BROKER = Api(64, "UnregisterBroker", versions="0", flexible="0+")
