@@ -1,6 +1,7 @@
 """How Linux handles a failed writeback on a real file system, and which data recovery can trust afterwards."""
 
 import errno
+import os
 from pathlib import Path
 
 import pytest
@@ -26,12 +27,10 @@ def test_a_failed_sync_is_forgotten_until_the_file_is_settled(tmp_path: Path) ->
         room.fill()
         file = HostDisk(str(mounted)).open("file", create=True)
         file.pwrite([b"x" * SIZE], 0)
+        # As an earlier process would: a HostDisk remembers its own failures.
         with pytest.raises(OSError):
-            file.sync()
+            os.fdatasync(file._descriptor)
         room.free_space()
-        # The process that saw the failure remembers it. The next one does not.
-        file.close()
-        file = HostDisk(str(mounted)).open("file")
         file.sync()
         assert file.pread(SIZE, 0) == b"x" * SIZE, "the page cache returns data that is not on disk"
         file.sync_and_drop_cache()
