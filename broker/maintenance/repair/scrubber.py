@@ -109,6 +109,9 @@ class Scrubber:
             if not is_intact:
                 self._on_corrupt(path)
                 self._on_storage_error(FileMissing(path))
+        if segment.txn_index.checksum is None:
+            # An append or a truncation that finds the index corrupt does not fail, and so reports nothing.
+            self._on_storage_error(FileMissing(segment.txn_index.path))
         indexes = IndexCheck(segment.base_offset, *await self._read_indexes(segment))
         position, offset, end, is_intact = 0, segment.base_offset, segment.size, True
         while True:

@@ -5,7 +5,7 @@ import pytest
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.cleaner.compacted import keyed
 from tests.unit.broker.log.logs import read_bytes
-from tests.unit.broker.maintenance.histories import put
+from tests.unit.broker.maintenance.histories import committed, put, with_history
 from tests.unit.broker.maintenance.rig import assert_whole, settle, stamped, three_replicas
 
 
@@ -50,5 +50,19 @@ def test_a_flush_outlasts_the_removal_of_a_segment_that_was_sealed_while_idle():
         log.increment_log_start_offset(log.log_end_offset)
         log.delete_segments_below_start()
         assert broker.logs.flush(log, plan)
+
+    run(scene)
+
+
+def test_an_index_of_aborted_transactions_is_made_again_although_no_reader_has_failed():
+    async def scene():
+        (broker,), _ = with_history("delete", 1)
+        expected = committed(broker.log)
+        broker.stop()
+        broker.files(".txnindex")[0].rot[5] = 1
+        broker.start()
+        assert None in [segment.txn_index.entries() for segment in broker.log.segments]
+        await settle([broker])
+        assert committed(broker.log) == expected
 
     run(scene)
