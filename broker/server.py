@@ -130,7 +130,7 @@ class BrokerServer:
         self._throttles = Throttles(config.node_id)
         self._move_throttles = MoveThrottles(config.properties)
         self._client_quotas = ClientQuotas()
-        self._backpressure = Backpressure(disk.page_cache_bytes())
+        self._backpressure = Backpressure(disk.page_cache_bytes() // config.properties.integer("blumfeld.brokers"))
         #: None when no authorizer is configured.
         self._access = access_control_of(self._properties, clock)
         connection_limits = ConnectionLimits(

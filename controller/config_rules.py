@@ -131,7 +131,7 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     key = table.get(name)
     if key is not None and rules < _SHARE_RULES:
         key = _key_before_rules_4(key)
-    if rules < MACHINE_RULES and name == "blumfeld.machine":
+    if rules < MACHINE_RULES and name in ("blumfeld.machine", "blumfeld.brokers"):
         key = None
     if key is not None and rules < _RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every broker is newer than 0.3.0")

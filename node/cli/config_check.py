@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from cluster.config.further_brokers import further_brokers
 from cluster.config.keys import BROKER_KEYS
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.ports import describe_ports
@@ -24,10 +25,11 @@ def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
     try:
         config = node_config(BrokerProperties.of(settings.values))
         _check_certificates(config)
+        further = [each for each, _ in further_brokers(config, settings.values)]
     except (ConfigError, OSError, ValueError) as error:
         return [f"error: {error}"], []
     return [], [
-        *_description(config),
+        *(line for each in (config, *further) for line in _description(each)),
         *(f"warning: {text}" for text in (*settings.warnings, *config.properties.warnings)),
     ]
 

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from client import VERSION
 from cluster.await_shared import await_shared
+from cluster.config.further_brokers import broker_directories
 from cluster.config.node import NodeConfig
 from cluster.metrics import Metric, gauge
 from node.monitoring.channel import Channel, Report, Request
@@ -28,11 +29,12 @@ def text_page(status: HTTPStatus, text: str) -> Page:
 
 
 class Endpoints:
-    """`channels` has a channel for each role of the node, by the role's name."""
+    """`channels` has a channel for each role of the node, by the role's name; `broker-ID` for a further broker."""
 
     def __init__(self, config: NodeConfig, channels: Mapping[str, Channel]) -> None:
         self._config = config
         self._channels = channels
+        self._directories = broker_directories(config)
         self._handlers = {
             "/metrics": self._metrics,
             "/metrics/cluster": self._cluster_metrics,
@@ -61,10 +63,25 @@ class Endpoints:
         metrics = [
             *self._node_metrics(reports),
             *disk,
-            *(metric for each in received.values() for metric in each.metrics),
+            *(
+                self._labelled(metric, role.partition("-")[2])
+                for role, each in received.items()
+                for metric in each.metrics
+            ),
         ]
         pids = {role: report.pid for role, report in received.items()} | {"monitor": os.getpid()}
         return Page(HTTPStatus.OK, render(metrics, pids), _METRICS_TYPE)
+
+    def _labelled(self, metric: Metric, broker_id: str) -> Metric:
+        """Distinguish the series of several brokers. Without a `broker_id`, the metric is the node's own."""
+        if len(self._directories) == 1:
+            return metric
+        series = [(broker_id or self._config.node_id, *each) for each in metric.series]
+        return metric._replace(labels=("node_id", *metric.labels), series=series)
+
+    def _read_disks(self) -> Iterator[Metric]:
+        for broker_id, directory in self._directories.items():
+            yield from (self._labelled(metric, str(broker_id)) for metric in _read_disk(directory))
 
     def _node_metrics(self, reports: Mapping[str, Report | None]) -> Iterator[Metric]:
         node = [(self._config.node_id, VERSION, 1)]
@@ -76,7 +93,7 @@ class Endpoints:
     async def _disk_metrics(self) -> list[Metric]:
         """Return none if the file system does not respond in time. At most one thread waits for the file system."""
         if self._disk_reading is None or self._disk_reading.done():
-            self._disk_reading = asyncio.ensure_future(asyncio.to_thread(list, _read_disk(self._config.log_dir)))
+            self._disk_reading = asyncio.ensure_future(asyncio.to_thread(list, self._read_disks()))
         done, _ = await asyncio.wait([self._disk_reading], timeout=_DISK_TIMEOUT_S)
         return self._disk_reading.result() if done else []
 

@@ -6,7 +6,8 @@ A probe cannot rely on a listener, which may require a certificate or login and 
 import asyncio
 import logging
 import os
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final
 
@@ -14,6 +15,7 @@ log = logging.getLogger(__name__)
 
 READY: Final = "ready"
 INTERVAL_S: Final = 1.0
+_AGE_MAX_S: Final = 3 * INTERVAL_S
 
 
 async def report_readiness(path: str, why_not_ready: Callable[[], str | None]) -> None:
@@ -33,6 +35,18 @@ async def report_readiness(path: str, why_not_ready: Callable[[], str | None]) -
     finally:
         with suppress(OSError):
             os.remove(path)
+
+
+def why_others_not_ready(files: Mapping[int, str]) -> str | None:
+    """Return the first reason in the readiness files of the node's further brokers, or None if all are ready."""
+    for broker_id, path in files.items():
+        state = "it does not report"
+        with suppress(OSError), open(path) as file:
+            if time.time() - os.fstat(file.fileno()).st_mtime < _AGE_MAX_S:
+                state = file.read().strip()
+        if state != READY:
+            return f"broker {broker_id}: {state}"
+    return None
 
 
 def _replace(path: str, text: str) -> None:

@@ -9,7 +9,7 @@ import json
 import os
 import signal
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final, NoReturn
 
 from cluster.config.node import NodeConfig, node_config
@@ -40,12 +40,12 @@ def exec_role(
     role: str,
     values: Mapping[str, str],
     wrap_net: NamedNetWrapper | None,
-    lock: int,
+    locks: Sequence[int],
     channels: Mapping[str, tuple[int, int]],
     config: NodeConfig,
 ) -> NoReturn:
-    """Replace this child of the supervisor with `role`. It keeps the descriptors of the `lock` and the `channels`."""
-    for descriptor in (lock, *(each for ends in channels.values() for each in ends)):
+    """Replace this child of the supervisor with `role`. It keeps the descriptors of the `locks` and `channels`."""
+    for descriptor in (*locks, *(each for ends in channels.values() for each in ends)):
         os.set_inheritable(descriptor, True)
     # The supervisor stops the roles in order, also while they are still importing.
     for number in (signal.SIGINT, signal.SIGHUP):
@@ -70,7 +70,7 @@ def _main() -> int:
         return run_registry(config)
     if role == "monitor":
         return run_monitor(config, channels)
-    run = run_broker if role == "broker" else run_controller
+    run = run_controller if role == "controller" else run_broker
     return run(config, wrapper and NamedNetWrapper(*wrapper), channels.get(role))
 
 

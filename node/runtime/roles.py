@@ -24,6 +24,7 @@ from broker.network.listener import SecurePort
 from broker.replication.frames import FOLLOW_METHOD
 from broker.requests.latencies import RequestLatencies
 from broker.server import BrokerServer, StartRefused
+from cluster.config.further_brokers import readiness_files
 from cluster.config.node import BoundListener, NodeConfig
 from cluster.config.tls import CertificateStores
 from cluster.host.clock import SystemClock
@@ -45,7 +46,7 @@ from node.monitoring.channel import Channel
 from node.runtime.logs import set_up_logging
 from node.runtime.node_auth import NodeAuth
 from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, EXIT_RESTART
-from node.runtime.readiness_file import report_readiness
+from node.runtime.readiness_file import report_readiness, why_others_not_ready
 from node.runtime.role_status import RoleStatus
 from node.runtime.stall_watch import StallWatch
 
@@ -152,7 +153,9 @@ def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: 
         auth.image = lambda: server.image
         status = _status("broker", config, server, server.disk_watchdog, stalls)
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
-            spawner.spawn(report_readiness(readiness_file, status.why_not_ready), "readiness")
+            others = readiness_files(config)
+            reporting = report_readiness(readiness_file, lambda: status.why_not_ready() or why_others_not_ready(others))
+            spawner.spawn(reporting, "readiness")
         if channel is not None:
             channel.serve(status.report, spawner)
         return server

@@ -7,11 +7,13 @@ import logging
 import os
 import socket
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 from client import VERSION
+from cluster.config.further_brokers import PORT_STEP, further_brokers
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.ports import describe_ports
 from cluster.config.properties import BrokerProperties
@@ -78,9 +80,10 @@ def run_node(
     """Run as the node's supervisor process. Call `load_roles` first. Raises ConfigError, NodeRunning and OSError.
 
     `wrap_net` wraps the network between nodes, so that a local cluster can be partitioned. `values` are the settings
-    behind `config`, with which the roles can start as new programs.
+    behind `config`, with which the roles can start as new programs, and from which further brokers get theirs.
     """
     from node.monitoring.channel import Channel
+    from node.runtime.broker_links import link_brokers
     from node.runtime.registry_role import run_registry
     from node.runtime.roles import run_broker, run_controller, run_monitor
     from node.runtime.supervisor import RoleMain, Supervisor
@@ -90,26 +93,51 @@ def run_node(
         log.info("%s", line)
     for warning in config.properties.warnings:
         log.warning("%s", warning)
-    lock = _lock_log_dir(config)
-    roles = config.properties.list("process.roles")
-    channels = {} if config.metrics_bind is None else {role: Channel() for role in roles}
-    try:
+    further = {f"broker-{each.node_id}": (each, own) for each, own in further_brokers(config, values or {})}
+    others = [each for each, _ in further.values()]
+    _check_distinct(config, others)
+    roles = [*config.properties.list("process.roles"), *further]
+    with ExitStack() as stack:
+        locks = [_lock_log_dir(config)]
+        stack.callback(os.close, locks[0])
+        link_brokers(config)
         check_ports(config)
+        for each in others:
+            locks.append(_lock_log_dir(each))
+            stack.callback(os.close, locks[-1])
+            check_ports(each)
+        channels = {} if config.metrics_bind is None else {role: Channel() for role in roles}
+        for channel in channels.values():
+            stack.callback(channel.close)
         mains: dict[str, RoleMain] = {
             "controller": partial(run_controller, wrap_net=wrap_net, channel=channels.get("controller")),
-            "broker": partial(run_broker, wrap_net=wrap_net, channel=channels.get("broker")),
             "monitor": partial(run_monitor, channels=channels),
             "registry": run_registry,
         }
+        for role in ("broker", *further):
+            mains[role] = partial(run_broker, wrap_net=wrap_net, channel=channels.get(role))
         if role_process.IS_FORK_UNSAFE and values is not None and isinstance(wrap_net, NamedNetWrapper | None):
             descriptors = {role: channel.descriptors for role, channel in channels.items()}
-            mains = {role: partial(exec_role, role, values, wrap_net, lock, descriptors) for role in mains}
+            for role in mains:
+                settings = further[role][1] if role in further else values
+                mains[role] = partial(exec_role, role, settings, wrap_net, locks, descriptors)
         monitor, registry = mains["monitor"] if channels else None, mains["registry"] if config.registry_bind else None
-        return Supervisor(config, mains["controller"], mains["broker"], monitor, registry).run()
-    finally:
-        for channel in channels.values():
-            channel.close()
-        os.close(lock)
+        brokers = [(each, mains[role]) for role, (each, _) in further.items()]
+        return Supervisor(config, mains["controller"], mains["broker"], monitor, registry, brokers).run()
+
+
+def _check_distinct(config: NodeConfig, further: Sequence[NodeConfig]) -> None:
+    """Raise ConfigError if a further broker would get a directory or a port that the node already uses."""
+    if len({os.path.realpath(each.log_dir) for each in (config, *further)}) <= len(further):
+        raise ConfigError("log.dirs names a directory twice: give each broker its own")
+    taken = {endpoint.port: name for name, endpoint in node_ports(config)}
+    for each in further:
+        for name, endpoint in node_ports(each):
+            if endpoint.port and endpoint.port in taken:
+                raise ConfigError(
+                    f"listener {name} of broker {each.node_id} would get port {endpoint.port} of "
+                    f"{taken[endpoint.port]}: choose ports that do not differ by a multiple of {PORT_STEP}"
+                )
 
 
 def _lock_log_dir(config: NodeConfig) -> int:

@@ -1,17 +1,18 @@
 """A node's parent process, which starts the controller and the broker as children and supervises them.
 
 The two roles are separate processes so that one's work cannot delay the other's heartbeats. Neither outlives the
-parent. A crashed controller is restarted from its journal. A crashed broker stops the whole node, because its disk may
-have failed. A role that exits because the disk is full is restarted once there is free space. The supervisor
-deletes the disk reserve file if that space is needed. The monitor, for a metrics port, and the schema registry are
-optional children whose failure never stops the node.
+parent. A crashed controller is restarted from its journal. The crash of a node's only broker stops the node, because
+its disk may have failed; one of several brokers is restarted alone. A role that exits because the disk is full is
+restarted once there is free space. The supervisor deletes the disk reserve file if that space is needed. The monitor,
+for a metrics port, and the schema registry are optional children whose failure never stops the node.
 """
 
 import logging
 import os
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from time import monotonic, sleep
 
 from cluster.config.node import NodeConfig
@@ -21,8 +22,8 @@ from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, EXIT_RESTART, S
 
 log = logging.getLogger(__name__)
 
-#: If the controller crashes more often than this within a minute, the node stops.
-CONTROLLER_RESTARTS_PER_MINUTE = 5
+#: If a role crashes more often than this within a minute, the node stops.
+RESTARTS_PER_MINUTE = 5
 #: Delay before a role is restarted.
 RESTART_DELAY_S = 0.1
 #: Minimum time between two starts of an optional child.
@@ -45,28 +46,30 @@ class Supervisor:
         broker_main: RoleMain,
         monitor_main: RoleMain | None = None,
         registry_main: RoleMain | None = None,
+        further_brokers: Sequence[tuple[NodeConfig, RoleMain]] = (),
     ) -> None:
         self._config = config
         self._controller_main = controller_main
-        self._broker_main = broker_main
+        self._broker_mains = [(config, broker_main), *further_brokers] if config.is_broker else []
         optional = {"monitor": monitor_main, "registry": registry_main}
         self._optional_mains = {role: main for role, main in optional.items() if main is not None}
         #: The roles of the running optional children, by pid.
         self._optional: dict[int, str] = {}
         self._next_start = dict.fromkeys(optional, 0.0)
         self._controller: int | None = None
-        self._broker: int | None = None
-        self._restart_times: list[float] = []
-        #: The start functions of the roles that are waiting for disk space.
-        self._waiting_for_space: list[Callable[[], None]] = []
+        #: The running brokers, by pid.
+        self._brokers: dict[int, tuple[NodeConfig, RoleMain]] = {}
+        self._restart_times: dict[str, list[float]] = {}
+        #: The directories and start functions of the roles that are waiting for disk space.
+        self._waiting_for_space: list[tuple[str, Callable[[], None]]] = []
         self._signals = SignalQueue()
 
     def run(self) -> int:
         """Start the roles and supervise them until a signal or a failure. Return the node's exit code."""
         if self._config.is_controller:
             self._start_controller()
-        if self._config.is_broker:
-            self._start_broker()
+        for config, main in self._broker_mains:
+            self._start_broker(config, main)
         while True:
             self._start_optional_if_due()
             received = self._signals.wait(1.0)
@@ -82,104 +85,106 @@ class Supervisor:
                 return 1
             # Free space only after a second without signals, so that a running broker has seen the full disk and
             # stopped appending.
-            if self._waiting_for_space and received is None and self._make_space():
-                log.info("node %d: the disk has free space again", self._config.node_id)
-                starts, self._waiting_for_space = self._waiting_for_space, []
-                for start in starts:
-                    start()
+            if received is None:
+                for directory, start in list(self._waiting_for_space):
+                    if self._make_space(directory):
+                        log.info("node %d: the disk has free space again", self._config.node_id)
+                        self._waiting_for_space.remove((directory, start))
+                        start()
 
-    def _make_space(self) -> bool:
+    def _make_space(self, directory: str) -> bool:
         """Release the disk reserve if a role cannot start otherwise, and return whether it can start."""
-        disk = HostDisk(self._config.log_dir)
+        disk = HostDisk(directory)
         if not disk.has_capacity(FREE_BYTES_MIN):
             with suppress(FileNotFoundError):
                 disk.unlink(RESERVE_FILE)
         return disk.has_capacity(FREE_BYTES_MIN)
 
-    def _fork(self, role: str, main: RoleMain) -> int:
-        config = self._config
+    def _fork(self, role: str, main: RoleMain, config: NodeConfig) -> int:
         name = f"{role}-{config.node_id}"
         return fork(name, lambda: main(config), parent_death_signal=signal.SIGKILL)
 
     def _start_controller(self) -> None:
-        self._controller = self._fork("controller", self._controller_main)
+        self._controller = self._fork("controller", self._controller_main, self._config)
 
-    def _start_broker(self) -> None:
-        self._broker = self._fork("broker", self._broker_main)
+    def _start_broker(self, config: NodeConfig, main: RoleMain) -> None:
+        self._brokers[self._fork("broker", main, config)] = config, main
 
     def _start_optional_if_due(self) -> None:
         for role, main in self._optional_mains.items():
             if role not in self._optional.values() and monotonic() >= self._next_start[role]:
                 self._next_start[role] = monotonic() + MONITOR_RESTART_INTERVAL_S
-                self._optional[self._fork(role, main)] = role
+                self._optional[self._fork(role, main, self._config)] = role
 
     def _on_exit(self, pid: int, code: int) -> str | None:
         """Handle a child's exit. Return the reason if the node must stop, else None."""
         if role := self._optional.pop(pid, None):
             log.error("%s %d exited (%s) and will be restarted", role, self._config.node_id, describe_exit(code))
             return None
-        if pid == self._broker:
-            self._broker = None
-            if code == EXIT_RESTART:
-                sleep(RESTART_DELAY_S)
-                self._start_broker()
-                return None
-            if code == EXIT_DISK_FULL:
-                self._wait_for_space(self._start_broker, "broker")
-                return None
-            if code == EXIT_REFUSED:
-                return "its broker refused to run; see the error above"
-            return f"its broker exited ({describe_exit(code)})"
-        if pid != self._controller:
+        if pid == self._controller:
+            self._controller = None
+            return self._restart(self._start_controller, "controller", self._config, code)
+        if pid not in self._brokers:
             return None
-        self._controller = None
+        config, main = self._brokers.pop(pid)
+        if code == EXIT_RESTART:
+            sleep(RESTART_DELAY_S)
+            self._start_broker(config, main)
+            return None
+        if len(self._broker_mains) == 1 and code not in (EXIT_DISK_FULL, EXIT_REFUSED):
+            return f"its broker exited ({describe_exit(code)})"
+        return self._restart(partial(self._start_broker, config, main), "broker", config, code)
+
+    def _restart(self, start: Callable[[], None], role: str, config: NodeConfig, code: int) -> str | None:
+        """Restart a role now or when there is space, or return the reason why the node must stop."""
         if code == EXIT_DISK_FULL:
-            self._wait_for_space(self._start_controller, "controller")
+            self._wait_for_space(start, role, config)
             return None
         if code == EXIT_REFUSED:
-            return "its controller refused to run; see the error above"
-        now = monotonic()
-        self._restart_times = [at for at in self._restart_times if at > now - 60.0]
-        if len(self._restart_times) >= CONTROLLER_RESTARTS_PER_MINUTE:
-            return f"its controller exited ({describe_exit(code)}), {len(self._restart_times) + 1} times in a minute"
-        self._restart_times.append(now)
-        log.error("controller %d exited (%s) and is being restarted", self._config.node_id, describe_exit(code))
+            return f"its {role} refused to run; see the error above"
+        now, name = monotonic(), f"{role} {config.node_id}"
+        recent = [at for at in self._restart_times.get(name, ()) if at > now - 60.0]
+        if len(recent) >= RESTARTS_PER_MINUTE:
+            return f"its {role} exited ({describe_exit(code)}), {len(recent) + 1} times in a minute"
+        self._restart_times[name] = [*recent, now]
+        log.error("%s exited (%s) and is being restarted", name, describe_exit(code))
         sleep(RESTART_DELAY_S)
-        self._start_controller()
+        start()
         return None
 
-    def _wait_for_space(self, start: Callable[[], None], role: str) -> None:
+    def _wait_for_space(self, start: Callable[[], None], role: str, config: NodeConfig) -> None:
         required_mib = FREE_BYTES_MIN >> 20
         log.error(
             "the %s of node %d is waiting until %d MiB can be written to its disk; check free space, quotas and inodes",
             role,
-            self._config.node_id,
+            config.node_id,
             required_mib,
         )
-        self._waiting_for_space.append(start)
+        self._waiting_for_space.append((config.log_dir, start))
 
     def _stop(self) -> None:
-        """Stop the broker first, because it needs the controllers to move its partition leaderships."""
-        self._terminate(self._broker, BROKER_STOP_TIMEOUT_S, "broker")
-        self._terminate(self._controller, CONTROLLER_STOP_TIMEOUT_S, "controller")
+        """Stop the brokers first and together, because the controllers must move their leaderships to other nodes."""
+        self._terminate(set(self._brokers), BROKER_STOP_TIMEOUT_S, "broker")
+        if self._controller is not None:
+            self._terminate({self._controller}, CONTROLLER_STOP_TIMEOUT_S, "controller")
         while self._optional:
             pid, role = self._optional.popitem()
-            self._terminate(pid, MONITOR_STOP_TIMEOUT_S, role)
-        self._broker = self._controller = None
+            self._terminate({pid}, MONITOR_STOP_TIMEOUT_S, role)
 
-    def _terminate(self, pid: int | None, timeout_s: float, role: str) -> None:
-        if pid is None:
-            return
-        os.kill(pid, signal.SIGTERM)
+    def _terminate(self, pids: set[int], timeout_s: float, role: str) -> None:
+        for pid in pids:
+            os.kill(pid, signal.SIGTERM)
         deadline = monotonic() + timeout_s
         while monotonic() < deadline:
-            exited = [exited_pid for exited_pid, _ in reap()]
+            exited = {exited_pid for exited_pid, _ in reap()}
             if self._controller in exited:
                 self._controller = None
             self._optional = {child: name for child, name in self._optional.items() if child not in exited}
-            if pid in exited:
+            pids -= exited
+            if not pids:
                 return
             self._signals.wait(min(0.5, deadline - monotonic()))
-        log.error("the %s did not stop in %.0f s and is being killed", role, timeout_s)
-        os.kill(pid, signal.SIGKILL)
-        os.waitpid(pid, 0)
+        for pid in pids:
+            log.error("the %s did not stop in %.0f s and is being killed", role, timeout_s)
+            os.kill(pid, signal.SIGKILL)
+            os.waitpid(pid, 0)
