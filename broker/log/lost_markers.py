@@ -58,8 +58,10 @@ class LostMarkers:
     def _missing_marker(self, producer: int, entry: ProducerEntry) -> ControlType | None:
         """Return the marker that a transaction needs, or None if a later one ends it rightly."""
         log, following = self._log, self._next_markers.get(producer)
+        # An earlier transaction may have ended in unavailable offsets, so only the last batch is surely of this one.
+        last_offset = entry.batches[-1].last_offset if entry.batches else entry.txn_first_offset
         now = log.producers.entries.get(producer)
-        if log.knows_producers and now is not None and 0 <= now.txn_first_offset <= entry.txn_first_offset:
+        if log.knows_producers and now is not None and 0 <= now.txn_first_offset <= last_offset:
             return None
         for segment in log.segments.from_offset(self._offsets.start):
             aborts = segment.txn_index.entries()
@@ -67,10 +69,7 @@ class LostMarkers:
                 self.unknown.append(producer)
                 return ControlType.ABORT
             for aborted in aborts or ():
-                if (
-                    aborted.producer_id == producer
-                    and aborted.first_offset <= entry.txn_first_offset <= aborted.last_offset
-                ):
+                if aborted.producer_id == producer and aborted.first_offset <= last_offset <= aborted.last_offset:
                     return ControlType.ABORT if aborted.last_offset < self._offsets.stop else None
         if following is None and not log.knows_producers:
             self.unknown.append(producer)

@@ -43,6 +43,7 @@ class Rewrite:
             self.has_given_up = True
             self._replay = partition_log.replay_towards(old.base_offset)
             await self._runner.run(self._replay.run(old.base_offset))
+            self._replay.aborted.clear()
         whole = [Damage(0, old.size, old.base_offset, end_offset)]
         for item in self._kept_batches(old) if self._only_from is None else whole:
             if isinstance(item, Batch):
@@ -58,6 +59,10 @@ class Rewrite:
             )
         # The markers in a hole are known from the old index alone, which holds if compaction has not thinned it out.
         aborted = old.txn_index.entries()
+        written = self._replay.aborted if self._replay is not None else []
+        if any(_span_with(self._spans, each.last_offset) for each in (*(aborted or ()), *written)):
+            # Such a marker is gone or has moved. A consumer that waits for it would skip committed records.
+            aborted = None
         if writer.segment.holes and aborted is not None and not old.gap_index.checksum.size:
             writer.segment.txn_index.rewrite(aborted)
         elif writer.has_transactions or writer.segment.holes or self._replay is not None:

@@ -2,11 +2,13 @@
 
 import pytest
 
+from cluster.records.record import ControlType
 from tests.fakes.virtual_loop import run
+from tests.sim.disk import Medium
 from tests.unit.broker.log.cleaner.compacted import keyed
-from tests.unit.broker.log.logs import read_bytes
-from tests.unit.broker.maintenance.histories import committed, put, with_history
-from tests.unit.broker.maintenance.rig import assert_whole, settle, stamped, three_replicas
+from tests.unit.broker.log.logs import marker, read_bytes
+from tests.unit.broker.maintenance.histories import committed, put, replicas_on, with_history
+from tests.unit.broker.maintenance.rig import NAME, assert_whole, settle, stamped, three_replicas
 
 
 def test_a_torn_write_after_a_batch_that_follows_a_gap_is_no_damage():
@@ -64,5 +66,30 @@ def test_an_index_of_aborted_transactions_is_made_again_although_no_reader_has_f
         assert None in [segment.txn_index.entries() for segment in broker.log.segments]
         await settle([broker])
         assert committed(broker.log) == expected
+
+    run(scene)
+
+
+@pytest.mark.parametrize("lost", [(1, 2, 3), (1, 3)], ids=str)
+def test_giving_up_an_abort_after_deleted_damage_changes_no_other_outcome(lost):
+    async def scene():
+        (broker,) = replicas_on([Medium(0)], "delete")
+        broker.start()
+        for number, outcome in enumerate((ControlType.COMMIT, ControlType.ABORT, ControlType.COMMIT)):
+            broker.append(stamped(keyed((b"k", b"v"), producer_id=7, sequence=number, transactional=True), 2 * number))
+            broker.append(stamped(marker(7, outcome), 2 * number + 1))
+        for offset in lost:
+            broker.flip(offset, within=30)
+        broker.log.increment_log_start_offset(2)
+        await settle([broker])
+        broker.repair.give_up(NAME, lost[1], 4)
+        await settle([broker])
+        assert [record[0] for record in committed(broker.log)] == [4]
+        # A consumer skips a producer's records until it reads the marker of the abort.
+        assert all(each.last_offset in broker.offsets() for each in broker.log.aborted_transactions(2, 6))
+        broker.stop()
+        broker.remove(".snapshot", ".txnindex")
+        broker.start()
+        assert [record[0] for record in committed(broker.log)] == [4]
 
     run(scene)
