@@ -54,7 +54,8 @@ def is_whole(world, node, name):
     return not log.files.deferred(log.directory) and all(
         (inode := medium.find(each.path(names.LOG_SUFFIX))) is not None and len(inode.content) >= each.size
         for each in log.segments
-        if each.active or each.next_offset > log.log_start_offset
+        # The files of a log that never had a record are restored at its first append.
+        if (each.active and log.log_end_offset) or each.next_offset > log.log_start_offset
     )
 
 

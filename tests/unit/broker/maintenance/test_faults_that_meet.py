@@ -93,3 +93,19 @@ def test_giving_up_an_abort_after_deleted_damage_changes_no_other_outcome(lost):
         assert [record[0] for record in committed(broker.log)] == [4]
 
     run(scene)
+
+
+def test_the_directory_of_an_empty_log_is_restored_at_the_first_append():
+    async def scene():
+        (broker,), batch = replicas_on([Medium(0)], "delete"), stamped(keyed((b"k", b"v")), 0)
+        broker.start()
+        await settle([broker])
+        broker.remove_folder()
+        with pytest.raises(OSError, match="missing") as failure:
+            broker.append(batch)
+        broker.replicas.on_storage_error(failure.value)
+        await settle([broker])
+        broker.append(batch)
+        assert_whole([broker], batch)
+
+    run(scene)
