@@ -23,6 +23,7 @@ nav:
   - Operating:
       - docs/configuration.md
       - docs/deployment.md
+      - docs/servers.md
       - docs/security.md
       - docs/monitoring.md
       - docs/operations.md

@@ -24,8 +24,9 @@ def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
         return errors, []
     try:
         config = node_config(BrokerProperties.of(settings.values))
-        _check_certificates(config)
         further = [each for each, _ in further_brokers(config, settings.values)]
+        for each in (config, *further):
+            _check_certificates(each)
     except (ConfigError, OSError, ValueError) as error:
         return [f"error: {error}"], []
     return [], [
