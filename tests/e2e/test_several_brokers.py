@@ -92,6 +92,7 @@ def test_a_node_grows_restarts_a_broker_alone_and_shrinks_only_after_a_drain(hos
     stop(node)
     node = hosts.start(*hosts.command(1, 2, disks="ab"))
     hosts.wait_until_ready(1)
+    assert "all brokers run on '127.0.0.1'" in blumfeld("doctor", "-b", hosts.bootstrap, check=False).stdout
     hosts.run("topic create t -p 2 -r 1")
     wait_for(lambda: next(hosts.root.glob("1/b/t-*"), None), "a replica on the second disk")
     series = re.findall(r"^([^#].*) \S+$", get(hosts.port + 2, "/metrics")[1], re.MULTILINE)

@@ -32,6 +32,7 @@ def environment(index: int) -> dict[str, str]:
     fields = {
         "metadata.name": name,
         "metadata.namespace": "events",
+        "spec.nodeName": "worker",
         "metadata.labels['apps.kubernetes.io/pod-index']": str(index),
     }
     values = {}
@@ -59,6 +60,7 @@ def test_every_pod_is_a_node_of_the_same_cluster() -> None:
     for pod in pods:
         host = f"blumfeld-{pod.node_id}.{service}"
         assert pod.voters[pod.node_id].host == host
+        assert pod.properties.string("blumfeld.machine") == "worker"
         assert [listener.advertised.host for listener in pod.listeners] == [f"{host}.events.svc"]
 
 
