@@ -64,8 +64,7 @@ class LogDir:
         self.meta = meta
         self.logs: dict[TopicPartition, PartitionLog] = {}
         stored, extents = read_copies(disk)
-        had_catalog = any(map(disk.exists, (*names.CATALOGS, names.CATALOG_SEQUENCE)))
-        self._is_earlier = not had_catalog or importer.has_earlier_release_run(disk)
+        self._is_earlier = importer.is_of_earlier_release(disk)
         #: Whether both files of the catalog are missing, corrupt or old, so that the logs are imported.
         self.has_lost_catalog = stored is None and not self._is_earlier
         if stored is None or self._is_earlier:

@@ -137,8 +137,7 @@ def reset_node(disk: Disk) -> list[str]:
 
 def _entries(disk: Disk) -> Iterator[tuple[StoredLog, LogEntry]]:
     """Yield each log that is not set aside, with the entry from which a starting broker would open it."""
-    has_catalog = any(map(disk.exists, (*names.CATALOGS, names.CATALOG_SEQUENCE)))
-    is_earlier = not has_catalog or importer.has_earlier_release_run(disk)
+    is_earlier = importer.is_of_earlier_release(disk)
     catalog, clean_epoch = None if is_earlier else read_copies(disk)[0], None
     with suppress(ValueError):
         clean_epoch = parse_clean_shutdown(read_optional_file(disk, names.CLEAN_SHUTDOWN, 4096) or b"")

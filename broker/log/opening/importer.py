@@ -48,13 +48,18 @@ class Hints(NamedTuple):
 EARLIER_STRAY: Final = Hints(clean_end_offset=0, is_earlier=True)
 
 
-def has_earlier_release_run(disk: Disk) -> bool:
+def is_of_earlier_release(disk: Disk) -> bool:
+    """Return whether the directory never had a catalog, or a release without one has used it since."""
+    return _has_earlier_files(disk) or not any(map(disk.exists, (*names.CATALOGS, names.CATALOG_SEQUENCE)))
+
+
+def _has_earlier_files(disk: Disk) -> bool:
     return disk.exists(earlier_files.MANIFEST) or disk.exists(earlier_files.SUMMARIES)
 
 
 def remove_earlier_files(disk: Disk) -> None:
     """Call this once the imported entries are durable, and before a log changes."""
-    if has_earlier_release_run(disk):
+    if _has_earlier_files(disk):
         unlink_present(disk, (earlier_files.SUMMARIES, earlier_files.MANIFEST))
         disk.fsync_dir(names.ROOT)
 
