@@ -4,6 +4,9 @@ Dumping is not the inverse of validation: it turns NaN into null, masks secrets,
 aliases. Validators and serializers are arbitrary code, so only reading each value back can tell.
 """
 
+from collections import deque
+from dataclasses import fields, is_dataclass
+from datetime import datetime, timezone
 from typing import Any
 
 
@@ -32,16 +35,18 @@ def dump_model(model: Any, value: Any) -> str:
 
 def _difference(sent: Any, read: Any) -> tuple[object, ...] | None:
     """Return the path of the first part that differs, or None."""
-    if sent == read or (sent != sent and read != read):
+    if _comparable(sent) == _comparable(read) or (sent != sent and read != read):
         return None
     parts: list[tuple[object, Any, Any]]
     if hasattr(type(read), "model_fields") and isinstance(sent, type(read)):
         names = [name for name, field in type(read).model_fields.items() if not field.exclude]
         parts = [(name, getattr(sent, name, None), getattr(read, name)) for name in names]
         parts += [(name, each, getattr(read, name, None)) for name, each in (sent.model_extra or {}).items()]
+    elif is_dataclass(read) and type(sent) is type(read):
+        parts = [(each.name, getattr(sent, each.name, None), getattr(read, each.name, None)) for each in fields(read)]
     elif isinstance(sent, dict) and isinstance(read, dict) and len(sent) == len(read):
         parts = list(zip(sent, sent.values(), read.values(), strict=True))
-    elif isinstance(sent, list | tuple) and isinstance(read, list | tuple) and len(sent) == len(read):
+    elif isinstance(sent, list | tuple | deque) and isinstance(read, list | tuple | deque) and len(sent) == len(read):
         parts = list(zip(range(len(sent)), sent, read, strict=True))
     else:
         return None if _is_same_json(sent, read) else ()
@@ -49,6 +54,13 @@ def _difference(sent: Any, read: Any) -> tuple[object, ...] | None:
         if (path := _difference(sent_part, read_part)) is not None:
             return (name, *path)
     return None
+
+
+def _comparable(value: Any) -> Any:
+    """Fix a time's offset. In an hour that its zone repeats or skips, a time equals none of another zone (PEP 495)."""
+    if isinstance(value, datetime) and (offset := value.utcoffset()) is not None:
+        return value.replace(tzinfo=timezone(offset))
+    return frozenset(map(_comparable, value)) if isinstance(value, set | frozenset) else value
 
 
 def _is_same_json(sent: Any, read: Any) -> bool:

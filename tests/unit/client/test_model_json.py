@@ -1,7 +1,9 @@
 """`Json(Model)` reads back what it writes, or refuses the value by the name of a field."""
 
 import math
-from datetime import date
+from collections import deque
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta, tzinfo
 from typing import Any
 
 import pytest
@@ -68,3 +70,22 @@ def test_what_the_model_would_refuse_is_written_in_the_form_that_it_reads():
         nested: JsonText[list[int]]
 
     assert round_trip(Strict(Count=2, nested="[1]")) == Strict(Count=2, nested="[1]")
+
+
+class EndOfSummerTime(tzinfo):
+    def utcoffset(self, moment):
+        return timedelta(hours=2 - moment.fold)
+
+
+@dataclass
+class Visit:
+    at: datetime
+
+
+@pytest.mark.parametrize("fold", [0, 1])
+def test_a_time_in_the_hour_that_a_zone_repeats_is_written_in_any_container(fold):
+    at = datetime(2025, 10, 26, 2, 30, fold=fold, tzinfo=EndOfSummerTime())
+    containers = [(each[datetime], [at]) for each in (list, set, frozenset, deque)]
+    for annotation, value in [(datetime, at), (Visit, Visit(at)), *containers]:
+        model = create_model("Event", when=(annotation, ...))
+        assert at.isoformat() in Json(model).serialize(model(when=value), None)
