@@ -33,6 +33,8 @@ class ShareRecord(Generic[KeyT, ValueT]):
     headers: Headers
     #: 1 for the first delivery.
     delivery_count: int
+    #: The blocking consumer, which would close and release this record if the program kept only the record.
+    _owner: object = None
 
     def __init__(
         self, record: ConsumerRecord, delivery_count: int, acknowledge: Acknowledge, decoder: RecordDecoder
@@ -76,6 +78,7 @@ class ShareRecord(Generic[KeyT, ValueT]):
         acknowledge, self._acknowledge = self._acknowledge, None
         if acknowledge is not None:
             acknowledge(self.offset, kind, reason)
+            self._owner = None
 
     def __enter__(self) -> Self:
         return self

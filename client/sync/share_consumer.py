@@ -70,17 +70,23 @@ class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, 
     def poll(self, timeout_ms: int = 1000, *, max_records: int | None = None) -> list[ShareRecord[KeyT, ValueT]]:
         """See `blumfeld.ShareConsumer.poll`."""
         inner = self._inner
-        return self._thread.wait(inner.poll(timeout_ms, max_records=max_records))
+        records = self._thread.wait(inner.poll(timeout_ms, max_records=max_records))
+        for record in records:
+            record._owner = self
+        return records
 
     def next_record(self) -> ShareRecord[KeyT, ValueT] | None:
         """See `blumfeld.ShareConsumer.next_record`."""
         inner = self._inner
         try:
-            return inner._take_fetched() or self._thread.wait(inner.next_record())
+            record = inner._take_fetched() or self._thread.wait(inner.next_record())
         except ValueError:
             if inner._closed:
                 return None
             raise
+        if record is not None:
+            record._owner = self
+        return record
 
     def __iter__(self) -> Iterator[ShareRecord[KeyT, ValueT]]:
         return iter(self.next_record, None)

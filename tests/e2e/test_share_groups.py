@@ -283,3 +283,16 @@ def test_a_new_leader_delivers_only_unaccepted_records_that_are_not_delayed(clus
             assert "delayed 1" in command(cluster, "group", "describe", "failover")
         finally:
             cluster.start(leader)
+
+
+@pytest.mark.parametrize("first_record", [take, ShareConsumer.next_record])
+def test_a_dropped_consumer_stays_open_until_its_record_is_acknowledged(cluster, first_record):
+    name = f"dropped-{first_record.__name__}"
+    make_queue(cluster, name, 1)
+    consumer = worker(cluster, name)
+    record, thread = first_record(consumer), consumer._thread
+    del consumer
+    assert counts(cluster, name) == (0, 1, 0)
+    record.accept()
+    wait_for(lambda: thread.is_stopped or None, "the end of the consumer")
+    wait_for(lambda: counts(cluster, name) == (0, 0, 0) or None, "an empty queue")
