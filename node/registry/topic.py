@@ -95,6 +95,10 @@ class Topic:
         # The request waits for the followers, so it must not delay reads on the main connection.
         connection = await self.cluster.connection(end.leader_id, Channel.FETCH)
         result = (await connection.call(request, timeout_ms=_REQUEST_TIMEOUT_MS)).responses[0].partition_responses[0]
+        if result.error_code == ErrorCode.POLICY_VIOLATION:
+            cause = result.error_message or f"{self.name} takes no writes"
+            cure = "While the topic is a copy, make changes in the source cluster's registry"
+            raise RegistryError(Code.NOT_PERMITTED, f"The registry is read-only: {cause}. {cure}")
         if result.error_code:
             raise failure(result.error_code, self.name, result.error_message)
 
