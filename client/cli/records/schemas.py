@@ -21,7 +21,7 @@ def decoding(render: Render, registry: RegistryTarget, decodings: Mapping[str, s
     decoders = {}
     if fields := [field for field, chosen in decodings.items() if chosen in WITH_REGISTRY]:
         with connected(registry) as client:
-            decoders = {field: JsonDecoder(client, field) for field in fields}
+            decoders = {field: JsonDecoder(client, field, _warn) for field in fields}
     needs_id = set(decodings.values()) <= {"auto", "text"}
     warned: set[str] = set()
 

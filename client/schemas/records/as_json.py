@@ -35,10 +35,12 @@ class Decoded(NamedTuple):
     version: int | None = None
     #: The full name of a Protobuf message.
     message: str | None = None
+    #: See `Codec.ambiguity`.
+    warning: str | None = None
 
     def origin(self) -> dict[str, Any]:
         """Return what is known of the schema, as JSON."""
-        facts = zip(("id", "type", "subject", "version", "message"), self[1:], strict=True)
+        facts = zip(("id", "type", "subject", "version", "message", "warning"), self[1:], strict=True)
         return {name: value for name, value in facts if value}
 
 
@@ -53,9 +55,10 @@ class _Known:
 class JsonDecoder:
     """Decodes either the keys or the values of records. It blocks while it fetches a schema."""
 
-    def __init__(self, registry: SchemaRegistry, field: str) -> None:
+    def __init__(self, registry: SchemaRegistry, field: str, warn: Callable[[str], None] = log_warning) -> None:
         self._registry = registry
         self._field = field
+        self._warn = warn
         self._known: dict[_Key, _Known] = {}
         #: (time, key, reason), oldest first. The key is None if the registry has failed as a whole.
         self._failures: deque[tuple[float, _Key | None, str]] = deque()
@@ -88,7 +91,7 @@ class JsonDecoder:
             raise ValueError(
                 f"the 8 bytes are a long, or have schema {schema_id} of {subject} -> choose the decoding long or schema"
             )
-        return Decoded(text, schema_id, schema.schema_type, subject, version, message)
+        return Decoded(text, schema_id, schema.schema_type, subject, version, message, known.codec.ambiguity(payload))
 
     def _fetch(self, key: _Key, topic: str) -> _Known:
         subject, schema_id = key
@@ -101,7 +104,7 @@ class JsonDecoder:
             raise ValueError(f"schema {schema_id} was not looked up, because many other ids are unknown")
         try:
             entry = self._registry.find(schema_id, subject)
-            codec = codec_of(entry.schema, self._registry.imports(entry.schema, entry.subject))
+            codec = codec_of(entry.schema, self._registry.imports(entry.schema, entry.subject), warn=self._warn)
         except (SchemaRegistryError, ValueError) as error:
             is_general = isinstance(error, SchemaRegistryError) and error.status != 404
             reason = str(error) if is_general else f"schema {schema_id}: {error}"

@@ -25,20 +25,14 @@ class Binary:
         # The compiled reader does not check its depth, so a deeply nested value would end the process.
         self._read: Any = _read_py.schemaless_reader if _Shape(root).is_recursive else fastavro.schemaless_reader
         self._schema = fastavro.parse_schema(_bare_schema(root))
-        # In Confluent's wire format, a value of the schema "bytes" has no length before it.
-        self._is_bytes = root.kind == "bytes"
 
     def write(self, bare: Any) -> bytes:
-        if self._is_bytes:
-            return bytes(bare)
         out = BytesIO()
         fastavro.schemaless_writer(out, self._schema, bare)
         return out.getvalue()
 
     def read(self, data: bytes, unicode_errors: str) -> Any:
         """Raises ValueError."""
-        if self._is_bytes:
-            return data
         source = BytesIO(data)
         try:
             bare = self._read(source, self._schema, None, handle_unicode_errors=unicode_errors)

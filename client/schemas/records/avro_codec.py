@@ -7,9 +7,11 @@ from client.schemas.avro.parser import Parser
 from client.schemas.avro.types import Type
 from client.schemas.format import InvalidSchema, parse
 from client.schemas.records.avro_binary import Binary
+from client.schemas.records.avro_bytes import WholeBytes
 from client.schemas.records.avro_json import JsonNotation
 from client.schemas.records.avro_python import PythonNotation
 from client.schemas.records.avro_reader import Reader
+from client.schemas.records.avro_scalars import logical_type
 from client.schemas.records.avro_writer import Notation, Writer
 from client.schemas.records.codec import dump_json, load_exact_json, log_warning
 
@@ -18,12 +20,13 @@ _PYTHON: Final = PythonNotation()
 
 
 class AvroCodec:
-    """See `Codec`. `warn` is called once for each set of named branches that a written value does not tell apart."""
+    """See `Codec`. `warn` is called once for each ambiguity, such as named branches that a value fits alike."""
 
     def __init__(self, text: str, imports: Mapping[str, str], warn: Callable[[str], None] = log_warning) -> None:
         self._root = Parser().parse(parse("AVRO", text, imports, strict=False).formatted("resolved"), strict=False)
+        is_decimal = logical_type(self._root) == "decimal"
         try:
-            self._binary = Binary(self._root)
+            self._binary = WholeBytes(warn, is_decimal=is_decimal) if self._root.kind == "bytes" else Binary(self._root)
         except RecursionError:
             raise InvalidSchema("the types of the Avro schema are nested too deeply") from None
         self._readers: dict[tuple[Notation, Type], Reader] = {}
@@ -45,6 +48,9 @@ class AvroCodec:
 
     def decode_json(self, data: bytes) -> str:
         return dump_json(self._read(_JSON, data, self._root, "surrogateescape"))
+
+    def ambiguity(self, data: bytes) -> str | None:
+        return self._binary.ambiguity(data) if isinstance(self._binary, WholeBytes) else None
 
     def message_name(self, data: bytes) -> None:
         return None

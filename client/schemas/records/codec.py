@@ -35,6 +35,9 @@ class Codec(Protocol):
     def decode_json(self, data: bytes) -> str:
         """Return one line of JSON, which `encode_json` accepts."""
 
+    def ambiguity(self, data: bytes) -> str | None:
+        """Return a warning if the writer of `data` may have meant another value than the decoded one."""
+
     def message_name(self, data: bytes) -> str | None:
         """Return the full name of the Protobuf message that `data` is."""
 

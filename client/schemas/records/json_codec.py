@@ -45,6 +45,9 @@ class JsonCodec:
         # In JSON, a line break can only be white space.
         return data.decode().replace("\r", "").replace("\n", " ")
 
+    def ambiguity(self, data: bytes) -> None:
+        return None
+
     def message_name(self, data: bytes) -> None:
         return None
 

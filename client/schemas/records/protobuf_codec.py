@@ -68,6 +68,9 @@ class ProtobufCodec:
         except RecursionError:
             raise ValueError("the value is nested too deeply") from None
 
+    def ambiguity(self, data: bytes) -> None:
+        return None
+
     def message_name(self, data: bytes) -> str:
         return str(self._split(data)[0].DESCRIPTOR.full_name)
 

@@ -133,6 +133,7 @@ function part(label, payload) {
       payload?.schema?.version && [" · ", versionLink(payload.schema.subject, payload.schema.version)],
     ),
     payload?.problem && h("p.muted", `Not decoded: ${payload.problem}`),
+    payload?.schema?.warning && h("p.muted", `Warning: ${payload.schema.warning}`),
     payloadView(payload),
   );
 }
