@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.sim.disk import SimFile
 from tests.sim.run import run
 from tests.sim.scenario import draw, draw_without_share_group
 from tests.sim.schedule import parse_schedule
@@ -20,8 +21,15 @@ def test_no_acknowledged_record_is_lost_under_faults(seed: int) -> None:
     assert result.acknowledged > 0
 
 
-def test_a_failed_sync_at_startup_loses_only_unacknowledged_data() -> None:
+def test_a_failed_sync_at_startup_loses_only_unacknowledged_data(monkeypatch) -> None:
     """Only some kills leave an unsynced tail, so the fault times are shifted until one does."""
+    sync = SimFile._sync
+
+    def fail_only_in_logs(file, inode, up_to):
+        """A start syncs the catalog first, which would take the one failure."""
+        return sync(file, inode, up_to) if file.path.endswith(".log") and inode.pending else inode.sync(up_to)
+
+    monkeypatch.setattr(SimFile, "_sync", fail_only_in_logs)
 
     def loses_a_tail(slow_at_s: int) -> bool:
         lines = [f"at {slow_at_s} slow disk {node} for 2.0 s" for node in (1, 2, 3)]
