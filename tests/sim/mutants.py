@@ -722,7 +722,7 @@ MUTANTS: Final = (
         test="tests/unit/broker/log/test_recovery.py"
         "::test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart",
     ),
-    Mutant(the_journal_is_not_synced, ("fail-stop: controller", "S20")),
+    Mutant(the_journal_is_not_synced, ("fail-stop: controller", "S20", "L3")),
     Mutant(
         a_segment_that_grew_during_a_sync_counts_as_synced,
         test="tests/unit/broker/log/test_partition_log.py"
