@@ -308,6 +308,13 @@ class BrokerServer:
         damaged = sum(bool(each.damage()) for each in logs.logs.values())
         log.info("%d logs loaded from %s, %d are corrupt", len(logs.logs), directory, damaged)
         for name, each in logs.logs.items():
+            if name in logs.other_starts:
+                log.warning(
+                    "%s: the checkpoints disagree on the log start offset, and %d is used instead of %d",
+                    name,
+                    each.log_start_offset,
+                    logs.other_starts[name],
+                )
             if each.lost_until > each.log_end_offset:
                 log.warning(
                     "%s: the log ends at offset %d, but its high watermark was %d. The records in between were not "

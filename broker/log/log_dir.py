@@ -74,6 +74,8 @@ class LogDir:
         self.outdated_copies = [name for name in names.CATALOGS if extents and name not in extents]
         #: The broker epoch at the last shutdown if that was clean. None otherwise, and on the first start.
         self.previous_broker_epoch = clean_epoch if self._is_earlier or stored.clean_epoch == clean_epoch else None
+        #: For each imported log whose files disagree on its start offset, the offset that was not taken.
+        self.other_starts: dict[TopicPartition, int] = {}
         self.catalog = Catalog(disk, stored, extents)
         found = disk.listdir("")
         #: Directories of deleted partitions that have not been removed yet, each with the job that names it so.
@@ -103,6 +105,9 @@ class LogDir:
             if self.needs_import
             else {}
         )
+        self.other_starts = {
+            name: other for name, each in hints.items() if (other := each.other_start_offset) is not None
+        }
         adopted = []
         for name in sorted({*disk.listdir(names.ROOT), *map(str, hints)} - catalog.stored.logs.keys()):
             partition = names.parse_partition_directory(name)

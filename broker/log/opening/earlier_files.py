@@ -59,9 +59,9 @@ def read_listed(disk: Disk, clean_epoch: int | None) -> dict[TopicPartition, Lis
     return logs
 
 
-def has_removed_file(file_names: list[str], base_offset: int) -> bool:
-    matches = map(_REMOVED_LOG_FILE.fullmatch, file_names)
-    return any(match is not None and int(match[1]) == base_offset and not match[3] for match in matches)
+def removed_offsets(file_names: list[str]) -> set[int]:
+    """Return the base offsets of the segments that were removed on purpose and are not unlinked yet."""
+    return {int(match[1]) for match in map(_REMOVED_LOG_FILE.fullmatch, file_names) if match and not match[3]}
 
 
 def finish_swaps(disk: Disk, directory: str) -> None:

@@ -7,6 +7,7 @@ cheap.
 
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
+from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -19,7 +20,7 @@ from broker.log.epochs import LeaderEpochs
 from broker.log.opening import earlier_files
 from broker.log.opening.earlier_files import Listed
 from broker.log.storage.gap_index import GAP_ENTRY, gap_entry
-from broker.log.storage.index import OFFSET_ENTRY, MemoryEntries, floor_by_first
+from broker.log.storage.index import OFFSET_ENTRY, TIME_ENTRY, MemoryEntries, floor_by_first
 from broker.log.storage.removal import unlink_present
 from broker.log.storage.scan import LogCorrupt, scan_batches
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
@@ -27,8 +28,8 @@ from cluster.records.batch import HEADER_SIZE, BatchHeader
 from cluster.seams import Disk
 from cluster.storage import read_optional_file, replace_file
 
-#: Compaction begins at the start of a log, so this much of the first file shows whether the log has gaps.
-_PROBE_BYTES: Final = 64 * 1024
+#: Without the cleaner's checkpoint, this much of a log is searched for a gap. Compaction begins at the start.
+_PROBE_BYTES: Final = 16 * 2**20
 
 
 class Hints(NamedTuple):
@@ -42,6 +43,10 @@ class Hints(NamedTuple):
     listed: Listed | None = None
     #: Whether a release before 0.6.0 wrote the log last.
     is_earlier: bool = False
+    #: Whether the cleaner's checkpoint is readable, and so lists all logs with gaps.
+    knows_gaps: bool = False
+    #: Another log start offset that the files suggest, if they contradict each other.
+    other_start_offset: int | None = None
 
 
 #: A stray log of an earlier release, which has forgotten its checkpoints.
@@ -78,7 +83,7 @@ def read_hints(disk: Disk, clean_epoch: int | None, *, is_earlier: bool) -> dict
         return any(disk.exists(name(partition, topic_id)) for name in (names.deleted_directory, names.stray_directory))
 
     absent = {*listed, *(partition for partition, offset in recovery_points.items() if offset)} - present
-    return {
+    hints = {
         each: Hints(
             recovery_points.get(each, 0),
             high_watermarks.get(each, 0),
@@ -86,9 +91,42 @@ def read_hints(disk: Disk, clean_epoch: int | None, *, is_earlier: bool) -> dict
             clean_ends.get(each),
             listed.get(each),
             is_earlier,
+            bool(clean_ends),
         )
         for each in sorted(present | {partition for partition in absent if not was_renamed(partition)})
     }
+    check = partial(_with_checked_start, disk, is_clean=clean_epoch is not None, has_checkpoint=bool(starts))
+    return {partition: check(str(partition), each) for partition, each in hints.items()}
+
+
+def _with_checked_start(disk: Disk, directory: str, hints: Hints, *, is_clean: bool, has_checkpoint: bool) -> Hints:
+    """Compare the log start offset with the start of the first leader epoch, which follows it at each flush."""
+    verified = None if hints.listed is None else hints.listed.epochs
+    epochs = _read_epochs(disk, directory) if verified is None else verified
+    if not epochs:
+        return hints
+    stored, first = hints.start_offset, epochs[0][1]
+    if first == stored or (first > stored and not _Import(disk, directory, Hints(knows_gaps=True)).has_below(first)):
+        return hints
+    if first > stored:
+        is_first_right = verified is not None or not (has_checkpoint or _may_be_corrupt_zero(first))
+    else:
+        # After a crash the epochs may lag. Otherwise take the lower offset, as the other replicas adopt a higher one.
+        is_first_right = is_clean and hints.listed is not None
+    start_offset, other = (first, stored) if is_first_right else (stored, first)
+    return hints._replace(start_offset=start_offset, other_start_offset=other)
+
+
+def _may_be_corrupt_zero(offset: int) -> bool:
+    """A log without deleted records needs no start checkpoint, and one changed bit turns its "0" into these."""
+    return offset in (1, 2, 4, 8)
+
+
+def _read_epochs(disk: Disk, directory: str) -> list[tuple[int, int]] | None:
+    with suppress(ValueError):
+        path = f"{directory}/{names.LEADER_EPOCH_CHECKPOINT}"
+        return parse_epochs(read_optional_file(disk, path, CHECKPOINT_SIZE_MAX) or b"")
+    return None
 
 
 def read_topic_id(disk: Disk, directory: str) -> Uuid:
@@ -144,14 +182,27 @@ class _Import:
             purge=Purge(clean_end_offset, crc32c(repr(segments).encode())) if clean_end_offset else NO_PURGE,
         )
 
+    def has_below(self, offset: int) -> bool:
+        """Return whether the files have a batch that starts below `offset`."""
+        first = next((header for base in self._sizes for _, header in self._headers(base)), None)
+        return first is not None and first.base_offset < offset
+
+    def _was_deleted_below(self, offset: int) -> bool:
+        """Return whether anything but the absence of files says that the records below `offset` were deleted."""
+        hints, epochs = self._hints, _read_epochs(self._disk, self._directory)
+        if hints.listed is not None or (hints.is_earlier and not hints.recovery_point) or not any(self._sizes.values()):
+            return True
+        has_removed = any(base < offset for base in earlier_files.removed_offsets(self._names))
+        return has_removed or bool(epochs and epochs[0][1] >= offset)
+
     def _base_offsets(self) -> list[int]:
         """Return the base offsets of the segments, including those whose files are missing."""
         start_offset, known_until = self._hints.start_offset, max((*self._sizes, self._hints.recovery_point))
         # Indexes without their log file are the only sign of a segment that no list has.
         indexed = {*self._offsets_with(names.INDEX_SUFFIX), *self._offsets_with(names.TIME_INDEX_SUFFIX)}
-        lost = (base for base in indexed - self._sizes.keys() if not earlier_files.has_removed_file(self._names, base))
+        lost = indexed - self._sizes.keys() - earlier_files.removed_offsets(self._names)
         bases = sorted({*self._sizes, *self._listed, *(base for base in lost if base < known_until)})
-        if not bases or (start_offset < bases[0] and not self._hints.is_earlier and any(self._sizes.values())):
+        if not bases or (start_offset < bases[0] and not self._was_deleted_below(bases[0])):
             # A missing file must not raise the log start offset, which the other replicas would adopt.
             bases.insert(0, start_offset)
         while len(bases) > 1 and bases[1] <= start_offset:
@@ -161,13 +212,19 @@ class _Import:
     def _segment(self, base: int, following: int | None) -> SegmentEntry:
         recovery_point = self._hints.recovery_point
         synced_end = max(base, recovery_point if following is None else min(following, recovery_point))
-        listed_size, has_aborts = self._listed.get(base, (0, False))
+        listed_size, has_aborts = self._listed.get(base, (0, True))
         size = self._sizes.get(base)
         if size is None:
             return SegmentEntry(base, synced_end, max(listed_size, HEADER_SIZE) * (synced_end > base), txn_index=None)
         # The format of this index has no checksum, so it is made again.
         txn_index = None if has_aborts or (base, names.TXN_INDEX_SUFFIX) in self._found else EMPTY
         is_short = size < listed_size and self._end_of(base, synced_end)[1] < (following or synced_end)
+        if (
+            self._infers_gaps
+            and synced_end == following
+            and self._end_of(base, synced_end)[1] <= self._last_indexed(base) < synced_end
+        ):
+            is_short, listed_size = True, max(listed_size, size + HEADER_SIZE)
         gap_index = self._gap_index(base, None if is_short else following)
         if synced_end == following:
             is_emptied = not size and gap_index == EMPTY
@@ -179,6 +236,14 @@ class _Import:
             # Synced batches are corrupt or cut off.
             synced_size = max(size, synced_size + HEADER_SIZE)
         return SegmentEntry(base, max(synced_end, end_offset), synced_size, 0, txn_index, gap_index=None)
+
+    def _last_indexed(self, base: int) -> int:
+        """Return the last offset in a segment's time index, or -1. It shows a lost end that would pass for a gap."""
+        if self._listed.get(base, (0, False))[0]:
+            return -1
+        content = read_optional_file(self._disk, self._path(base, names.TIME_INDEX_SUFFIX), 1 << 30)
+        last = MemoryEntries(TIME_ENTRY, content or b"").last()
+        return -1 if last is None else base + last[1]
 
     def _end_of(self, base: int, offset: int) -> tuple[int, int]:
         """Return the position and the offset at which the batches up to `offset` end."""
@@ -204,23 +269,30 @@ class _Import:
         return EMPTY.extended(content)
 
     def _starts_with_gaps(self) -> bool:
-        """Return whether the first batches have a gap that a later batch confirms."""
-        base = offset = next((base for base, size in self._sizes.items() if size), -1)
-        has_gap = False
-        for position, header in self._headers(base):
-            if has_gap or position > _PROBE_BYTES:
-                return has_gap
-            has_gap, offset = bool(gap_entry(position, header, offset)), header.next_offset
-        return has_gap and any(offset <= later for later in self._sizes)
+        """Return whether the first batches have a gap that the next batch confirms."""
+        remaining, has_gap, offset = 0 if self._hints.knows_gaps else _PROBE_BYTES, False, 0
+        for base, size in self._sizes.items():
+            if has_gap or remaining <= 0:
+                return has_gap and offset <= base
+            offset, end = base, 0
+            for position, header in self._headers(base):
+                if has_gap or position > remaining:
+                    return has_gap
+                has_gap, offset, end = (
+                    bool(gap_entry(position, header, offset)),
+                    header.next_offset,
+                    position + header.size,
+                )
+            remaining, has_gap = remaining - size, has_gap and end == size
+        return False
 
     def _epochs(self, entry: LogEntry) -> LeaderEpochs:
         """Return the checkpoint's epochs if the batches confirm them, and else those of the batches."""
         if self._hints.listed is not None and self._hints.listed.epochs is not None:
             return LeaderEpochs(self._hints.listed.epochs)
-        path = f"{self._directory}/{names.LEADER_EPOCH_CHECKPOINT}"
         epochs, from_offset = LeaderEpochs(), 0
-        with suppress(ValueError):
-            stored = LeaderEpochs(parse_epochs(read_optional_file(self._disk, path, CHECKPOINT_SIZE_MAX) or b""))
+        if (entries := _read_epochs(self._disk, self._directory)) is not None:
+            stored = LeaderEpochs(entries)
             stored.truncate_from_end(entry.recovery_point)
             edges = [offset for _, start in stored.entries for offset in (start - 1, start)]
             edges += [entry.start_offset, entry.recovery_point - 1]

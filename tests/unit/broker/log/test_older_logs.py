@@ -1,18 +1,33 @@
 """Logs written by earlier releases behave like logs written by this release."""
 
+import json
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from crc32c import crc32c
 
+from broker.log import names
+from broker.log.append.validator import AppendOrigin
 from broker.log.cleaner.cleaner import dirty_part_of
 from broker.log.cleaner.records import empty_batch
 from broker.log.storage.index import TIME_ENTRY
 from cluster.records import batch
 from cluster.records.batch import HEADER_SIZE, parse_header
-from cluster.records.record import NewRecord, assemble, build_batch
+from cluster.records.record import ControlType, NewRecord, assemble, build_batch
 from tests.unit.broker.log.cleaner import compacted
-from tests.unit.broker.log.logs import NOW, SMALL, Broker, idempotent, plain, remove_catalog, unavailable, write_catalog
+from tests.unit.broker.log.logs import (
+    NOW,
+    SMALL,
+    TOPIC_ID,
+    Broker,
+    idempotent,
+    marker,
+    plain,
+    remove_catalog,
+    unavailable,
+    write_catalog,
+)
 
 HOUR = 3_600_000
 
@@ -124,3 +139,54 @@ def test_an_earlier_release_without_a_manifest_shows_a_missing_segment_by_its_in
     remove_catalog(tmp_path)
     broker.files(".log")[0].unlink()
     assert unavailable(broker.start()) == list(range(int(broker.files(".log")[0].stem)))
+
+
+def stop_as_release_0_5(broker):
+    rows = [[each.base_offset, each.size, each.txn_index.size] for each in broker.log.segments]
+    body = b"[1,0]\n" + json.dumps(["orders", 0, TOPIC_ID.hex(), broker.log.log_end_offset, rows]).encode()
+    broker.stop()
+    remove_catalog(broker.root)
+    (broker.root / ".blumfeld-segments").write_bytes(b"%08x\n%s" % (crc32c(body), body))
+
+
+@pytest.mark.parametrize("content", [b"0\n1\norders 0 90\n", b"0\n1\nord", b""])
+def test_a_damaged_start_checkpoint_of_an_earlier_release_neither_deletes_nor_revives_records(tmp_path, content):
+    broker = Broker(tmp_path)
+    for _ in range(100):
+        broker.log.append_as_leader(plain(b"v"), 0, NOW)
+    broker.log.increment_log_start_offset(10)
+    stop_as_release_0_5(broker)
+    (tmp_path / names.LOG_START_CHECKPOINT).write_bytes(content)
+    assert (broker.start().log_start_offset, len(broker.directory.other_starts)) == (10, 1)
+
+
+def test_files_that_are_lost_with_the_catalog_neither_raise_the_start_nor_commit_aborted_records(tmp_path):
+    broker = Broker(tmp_path)
+    broker.log.append_as_leader(plain(bytes(500)), 0, NOW)
+    broker.log.append_as_leader(idempotent(7, 0, b"x", transactional=True), 0, NOW, transaction_verified=True)
+    broker.log.append_as_leader(marker(7, ControlType.ABORT), 0, NOW, origin=AppendOrigin.COORDINATOR)
+    broker.stop()
+    remove_catalog(tmp_path)
+    for path in (*broker.folder.glob(f"{0:020}.*"), *broker.files(".txnindex")):
+        path.unlink()
+    log = broker.start()
+    assert (log.log_start_offset, unavailable(log), len(log.aborted_transactions(1, 3))) == (0, [0], 1)
+
+
+@pytest.mark.parametrize("is_emptied", [False, True])
+def test_without_any_record_of_gaps_a_late_gap_is_found_and_an_emptied_file_is_none(tmp_path, is_emptied):
+    broker = Broker(tmp_path, compacted.COMPACT)
+    for number in range(40):
+        key = b"same" if number > 20 and number % 2 else b"%d" % number
+        broker.log.append_as_leader(compacted.keyed((key, b"v")), 0, NOW)
+    compacted.clean(broker.log)
+    before, first_end = compacted.final_state(broker.log), broker.log.segments.first.next_offset
+    broker.stop()
+    remove_catalog(tmp_path)
+    for path in (tmp_path / names.CLEANER_CHECKPOINT, *broker.files(".gapindex")):
+        path.unlink()
+    if is_emptied:
+        broker.files(".log")[0].write_bytes(b"")
+        assert unavailable(broker.start()) == list(range(first_end))
+    else:
+        assert compacted.final_state(broker.start()) == before
