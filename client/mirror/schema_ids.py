@@ -58,14 +58,20 @@ def _parse(value: bytes) -> _Version:
 class SchemaIds:
     def __init__(self, source: BackupAdmin, destination: BackupAdmin, note: Callable[[str], None]) -> None:
         self._theirs, self._ours = _Registry(source), _Registry(destination)
+        self._source = source
         self._note = note
+        #: The source logs each denied request, so a run asks only once.
+        self._is_access_checked = False
 
     async def find_problems(
         self, source: MetadataImage, destination: MetadataImage, topics: Collection[str]
     ) -> dict[str, str]:
         """Return a sentence for each of `topics` whose records may be misread. Raises BackupError and KafkaError."""
         original, own = source.topic(SCHEMAS_TOPIC), destination.topic(SCHEMAS_TOPIC)
-        if original is None or not topics:
+        if not topics:
+            return {}
+        if original is None:
+            await self._note_if_hidden()
             return {}
         state = destination.mirror_state(SCHEMAS_TOPIC)
         origin = source_of(state) if is_read_only(state) else None
@@ -93,3 +99,17 @@ class SchemaIds:
             "schemas with their ids, or keep the source's registry for these topics and add --skip-schemas"
         )
         return dict.fromkeys(topics if "" in affected else affected, problem)
+
+    async def _note_if_hidden(self) -> None:
+        """A source without a registry denies the topic too, so a denial must not stop the switch."""
+        if self._is_access_checked:
+            return
+        with at_source():
+            found = (await self._source.describe_topics([SCHEMAS_TOPIC])).get(SCHEMAS_TOPIC)
+        self._is_access_checked = True
+        if isinstance(found, KafkaError) and found.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+            self._note(
+                f"schemas are neither copied nor compared, because this user may not describe {SCHEMAS_TOPIC} at the "
+                "source; the destination's registry may misread copied records -> grant Read and DescribeConfigs on "
+                "that topic, or add --skip-schemas if the source has no registry"
+            )

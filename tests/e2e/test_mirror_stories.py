@@ -290,3 +290,22 @@ def test_locking_a_moved_application_out_of_the_source_leaves_its_rights_at_the_
     assert "removed the ACL ALLOW WRITE on TOPIC staying for User:alice" in output
     assert "moved applications: the ACL DENY READ on GROUP moved" in output
     assert {acl for acl in new.admin.describe_acls() if acl.resource_name in ("moved", "staying")} == moved
+
+
+@pytest.fixture
+def guarded(tmp_path_factory):
+    """A source whose ACLs apply to the mirror."""
+    yield from side(tmp_path_factory, SETTINGS | {"super.users": "User:root", "allow.everyone.if.no.acl.found": "true"})
+
+
+def test_a_registry_that_the_user_may_not_describe_is_named_as_not_compared(guarded, new):
+    warning = "schemas are neither copied nor compared"
+    guarded.fill("encoded")
+    assert warning not in command(guarded, new, "--dry-run").output
+    guarded.fill("_schemas")
+    guarded.admin.create_acls([right("_schemas")])
+    wait_for(lambda: all(each.name != "_schemas" for each in guarded.admin.list_topics()) or None, "the ACL")
+    assert warning not in command(guarded, new, "--dry-run", "--skip-schemas").output
+    for step in ("--dry-run", "--switch"):
+        result = command(guarded, new, step, "--skip-acls")
+        assert (result.exit_code, result.output.count(warning)) == (0, 1), result.output
