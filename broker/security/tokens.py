@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, rsa
+from jwt.utils import base64url_decode, base64url_encode
 
 from broker.security.login import Authenticated
 from broker.security.oauthbearer import InvalidToken, UnknownKey
@@ -19,6 +20,8 @@ from cluster.config.sasl import TokenSettings
 #: The signature algorithms that are allowed for each kind of key.
 _RSA: Final = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
 _CURVES: Final = {"secp256r1": ("ES256",), "secp384r1": ("ES384",), "secp521r1": ("ES512",), "secp256k1": ("ES256K",)}
+#: The size of a coordinate, by the curve's name in a key set.
+_COORDINATE_BYTES: Final = {"P-256": 32, "P-384": 48, "P-521": 66, "secp256k1": 32}
 #: The most keys to try for a token that has no key id.
 _KEYS_TRIED_MAX: Final = 8
 
@@ -51,7 +54,7 @@ def _verification_key(entry: Mapping[str, Any]) -> VerificationKey | None:
     if entry.get("use", "sig") != "sig" or entry.get("kty") == "oct":
         return None
     try:
-        key = jwt.PyJWK(dict(entry)).key
+        key = jwt.PyJWK(_with_full_coordinates(entry)).key
     except (jwt.PyJWTError, ValueError, TypeError, KeyError, AttributeError):
         return None
     if hasattr(key, "public_key"):
@@ -61,6 +64,19 @@ def _verification_key(entry: Mapping[str, Any]) -> VerificationKey | None:
         algorithms = tuple(each for each in algorithms if each == entry["alg"])
     key_id = entry.get("kid")
     return VerificationKey(key_id if isinstance(key_id, str) else None, algorithms, key) if algorithms else None
+
+
+def _with_full_coordinates(entry: Mapping[str, Any]) -> dict[str, Any]:
+    """Give the numbers of an elliptic curve key the size that RFC 7518 and PyJWT require.
+
+    Some issuers drop leading zeros or add a sign byte. Kafka's jose4j reads the coordinates as numbers of any size.
+    """
+    full = dict(entry)
+    if entry.get("kty") == "EC":
+        size_bytes = _COORDINATE_BYTES[entry["crv"]]
+        for name in entry.keys() & {"x", "y", "d"}:
+            full[name] = base64url_encode(base64url_decode(entry[name]).lstrip(b"\0").rjust(size_bytes, b"\0")).decode()
+    return full
 
 
 def _algorithms(key: object) -> tuple[str, ...]:

@@ -18,7 +18,8 @@ class Keys:
         return read_key_set(json.dumps({"keys": [json.loads(jwt.algorithms.ECAlgorithm.to_jwk(KEY))]}).encode())
 
 
-KEY = ec.generate_private_key(ec.SECP256R1())
+# A coordinate of this key begins with a zero byte, which the oldest PyJWT leaves out.
+KEY = ec.derive_private_key(43, ec.SECP256R1())
 settings = TokenSettings(
     keys=None,
     audiences=(),

@@ -73,6 +73,26 @@ def test_a_signed_token_names_its_owner_until_it_expires(key: Any, algorithm: st
     assert judged(signed(key, algorithm, key_id)) == Authenticated("alice", expires_ms=NOW_MS + 600_000)
 
 
+@pytest.mark.parametrize("zeros", [0, 2], ids=["short", "long"])
+@pytest.mark.parametrize(
+    ("curve", "name", "algorithm"),
+    [
+        (ec.SECP256R1(), "P-256", "ES256"), (ec.SECP384R1(), "P-384", "ES384"), (ec.SECP521R1(), "P-521", "ES512"),
+        (ec.SECP256K1(), "secp256k1", "ES256K"),
+    ],
+)  # fmt: skip
+def test_leading_zeros_of_a_coordinate_do_not_matter(curve: Any, name: str, algorithm: str, zeros: int) -> None:
+    def spelled(number: int) -> str:
+        return jwt.utils.base64url_encode(number.to_bytes((number.bit_length() + 7) // 8 + zeros)).decode()
+
+    keys = (ec.derive_private_key(secret, curve) for secret in range(1, 5000))
+    key = next(key for key in keys if key.public_key().public_numbers().x < 256 ** ((curve.key_size - 1) // 8))
+    point = key.public_key().public_numbers()
+    entry = {"kty": "EC", "crv": name, "x": spelled(point.x), "y": spelled(point.y)}
+    assert judged(signed(key, algorithm, None), keys=Published([entry])).name == "alice"
+    assert not Published([entry | {"x": spelled(point.x + 2**600)}, entry | {"x": spelled(point.x + 1)}]).keys
+
+
 @pytest.mark.parametrize(
     ("claims", "reason"),
     [
