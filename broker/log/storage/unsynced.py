@@ -55,18 +55,22 @@ class Unsynced:
 
     # --- Changes
 
-    def add_recovered(self, segments: tuple[Segment, ...], *, is_clean: bool, is_new: bool) -> None:
-        """Add what may be unsynced in a log that was just opened. With `is_new`, that includes its directory."""
+    def add_recovered(self, segments: tuple[Segment, ...], recovery_point: int, *, is_clean: bool) -> None:
+        """Add what may be unsynced in a log that was just opened."""
         for segment in segments:
             if not segment.active:
                 self.add_sealed(segment)
             for path in segment.checksums():
                 self.add_path(path)
-        if is_new:
+        if not recovery_point:
             self.add_directory(names.ROOT)
             self.add_path(f"{self._directory}/{names.PARTITION_METADATA}")
         elif not is_clean:
             self.add_directory(self._directory)
+            # It may have been truncated to the recovery point and sealed, without a sync in between.
+            last_synced = self._segments.floor(recovery_point - 1)
+            if not last_synced.active:
+                self.add_path(last_synced.path(names.LOG_SUFFIX))
 
     def on_truncation(self) -> None:
         self.has_truncation = True

@@ -134,3 +134,22 @@ def test_truncated_records_never_reappear_among_later_writes(first_seed: int) ->
             aborted = [writer.aborted[value] for value in moments[-1] if value in writer.aborted]
             assert [each.producer_id for each in log.aborted_transactions(0, log.log_end_offset)] == aborted
         directory.abandon()
+
+
+def test_a_truncation_before_a_roll_is_synced_by_the_next_process() -> None:
+    """Otherwise a power cut brings the truncated batch back at the end of a sealed segment."""
+    medium = Medium(0)
+    directory = start(medium)
+    log = directory.logs[PARTITION]
+    append_followed(log, 0, [plain(b"kept"), plain(b"truncated")])
+    directory.flush(log, log.flush_plan())
+    log.truncate_to(1)
+    append_followed(log, 1, [plain(b"new")])
+    first, _ = log.segments
+    write_catalog(directory)
+    directory.abandon()
+    directory = start(medium)
+    log = directory.logs[PARTITION]
+    directory.flush(log, log.flush_plan())
+    assert log.recovery_point == 2
+    assert medium.durably_ends_at(first.path(".log"), first.size)
