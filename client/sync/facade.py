@@ -21,6 +21,8 @@ Inner_co = TypeVar("Inner_co", covariant=True)
 ResultT = TypeVar("ResultT")
 P = ParamSpec("P")
 
+_FLUSH_THREAD: Final = "blumfeld flush"
+
 #: For each client that is not closed: a function that returns the facade, and the asyncio client. A forked child keeps
 #: its parent's entries for ever, because their finalizers would disturb the sockets that the parent still uses.
 _open: Final[dict[LoopThread, tuple[Callable[[], "Facade[Any] | None"], object]]] = {}
@@ -153,16 +155,50 @@ def _flush_at_exit_of(process_id: int) -> None:
     """Register `_flush_all` once for each process."""
     atexit.unregister(_flush_all)
     atexit.register(_flush_all)
-    multiprocessing = sys.modules.get("multiprocessing")
-    if multiprocessing is not None and multiprocessing.parent_process() is not None:
-        # Its forked children end with `os._exit`, and run only these finalizers.
-        from multiprocessing.util import Finalize
+    if (multiprocessing := sys.modules.get("multiprocessing")) is not None:
+        from multiprocessing.util import Finalize, is_exiting, register_after_fork
 
-        Finalize(None, _flush_all, exitpriority=0)
+        def flush_at_end_of_child(_: object = None) -> None:
+            # Its forked children end with `os._exit`, and run only these finalizers.
+            if os.getpid() == process_id:
+                Finalize(None, _flush_child, exitpriority=0)
+                if is_exiting():
+                    _flush_after_threads()
+
+        if multiprocessing.parent_process() is not None:
+            flush_at_end_of_child()
+        else:
+            # A child of the fork server imports the program before it knows its parent, and then drops all finalizers.
+            register_after_fork(_flush_child, flush_at_end_of_child)
     if (celery_signals := sys.modules.get("celery.signals")) is not None:
         # Celery's children end with `os._exit` too, after this signal. Connecting anew puts the flush last.
         celery_signals.worker_process_shutdown.disconnect(_flush_all)
         celery_signals.worker_process_shutdown.connect(_flush_all)
+
+
+def _flush_child() -> None:
+    _flush_all()
+    if _other_threads():
+        _flush_after_threads()
+
+
+def _flush_after_threads() -> None:
+    """A child of multiprocessing runs its finalizers before it waits for its threads, which may go on sending."""
+
+    def flush() -> None:
+        while threads := _other_threads():
+            threads[0].join()
+        _flush_all()
+
+    # No thread starts while the interpreter is exiting, and then the others have ended.
+    with suppress(RuntimeError):
+        threading.Thread(target=flush, name=_FLUSH_THREAD, daemon=False).start()
+
+
+def _other_threads() -> list[threading.Thread]:
+    """Return the program's threads for which the process waits at its end, except the caller."""
+    waited_for = (each for each in threading.enumerate() if each.is_alive() and not each.daemon)
+    return [each for each in waited_for if each is not threading.current_thread() and each.name != _FLUSH_THREAD]
 
 
 def _flush_all(**_signal_arguments: object) -> None:

@@ -1,5 +1,6 @@
 """Programs that exit without flushing, fork, or run under gevent. Each runs in a process of its own."""
 
+import multiprocessing
 import subprocess
 import sys
 import textwrap
@@ -85,6 +86,29 @@ def test_a_program_that_ends_says_how_many_records_it_could_not_send(fake, endin
     fake.script(PRODUCE, InjectedFault.SILENCE)
     shorter = "from client.producer import sender; sender.EXIT_FLUSH_MS = 200"
     assert "ended before 10 records were acknowledged" in run(fake, ENDINGS[ending], shorter).stderr
+
+
+@pytest.mark.parametrize("method", multiprocessing.get_all_start_methods())
+def test_every_kind_of_child_flushes_a_producer_that_the_script_creates_on_import(fake, tmp_path, method):
+    program = """
+        import threading
+        from concurrent.futures import ProcessPoolExecutor
+        producer = sync.Producer(settings)
+        def send(value):
+            producer.send("orders", value)
+        def send_after_returning():
+            threading.Thread(target=lambda: (threading.main_thread().join(), send("thread"))).start()
+        if __name__ == "__main__":
+            context = multiprocessing.get_context(sys.argv[2])
+            for child in (context.Process(target=send, args=["process"]), context.Process(target=send_after_returning)):
+                child.start()
+                child.join()
+            with ProcessPoolExecutor(1, context) as pool:
+                pool.submit(send, "pool").result()
+    """
+    (script := tmp_path / "script.py").write_text(PRELUDE + textwrap.dedent(program))
+    subprocess.run([sys.executable, script, fake.bootstrap_servers, method], timeout=120, check=True)
+    assert stored(fake) == [b"process", b"thread", b"pool"]
 
 
 def test_an_interrupt_of_close_says_how_many_records_are_dropped(fake):
