@@ -10,6 +10,8 @@ import os
 import threading
 import traceback
 from collections import deque
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from client.network.problem_log import log
@@ -25,6 +27,8 @@ class LogRelay:
     def __init__(self) -> None:
         #: The threads whose lines are relayed.
         self.loop_threads: set[int] = set()
+        #: The threads whose lines are dropped.
+        self.muted_threads: set[int] = set()
         #: The thread that is passing lines to their handlers.
         self.writing_thread: int | None = None
         self._lines: deque[tuple[logging.Logger | logging.Handler, logging.LogRecord]] = deque(maxlen=_LINES_MAX)
@@ -74,6 +78,16 @@ def relay_client_loggers() -> None:
     _add_filter(logging.getLogger("asyncio"))
 
 
+@contextmanager
+def muted() -> Iterator[None]:
+    """Drop what asyncio logs while it creates a loop. A handler that sends that line would start another client."""
+    relay().muted_threads.add(threading.get_ident())
+    try:
+        yield
+    finally:
+        relay().muted_threads.discard(threading.get_ident())
+
+
 def relay_calling_handlers() -> None:
     """Relay all lines for the handlers inside which the caller runs, as the program's callbacks log on a loop too."""
     frame = inspect.currentframe()
@@ -88,6 +102,8 @@ class _RelayFilter:
         self._target = target
 
     def filter(self, line: logging.LogRecord) -> bool:
+        if threading.get_ident() in relay().muted_threads:
+            return False
         if threading.get_ident() not in relay().loop_threads:
             return True
         relay().put(self._target, line)

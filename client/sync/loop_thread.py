@@ -16,7 +16,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from client.errors import closed_error
 from client.network.problem_log import log
-from client.sync.log_relay import relay, relay_calling_handlers, relay_client_loggers
+from client.sync.log_relay import muted, relay, relay_calling_handlers, relay_client_loggers
 from client.threads import start_on
 
 ResultT = TypeVar("ResultT")
@@ -49,7 +49,8 @@ def _run(loop: _Loop) -> None:
 
 def _start(name: str, selector: selectors.BaseSelector | None = None) -> tuple[_Loop, threading.Thread]:
     relay_client_loggers()
-    loop = _Loop(selector)
+    with muted():
+        loop = _Loop(selector)
     thread = threading.Thread(target=_run, args=[loop], name=name, daemon=True)
     thread.start()
     return loop, thread

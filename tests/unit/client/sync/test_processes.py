@@ -266,3 +266,22 @@ def test_a_logging_handler_may_wait_for_a_client_whose_loop_logs(fake, call):
         logging.error("first")
     """
     assert set(run(fake, program).stdout.split()) == {"root", "callback", "blumfeld.client"}
+
+
+def test_a_handler_of_debug_lines_may_start_its_producer_on_first_use_and_after_a_fork(fake):
+    program = """
+        import logging
+        class Handler(logging.Handler):
+            producer = None
+            def emit(self, line):
+                self.producer = self.producer or sync.Producer(bootstrap_servers=sys.argv[1])
+                self.producer.send_and_wait("orders", line.getMessage())
+        logging.basicConfig(level="DEBUG", handlers=[Handler()])
+        logging.debug("parent")
+        if not os.fork():
+            logging.debug("child")
+            os._exit(0)
+        os.wait()
+    """
+    assert run(fake, program).stderr == ""
+    assert stored(fake) == [b"parent", b"child"]
