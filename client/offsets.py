@@ -94,9 +94,10 @@ async def list_offsets(
 
     try:
         await cluster.retrying(attempt, deadline, _RETRIABLE)
-    except KafkaError:
-        # The deadline passed. The partitions that still fail have their errors in the results.
-        pass
+    except KafkaError as error:
+        # The deadline passed. If it interrupted the first attempt, the partitions have no errors of their own.
+        for partition in wanted:
+            results.setdefault(partition, error)
     return results
 
 

@@ -203,9 +203,10 @@ class TransactionAdmin(AdminCalls):
 
         try:
             await self._cluster.retrying(attempt, deadline)
-        except KafkaError:
-            # The deadline passed. The partitions that still fail have their errors in the results.
-            pass
+        except KafkaError as error:
+            # The deadline passed. If it interrupted the first attempt, the partitions have no errors of their own.
+            for partition in partitions:
+                results.setdefault(partition, error)
         return results
 
     async def find_hanging_transactions(
