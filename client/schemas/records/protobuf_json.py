@@ -212,6 +212,8 @@ def _read_item(step: str | int, value: Any, items: Any, field: Any) -> None:
         return
     keys, values = (field.message_type.fields_by_name[name] for name in ("key", "value"))
     key = _scalar(keys, {"true": True, "false": False}.get(step, step) if keys.type == Field.TYPE_BOOL else step)
+    if key in items:
+        raise Misfit(f"the key {key} is repeated in another spelling")
     if values.message_type:
         from_json(value, items[key])
     else:

@@ -201,6 +201,11 @@ def test_protobuf_keeps_a_value_or_names_its_field(text, outcome):
     assert outcome in result
 
 
+def test_protobuf_refuses_a_map_whose_keys_are_the_same_number():
+    with pytest.raises(ValueError, match=r"\$\.m\.01: the key 1 is repeated"):
+        protobuf("message A { map<int32, string> m = 1; }").encode_json(b'{"m": {"1": "a", "01": "b"}}')
+
+
 def test_protobuf_without_indexes_is_the_first_message_if_it_fits():
     codec = protobuf("message A { optional string a = 1; }")
     assert codec.decode_json(b"\x0a\4anna") == '{"a":"anna"}'
