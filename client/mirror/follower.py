@@ -21,7 +21,7 @@ from client.mirror.options import MirrorOptions, Patterns
 from client.mirror.partition import Bounds, PartitionMirror
 from client.mirror.schema_ids import SCHEMAS_TOPIC, SchemaIds
 from client.mirror.switched import SwitchedTopics
-from client.mirror.topics import TopicCopies, TopicPlan, is_selected, plan_topics
+from client.mirror.topics import TopicCopies, TopicPlan, describe_renewal, is_selected, plan_topics
 from client.offsets import EARLIEST, LATEST
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -61,7 +61,7 @@ class Mirror:
             destination, ledger, options, inherited=lambda name: metadata.inherited.get(name, {}), note=self.note
         )
         self._access = AccessCopy(destination, ledger, options, report=report, note=self.note)
-        self._switched = SwitchedTopics(source, destination)
+        self._switched = SwitchedTopics(source, destination, ledger)
         self._schemas = SchemaIds(source, destination, self.note)
         self.groups = GroupCopy(source, destination, ledger, options, self.note)
         self._fetches = asyncio.Semaphore(_FETCHES_AT_ONCE)
@@ -143,7 +143,7 @@ class Mirror:
     async def _check(self, plan: TopicPlan, destination: MetadataImage) -> None:
         """Add the problems that the metadata does not show. A failure must not keep records from being copied."""
         try:
-            plan.problems |= await self._switched.find_problems(plan)
+            plan.problems |= await self._switched.find_problems(plan, destination)
             if not self.options.skip_schemas:
                 names = {each.name for each in plan.missing} | {each.name for each, _ in plan.mirrored}
                 plan.problems = await self._schemas.find_problems(self.image, destination, names) | plan.problems
@@ -154,6 +154,18 @@ class Mirror:
     def refuse_problems(self) -> None:
         if problems := [*self.problems, *self.check_failures]:
             raise MirrorError("\n".join(problems))
+
+    async def check_groups_of_switched_topics(self) -> None:
+        """Name the groups that have read on at the source, and refuse those that a rehearsal may have moved."""
+        ahead = await self.groups.compare_switched(self.plan.switched_ends)
+        if problems := {
+            key.topic: f"{key.topic} was switched with --force, and the group {name} is further there than at the "
+            f"source -> after a rehearsal, {describe_renewal(key.topic)}"
+            for key, name in ahead.items()
+            if key in self._switched.forced
+        }:
+            self.plan.problems = problems | self.plan.problems
+            self.refuse_problems()
 
     @property
     def is_switched(self) -> bool:

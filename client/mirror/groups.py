@@ -161,10 +161,14 @@ class GroupCopy:
             f"the offsets of the group {name} are not copied: {refusals[name]}" for name in sorted(refusals)
         ]
 
-    async def note_left_behind(self, switched: Collection[TopicPartition]) -> None:
-        """Name the groups that have read on at the source after these partitions were switched."""
+    async def compare_switched(self, switched: Collection[TopicPartition]) -> dict[TopicPartition, str]:
+        """Name the groups that have read on at the source after these partitions were switched.
+
+        Return a group that is further at the destination, for each partition that has one.
+        """
+        ahead: dict[TopicPartition, str] = {}
         if not switched:
-            return
+            return ahead
         groups = await self.read(switched)
         present = await self._destination.all_group_offsets(is_selected=lambda name: name in groups)
         for name, group in groups.items():
@@ -174,6 +178,9 @@ class GroupCopy:
                         f"the group {name} is further at the source than in the switched topic {key.topic} -> set "
                         "its offsets with `blumfeld group seek` if the group is still to move"
                     )
+                elif before.offset > at.offset:
+                    ahead[key] = name
+        return ahead
 
     def _is_selected(self, name: str) -> bool:
         return name != CHECKPOINT_GROUP and self._options.groups.matches(name)

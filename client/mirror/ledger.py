@@ -43,6 +43,8 @@ class Kind(StrEnum):
     TRACKED = "tracked"
     #: A mark on a copy that has all records that the source had when the copied offsets of groups were read.
     REACHED = "reached"
+    #: A mark on a topic that was switched by force, as for a rehearsal.
+    FORCED = "forced"
     #: The offset below which a partition was copied across gaps, and below which its keys were compared since.
     GAP = "gap"
     COMPARED = "compared"

@@ -25,6 +25,9 @@ class _Version(NamedTuple):
     subject: str
     #: The type, the text and the references.
     content: tuple[object, ...]
+    #: The subject with its context and the number of this version, and of those that it imports.
+    place: tuple[str, int]
+    imports: tuple[tuple[str, int], ...]
 
 
 class _Registry:
@@ -48,11 +51,33 @@ class _Registry:
 
 def _parse(value: bytes) -> _Version:
     fields = json.loads(value)
-    [(context, subject), *_], text = _SUBJECT.findall(fields["subject"]), fields["schema"]
+    (context, subject), text = _split(fields["subject"]), fields["schema"]
     with suppress(ValueError):
         text = json.loads(text)
-    content = (fields.get("schemaType") or "AVRO", text, fields.get("references") or [])
-    return _Version(f"{context}{fields['id']}", subject, content)
+    references = fields.get("references") or []
+    imports = tuple(("".join(_split(each["subject"], context)), int(each["version"])) for each in references)
+    content = (fields.get("schemaType") or "AVRO", text, references)
+    return _Version(f"{context}{fields['id']}", subject, content, (context + subject, int(fields["version"])), imports)
+
+
+def _split(subject: str, usual_context: str = "") -> tuple[str, str]:
+    """Return the context, which is empty for the default one, and the rest of the subject."""
+    context, rest = _SUBJECT.findall(subject)[0]
+    return usual_context if rest == subject else context, rest
+
+
+def _with_other_imports(theirs: Collection[_Version], ours: Collection[_Version]) -> set[tuple[str, int]]:
+    """Return the places of `theirs` that import, directly or not, a version that is another schema in `ours`."""
+    contents = {each.place: each.content for each in ours}
+    importers: dict[tuple[str, int], list[tuple[str, int]]] = {}
+    for each in theirs:
+        for place in each.imports:
+            importers.setdefault(place, []).append(each.place)
+    found, due = set[tuple[str, int]](), [each.place for each in theirs if contents.get(each.place) != each.content]
+    while due:
+        due += (places := importers.pop(due.pop(), []))
+        found.update(places)
+    return found
 
 
 class SchemaIds:
@@ -86,12 +111,13 @@ class SchemaIds:
                 raise
             reason = f"schema ids cannot be compared -> grant Read on the source's {SCHEMAS_TOPIC}, or --skip-schemas"
             return dict.fromkeys(topics, reason)
-        known = {each.id: each.content for each in await self._ours.read(own.topic_id)}
+        ours = await self._ours.read(own.topic_id)
+        known, misled = {each.id: each.content for each in ours}, _with_other_imports(versions, ours)
         names, affected = set[str](), set[str]()
         for each in versions:
             # A subject is named after its topic, or after a record type, which any topic may have.
             topic = each.subject.rpartition("-")[0]
-            if known.get(each.id) != each.content and (topic in topics or not topic):
+            if (known.get(each.id) != each.content or each.place in misled) and (topic in topics or not topic):
                 names.add(f"id {each.id} of {each.subject} is {'another schema' if each.id in known else 'unknown'}")
                 affected.add(topic)
         problem = (

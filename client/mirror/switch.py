@@ -105,6 +105,9 @@ async def force_switch(
             report(f"aborted {aborted}, which the source and other partitions may have committed")
     await _check_not_copied(destination, ends)
     await _make_writable(destination, topics, ends, producers)
+    # A failover must not depend on the ledger.
+    with suppress(KafkaError):
+        await Ledger(destination).adopt({Item(Kind.FORCED, each.topic_id.hex()): "" for each in topics}, {})
     read_ms = min((checkpoints[key].read_ms if key in checkpoints else 0 for key in ids), default=0)
     since = f"in the last {count((now_ms - read_ms) // 1000 + 1, 'second')}" if read_ms else "since the mirror last ran"
     if topics:

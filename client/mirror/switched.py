@@ -1,24 +1,29 @@
-"""Notices that the source of a switched topic has records that the topic lacks, as after a rehearsal."""
+"""Notices that a switched topic lacks records of its source, or still has those of a rehearsal."""
 
 from client.backup.calls import BackupAdmin
 from client.backup.fetched_batches import whole_batches
 from client.backup.progress import work_through
 from client.mirror.errors import at_source
+from client.mirror.ledger import LEDGER_TOPIC, Item, Kind, Ledger
 from client.mirror.partition import is_same_batch
 from client.mirror.topics import TopicPlan, describe_renewal
 from client.offsets import EARLIEST, LATEST
 from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.image import MetadataImage
 from cluster.records.batch import parse_header
 
 
 class SwitchedTopics:
-    def __init__(self, source: BackupAdmin, destination: BackupAdmin) -> None:
+    def __init__(self, source: BackupAdmin, destination: BackupAdmin, ledger: Ledger) -> None:
         self._source = source
         self._destination = destination
+        self._ledger = ledger
+        #: The partitions of the last plan that were switched by force.
+        self.forced: set[TopicPartition] = set()
         #: The source's end offset of each partition of a copy when the last batches were found equal.
         self._compared: dict[tuple[Uuid, int], int] = {}
 
-    async def find_problems(self, plan: TopicPlan) -> dict[str, str]:
+    async def find_problems(self, plan: TopicPlan, destination: MetadataImage) -> dict[str, str]:
         """Return a sentence for each topic that differs. Raises BackupError and KafkaError."""
         problems: dict[str, str] = {}
         switched_ends = plan.switched_ends
@@ -41,7 +46,25 @@ class SwitchedTopics:
                 )
 
         await work_through(ends, check)
-        return problems
+        return await self._find_trial_records(plan, destination) | problems
+
+    async def _find_trial_records(self, plan: TopicPlan, destination: MetadataImage) -> dict[str, str]:
+        """Nothing tells a rehearsal from a failover, so the operator must decide about the records written since."""
+        # A dry run must not create the ledger.
+        written = await self._ledger.read() if plan.switched and destination.topic(LEDGER_TOPIC) else {}
+        names = {name for name, each in plan.switched.items() if Item(Kind.FORCED, each.copy.topic_id.hex()) in written}
+        switched_ends = {
+            TopicPartition(name, number): end_offset
+            for name in names
+            for number, end_offset in enumerate(plan.switched[name].end_offsets)
+        }
+        self.forced = set(switched_ends)
+        return {
+            key.topic: f"{key.topic} was switched with --force, and has records that the source lacks -> after a "
+            f"rehearsal, {describe_renewal(key.topic)}"
+            for key, end in (await self._destination.offsets_at(switched_ends, LATEST)).items()
+            if end.offset > switched_ends[key]
+        }
 
     async def _is_same_at(self, key: TopicPartition, source_id: Uuid, copy_id: Uuid, offset: int) -> bool:
         """A forced switch may have put an abort marker where the source has a record or a commit marker."""

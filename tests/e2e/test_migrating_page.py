@@ -8,6 +8,7 @@ from urllib.request import Request, urlopen
 import pytest
 from click.testing import CliRunner
 
+from blumfeld import SchemaReference, SchemaRegistry, SchemaText
 from client.cli.mirror.command import mirror
 from client.mirror import switch as switching
 from client.mirror.follower import Mirror
@@ -50,12 +51,15 @@ def pair(tmp_path_factory, monkeypatch):
             yield Pair(old, new)
 
 
+def registry_url(where):
+    return json.loads((where.cluster.local.directory / "cluster.json").read_text())["schema_registry_url"]
+
+
 def register(where, topic, field):
     """Return the id of a schema with this field."""
-    url = json.loads((where.cluster.local.directory / "cluster.json").read_text())["schema_registry_url"]
     schema = json.dumps({"type": "record", "name": "R", "fields": [{"name": field, "type": "int", "default": 0}]})
     body, headers = json.dumps({"schema": schema}).encode(), {"Content-Type": "application/json"}
-    with urlopen(Request(f"{url}/subjects/{topic}-value/versions", body, headers)) as response:
+    with urlopen(Request(f"{registry_url(where)}/subjects/{topic}-value/versions", body, headers)) as response:
         return json.load(response)["id"]
 
 
@@ -73,6 +77,27 @@ def test_a_rehearsal_leaves_nothing_behind(pair):
     pair.run(commands_of("The steps")[-1])
     assert pair.is_equal("orders")
     assert pair.new.admin.list_group_offsets("audit")[key].offset == 4
+
+
+def test_what_a_rehearsal_left_in_topics_with_an_idle_source_stops_the_switch(pair):
+    written, read, _ = (pair.old.fill(topic) for topic in ("written", "read", "unused"))
+    pair.old.commit("audit", read, 4)
+    with_mirror(pair.old, pair.new, "*", Mirror.copy_groups)
+    pair.run("mirror --from kafka-1:9092 -b new-1:9092 --switch --force")
+    write(pair.new.config, written.topic, range(5))
+    pair.new.commit("audit", read, 9)
+    assert "written was switched with --force, and has records that the source lacks" in pair.refusal()
+    assert "the group audit is further there than at the source" in pair.refusal("--exclude-topic", "written")
+    switch = commands_of("The steps")[-1]
+    pair.run(f"{switch} --topic unused")
+    for topic in ("written", "read"):
+        pair.new.delete(topic)
+    wait_for(lambda: not pair.new.admin.list_group_offsets("audit") or None, "deleted offsets")
+    pair.run(switch)
+    assert (pair.is_equal("written"), pair.new.admin.list_group_offsets("audit")[read].offset) == (True, 4)
+    write(pair.new.config, written.topic, range(5))
+    pair.new.commit("audit", read, 9)
+    pair.run(switch)
 
 
 def test_a_move_in_steps_keeps_every_schema_id(pair):
@@ -108,6 +133,16 @@ def test_beside_a_registry_in_use_only_topics_without_a_clash_are_switched(pair)
     pair.run(f"{switch} --topic shared")
     pair.run(f"{switch} --exclude-topic _schemas --skip-schemas")
     assert pair.is_equal("orders")
+
+
+def test_a_schema_whose_import_differs_at_the_destination_stops_the_switch(pair):
+    pair.old.fill("orders")
+    order = json.dumps({"type": "record", "name": "Order", "fields": [{"name": "amount", "type": "R"}]})
+    for where, field in ((pair.old, "cents"), (pair.new, "celsius")):
+        register(where, "shared", field)
+        schema = SchemaText("AVRO", order, [SchemaReference("R", "shared-value", 1)])
+        assert SchemaRegistry(registry_url(where)).register("orders-value", schema) == 2
+    assert "id 2 of orders-value is another schema" in pair.refusal("--topic", "orders")
 
 
 def test_a_standby_takes_over_gives_back_and_is_renewed(pair):

@@ -72,7 +72,7 @@ async def dry_run(source: Target, target: Target, options: MirrorOptions) -> Non
 async def switch(source: Target, target: Target, options: MirrorOptions) -> None:
     async with _prepared(source, target, options) as mirror:
         _echo_switched_earlier(mirror)
-        await mirror.groups.note_left_behind(mirror.plan.switched_ends)
+        await mirror.check_groups_of_switched_topics()
         if mirror.is_switched:
             mirror.refuse_problems()
             echo(_ALL_SWITCHED)
