@@ -200,7 +200,9 @@ class Cluster:
         """Try each bootstrap server once, so that an unreachable cluster is reported quickly. Raises ClientError."""
         deadline = self.deadline(timeout_ms)
         untried = self._shuffled(self.config.bootstrap_servers) if self.preferred_broker is None else []
-        connection = await self._metadata_connection()
+        # A connection that fails by its own timeout has the more specific error.
+        is_shorter = timeout_ms < self.config.socket_connection_setup_timeout_ms
+        connection = await (_within(deadline, self._metadata_connection) if is_shorter else self._metadata_connection())
         while True:
             try:
                 await self._metadata_via(connection, [], deadline, allow_auto_topic_creation=False)

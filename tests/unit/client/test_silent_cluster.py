@@ -1,4 +1,4 @@
-"""A call for several partitions has a result or an error for each, also if no broker responds."""
+"""If no broker responds, a call fails at its own timeout, and for each partition that it was given."""
 
 import asyncio
 
@@ -13,13 +13,13 @@ PARTITIONS = [TopicPartition("orders", 0), TopicPartition("orders", 1)]
 ZEROS = dict.fromkeys(PARTITIONS, 0)
 
 
-def call_silent_cluster(client_class, method, argument):
+def call_silent_cluster(client_class, method, *arguments):
     async def main():
         writers = []
         async with await asyncio.start_server(lambda _, writer: writers.append(writer), "127.0.0.1", 0) as server:
             try:
                 async with client_class(bootstrap_servers=f"127.0.0.1:{server.sockets[0].getsockname()[1]}") as client:
-                    return await getattr(client, method)(argument, timeout_ms=50)
+                    return await getattr(client, method)(*arguments, timeout_ms=50)
             finally:
                 for writer in writers:
                     writer.close()
@@ -47,3 +47,8 @@ def test_a_consumer_raises(method, argument):
 def test_an_admin_returns_an_error_for_each_partition(method, argument):
     results = call_silent_cluster(Admin, method, argument)
     assert {key: error.code for key, error in results.items()} == dict.fromkeys(PARTITIONS, ErrorCode.REQUEST_TIMED_OUT)
+
+
+def test_opening_does_not_wait_for_the_longer_timeout_of_a_connection():
+    with pytest.raises(KafkaError, match="no broker has responded within 50 ms"):
+        call_silent_cluster(Admin, "open")
