@@ -8,7 +8,7 @@ from cluster.config.node import NodeConfig, node_config
 from cluster.config.ports import describe_ports
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
-from node.runtime.serving import Settings
+from node.runtime.serving import Settings, check_distinct
 
 
 def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
@@ -25,6 +25,7 @@ def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
     try:
         config = node_config(BrokerProperties.of(settings.values))
         further = [each for each, _ in further_brokers(config, settings.values)]
+        check_distinct(config, further)
         for each in (config, *further):
             _check_certificates(each)
     except (ConfigError, OSError, ValueError) as error:

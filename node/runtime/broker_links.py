@@ -21,6 +21,8 @@ def link_brokers(config: NodeConfig) -> None:
         broker_id = entry.name.removeprefix("broker.")
         if not broker_id.isdigit() or entry.resolve() == wanted.get(entry):
             continue
+        if entry in wanted and not entry.is_symlink():
+            raise ConfigError(f"broker {broker_id} has its data in {entry}: move that directory to {wanted[entry]}")
         if entry.is_dir() and any(map(parse_partition_directory, os.listdir(entry))):
             raise ConfigError(
                 f"broker {broker_id} holds replicas in {entry.resolve()}, which these settings leave out: restore "
@@ -28,8 +30,6 @@ def link_brokers(config: NodeConfig) -> None:
             )
         if entry.is_symlink():
             entry.unlink()
-        elif entry in wanted:
-            raise ConfigError(f"broker {broker_id} has its data in {entry}: move that directory to {wanted[entry]}")
     for entry, directory in wanted.items():
         if entry.resolve() != directory:
             entry.symlink_to(directory)

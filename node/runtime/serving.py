@@ -95,7 +95,7 @@ def run_node(
         log.warning("%s", warning)
     further = {f"broker-{each.node_id}": (each, own) for each, own in further_brokers(config, values or {})}
     others = [each for each, _ in further.values()]
-    _check_distinct(config, others)
+    check_distinct(config, others)
     roles = [*config.properties.list("process.roles"), *further]
     with ExitStack() as stack:
         locks = [_lock_log_dir(config)]
@@ -126,7 +126,7 @@ def run_node(
         return Supervisor(config, mains["controller"], mains["broker"], monitor, registry, brokers).run()
 
 
-def _check_distinct(config: NodeConfig, further: Sequence[NodeConfig]) -> None:
+def check_distinct(config: NodeConfig, further: Sequence[NodeConfig]) -> None:
     """Raise ConfigError if a further broker would get a directory or a port that the node already uses."""
     if len({os.path.realpath(each.log_dir) for each in (config, *further)}) <= len(further):
         raise ConfigError("log.dirs names a directory twice: give each broker its own")
