@@ -12,8 +12,8 @@ Randomness comes from a seed. Source: loosely based on KRaft's striped placer (K
 """
 
 import hashlib
-from collections import Counter
 from collections.abc import Sequence
+from operator import add
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.value_class import value_class
@@ -83,39 +83,60 @@ class _Rack:
 
 
 class _SharedMachines:
-    """Brokers that share machines, and what each has received so far."""
+    """Brokers that share machines, and what each has received so far.
+
+    A request may place 10,000 partitions while the controller does nothing else. So each broker's criteria are the
+    digits of one number, its cost, and choosing a broker adds a precomputed list to the costs of all.
+    """
 
     def __init__(self, candidates: Sequence[Candidate], rng: SeededRng) -> None:
-        self._brokers = {candidate.broker_id: candidate for candidate in candidates}
-        self._order = sorted(self._brokers)
+        by_id = {candidate.broker_id: candidate for candidate in candidates}
+        self._order = sorted(by_id)
         rng.shuffle(self._order)
+        self._brokers = [by_id[each] for each in self._order]
         self._rng = rng
-        self._leads: Counter[int] = Counter()
-        self._machine_leads: Counter[str | None] = Counter()
-        self._follows: Counter[int] = Counter()
+        #: From the highest digit: is not active, its leaderships, those of its machine.
+        self._leader_costs = [_cost(not each.active, 0, 0) for each in self._brokers]
+        #: From the highest digit: is a replica already, replicas on its machine, in its rack, is not active, its load.
+        self._follower_costs = [_cost(not each.active, 0) for each in self._brokers]
+        self._increments: dict[int, tuple[list[int], list[int]]] = {}
 
     def place_one(self, replication_factor: int) -> tuple[int, ...]:
         # The order breaks ties. It varies, so that a leader's followers vary.
-        brokers = [self._brokers[each] for each in _rotated(self._order, self._rng.below(len(self._order)))]
-        leader = min(
-            (each for each in brokers if each.active),
-            key=lambda each: (self._leads[each.broker_id], self._machine_leads[each.machine]),
-        )
-        self._leads[leader.broker_id] += 1
-        self._machine_leads[leader.machine] += 1
-        replicas, machines, racks = [leader.broker_id], [leader.machine], [leader.rack or ""]
+        turn = self._rng.below(len(self._order))
+        chosen = [_cheapest(self._leader_costs, turn)]
+        self._leader_costs = list(map(add, self._leader_costs, self._increments_of(chosen[0])[0]))
+        costs = self._follower_costs
+        while len(chosen) < replication_factor:
+            costs = list(map(add, costs, self._increments_of(chosen[-1])[1]))
+            chosen.append(_cheapest(costs, turn))
+        for position in chosen:
+            self._follower_costs[position] += 1
+        return tuple(self._order[position] for position in chosen)
 
-        def cost(each: Candidate) -> tuple[int, ...]:
-            held = self._leads[each.broker_id] + self._follows[each.broker_id]
-            return machines.count(each.machine), racks.count(each.rack or ""), not each.active, held
+    def _increments_of(self, position: int) -> tuple[list[int], list[int]]:
+        """Return what choosing this broker adds to each cost as a leader, and as a follower of the same partition."""
+        if position not in self._increments:
+            one = self._brokers[position]
+            shared = [
+                (each is one, each.machine == one.machine, (each.rack or "") == (one.rack or ""))
+                for each in self._brokers
+            ]
+            self._increments[position] = (
+                [_cost(is_same, machine) for is_same, machine, _ in shared],
+                [_cost(*digits, 0, 0) for digits in shared],
+            )
+        return self._increments[position]
 
-        while len(replicas) < replication_factor:
-            follower = min((each for each in brokers if each.broker_id not in replicas), key=cost)
-            self._follows[follower.broker_id] += 1
-            replicas.append(follower.broker_id)
-            machines.append(follower.machine)
-            racks.append(follower.rack or "")
-        return tuple(replicas)
+
+def _cost(*digits: int) -> int:
+    """Return the number with these digits, in a base that exceeds the partitions of any request."""
+    return sum(digit << 32 * place for place, digit in enumerate(reversed(digits)))
+
+
+def _cheapest(costs: list[int], turn: int) -> int:
+    """Return the first position with the lowest cost, starting at `turn`."""
+    return (_rotated(costs, turn).index(min(costs)) + turn) % len(costs)
 
 
 def _rotated(items: list[int], turn: int) -> list[int]:
