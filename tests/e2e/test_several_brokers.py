@@ -68,22 +68,32 @@ def stop(node):
     assert node.wait(60) == 0
 
 
-def test_three_hosts_with_three_brokers_each_lose_one_with_its_disks(hosts):
+def test_three_hosts_with_three_brokers_each_lose_any_one_with_its_disks(hosts):
+    """Each host is lost in turn, so one of them has the active controller. It comes back empty before the next."""
     nodes = {host: hosts.start(*hosts.command(host, 3, (1, 2, 3))) for host in (1, 2, 3)}
     for host in nodes:
         hosts.wait_until_ready(host)
     assert "machine" not in hosts.run("topic create t -p 18 -r 3")
+    hosts.run("topic create later -p 18 -r 3")
+    hosts.bootstrap = ",".join(f"127.0.0.{host}:{hosts.port}" for host in nodes)
     verify = hosts.start(
-        "verify", "-t", "t", "--duration", "4s", "--rate", "200", "-b", hosts.bootstrap, "--timeout", "60s"
+        "verify", "-t", "t", "--duration", "1h", "--rate", "100", "-b", hosts.bootstrap, "--timeout", "60s"
     )
-    wait_for(lambda: any(each.stat().st_size for each in hosts.root.glob("2/a/t-*/*.log")) or None, "records")
-    os.killpg(nodes[2].pid, signal.SIGKILL)
-    nodes[2].wait()
-    shutil.rmtree(hosts.root / "2", ignore_errors=True)
-    assert verify.wait(120) == 0
-    with Producer({"bootstrap.servers": hosts.bootstrap, "acks": "all"}) as producer:
-        for partition in range(18):
-            producer.send("t", value=b"later", partition=partition).result()
+    wait_for(lambda: any(each.stat().st_size for each in hosts.root.glob("2/a/t-*/*.log")) or None, "records", 90)
+    for host, node in nodes.items():
+        os.killpg(node.pid, signal.SIGKILL)
+        node.wait()
+        with Producer({"bootstrap.servers": hosts.bootstrap, "acks": "all"}) as producer:
+            for partition in range(18):
+                producer.send("later", value=b"", partition=partition).result()
+        shutil.rmtree(hosts.root / str(host))
+        (hosts.root / f"ready-{host}").unlink()
+        hosts.start(*hosts.command(host, 3, (1, 2, 3)))
+        hosts.wait_until_ready(host)
+        hosts.run("cluster status --wait")
+    verify.send_signal(signal.SIGINT)
+    # After Ctrl-C, that is the exit code of a run that has found nothing wrong.
+    assert verify.wait(120) == 130
 
 
 def test_a_node_grows_restarts_a_broker_alone_and_shrinks_only_after_a_drain(hosts):
