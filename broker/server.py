@@ -310,9 +310,10 @@ class BrokerServer:
         for name, each in logs.logs.items():
             if name in logs.other_starts:
                 log.warning(
-                    "%s: the checkpoints disagree on the log start offset, and %d is used instead of %d",
+                    "%s: the checkpoints disagree on the log start offset: %d is used instead of %d, unless the leader "
+                    "has another",
                     name,
-                    each.log_start_offset,
+                    max(each.log_start_offset, each.unconfirmed_start_offset),
                     logs.other_starts[name],
                 )
             if each.lost_until > each.log_end_offset:

@@ -74,6 +74,7 @@ class LogDir:
         self.outdated_copies = [name for name in names.CATALOGS if extents and name not in extents]
         #: The broker epoch at the last shutdown if that was clean. None otherwise, and on the first start.
         self.previous_broker_epoch = clean_epoch if self._is_earlier or stored.clean_epoch == clean_epoch else None
+        self._marked_epoch = clean_epoch
         #: For each imported log whose files disagree on its start offset, the offset that was not taken.
         self.other_starts: dict[TopicPartition, int] = {}
         self.catalog = Catalog(disk, stored, extents)
@@ -100,11 +101,7 @@ class LogDir:
     def load(self, config_for: Callable[[TopicPartition], LogConfig]) -> None:
         """Open every log that is in the catalog or has a directory. Unknown names are ignored."""
         disk, catalog = self.disk, self.catalog
-        hints = (
-            importer.read_hints(disk, self.previous_broker_epoch, is_earlier=self._is_earlier)
-            if self.needs_import
-            else {}
-        )
+        hints = importer.read_hints(disk, self._marked_epoch, is_earlier=self._is_earlier) if self.needs_import else {}
         self.other_starts = {
             name: other for name, each in hints.items() if (other := each.other_start_offset) is not None
         }

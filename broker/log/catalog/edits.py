@@ -89,7 +89,7 @@ def _row(name: str, old: LogEntry | None, new: LogEntry | None) -> list[object]:
 
 def _entry(old: LogEntry | None, fields: list[Any]) -> LogEntry:
     topic_id, removed, added, start, high_watermark, epochs, has_producers, clean_end, *rest = fields
-    purge, given_up, to_remove, lost_until = rest
+    purge, given_up, to_remove, lost_until, unconfirmed_start = rest
     segments = list(map(_segment, added))
     if old is not None:
         gone = set(removed)
@@ -106,6 +106,7 @@ def _entry(old: LogEntry | None, fields: list[Any]) -> LogEntry:
         tuple(map(Span._make, given_up)),
         tuple(map(Span._make, to_remove)),
         lost_until,
+        unconfirmed_start,
     )
 
 

@@ -47,6 +47,8 @@ class Hints(NamedTuple):
     knows_gaps: bool = False
     #: Another log start offset that the files suggest, if they contradict each other.
     other_start_offset: int | None = None
+    #: See `LogEntry`.
+    unconfirmed_start_offset: int = 0
 
 
 #: A stray log of an earlier release, which has forgotten its checkpoints.
@@ -103,18 +105,22 @@ def _with_checked_start(disk: Disk, directory: str, hints: Hints, *, is_clean: b
     """Compare the log start offset with the start of the first leader epoch, which follows it at each flush."""
     verified = None if hints.listed is None else hints.listed.epochs
     epochs = _read_epochs(disk, directory) if verified is None else verified
-    if not epochs:
+    stored, first = hints.start_offset, epochs[0][1] if epochs else 0
+    if first == stored:
         return hints
-    stored, first = hints.start_offset, epochs[0][1]
-    if first == stored or (first > stored and not _Import(disk, directory, Hints(knows_gaps=True)).has_below(first)):
+    files = _Import(disk, directory, Hints(knows_gaps=True))
+    if not files.has_below(max(first, stored)):
         return hints
     if first > stored:
         is_first_right = verified is not None or not (has_checkpoint or _may_be_corrupt_zero(first))
     else:
-        # After a crash the epochs may lag. Otherwise take the lower offset, as the other replicas adopt a higher one.
-        is_first_right = is_clean and hints.listed is not None
+        # The epochs lag after a crash, and in a release without a list of its logs.
+        is_first_right = bool(epochs) and is_clean and (hints.listed is not None or not hints.is_earlier)
     start_offset, other = (first, stored) if is_first_right else (stored, first)
-    return hints._replace(start_offset=start_offset, other_start_offset=other)
+    hints = hints._replace(start_offset=start_offset, other_start_offset=other if epochs else None)
+    if start_offset < other or verified is not None:
+        return hints
+    return hints._replace(start_offset=max(other, files.first_offset), unconfirmed_start_offset=start_offset)
 
 
 def _may_be_corrupt_zero(offset: int) -> bool:
@@ -180,7 +186,13 @@ class _Import:
             epochs=tuple(each for each in self._epochs(entry).entries if each[1] < entry.known_end_offset),
             clean_end_offset=clean_end_offset,
             purge=Purge(clean_end_offset, crc32c(repr(segments).encode())) if clean_end_offset else NO_PURGE,
+            unconfirmed_start_offset=hints.unconfirmed_start_offset,
         )
+
+    @property
+    def first_offset(self) -> int:
+        """The base offset of the first log file, of which there must be one."""
+        return min(self._sizes)
 
     def has_below(self, offset: int) -> bool:
         """Return whether the files have a batch that starts below `offset`."""

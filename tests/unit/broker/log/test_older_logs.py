@@ -12,6 +12,7 @@ from broker.log.append.validator import AppendOrigin
 from broker.log.cleaner.cleaner import dirty_part_of
 from broker.log.cleaner.records import empty_batch
 from broker.log.storage.index import TIME_ENTRY
+from broker.replication.partition import Partition, ReplicationConfig
 from cluster.records import batch
 from cluster.records.batch import HEADER_SIZE, parse_header
 from cluster.records.record import ControlType, NewRecord, assemble, build_batch
@@ -24,10 +25,12 @@ from tests.unit.broker.log.logs import (
     idempotent,
     marker,
     plain,
+    read_values,
     remove_catalog,
     unavailable,
     write_catalog,
 )
+from tests.unit.broker.replication.rig import image
 
 HOUR = 3_600_000
 
@@ -157,7 +160,56 @@ def test_a_damaged_start_checkpoint_of_an_earlier_release_neither_deletes_nor_re
     broker.log.increment_log_start_offset(10)
     stop_as_release_0_5(broker)
     (tmp_path / names.LOG_START_CHECKPOINT).write_bytes(content)
-    assert (broker.start().log_start_offset, len(broker.directory.other_starts)) == (10, 1)
+    assert (broker.start().entry().start_offset_as_leader, len(broker.directory.other_starts)) == (10, 1)
+
+
+def with_deleted_records(tmp_path, stop):
+    """Return a stopped broker whose log has the offsets 10 to 100. After a crash its leader epochs start at 0."""
+    broker = Broker(tmp_path)
+    for _ in range(100):
+        broker.log.append_as_leader(plain(b"v"), 0, NOW)
+    broker.stop()
+    broker.start().increment_log_start_offset(10)
+    broker.log.delete_segments_below_start()
+    write_catalog(broker.directory)
+    stop(broker)
+    return broker
+
+
+def start_in_role(broker, leader):
+    """Start twice, as the import must outlast a crash, and return the replica of broker 1."""
+    broker.start()
+    broker.kill()
+    config = ReplicationConfig(min_insync_replicas=1, group_commit=False, replica_lag_time_max_ms=1000)
+    partition = Partition(
+        topic="orders", topic_id=TOPIC_ID, partition=0, broker_id=1, log=broker.start(), high_watermark=0, config=config
+    )
+    partition.on_image(image(leader, 1), 0)
+    return partition
+
+
+@pytest.mark.parametrize("stop", [Broker.stop, Broker.kill])
+@pytest.mark.parametrize("has_epochs", [True, False])
+@pytest.mark.parametrize("stored", [5, 10, 90, 900])
+def test_an_imported_replica_that_follows_takes_the_start_of_its_leader(tmp_path, stop, has_epochs, stored):
+    broker = with_deleted_records(tmp_path, stop)
+    remove_catalog(tmp_path)
+    (tmp_path / names.LOG_START_CHECKPOINT).write_bytes(b"0\n1\norders 0 %d\n" % stored)
+    if not has_epochs:
+        (broker.folder / names.LEADER_EPOCH_CHECKPOINT).unlink()
+    partition = start_in_role(broker, leader=2)
+    partition.append_from_leader(memoryview(b""), 100, 10)
+    partition.on_image(image(1, 2), 0)
+    assert (broker.log.log_start_offset, len(read_values(broker.log)), unavailable(broker.log)) == (10, 90, [])
+
+
+@pytest.mark.parametrize(("stop", "stored"), [(Broker.stop, 90), (Broker.kill, 10)])
+def test_a_replica_that_leads_after_the_loss_of_its_catalog_keeps_its_start(tmp_path, stop, stored):
+    broker = with_deleted_records(tmp_path, stop)
+    for name in names.CATALOGS:
+        (tmp_path / name).unlink()
+    (tmp_path / names.LOG_START_CHECKPOINT).write_bytes(b"0\n1\norders 0 %d\n" % stored)
+    assert start_in_role(broker, leader=1).high_watermark == broker.log.log_start_offset == 10
 
 
 def test_files_that_are_lost_with_the_catalog_neither_raise_the_start_nor_commit_aborted_records(tmp_path):
