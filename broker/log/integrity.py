@@ -9,7 +9,7 @@ from contextlib import suppress
 from broker.log import names
 from broker.log.partition_log import PartitionLog
 from broker.log.producers.replay import Replay
-from broker.log.storage.damage import locate_damage
+from broker.log.storage.damage import locate_damage, locate_lost_end
 from broker.log.storage.segment import Segment, SegmentState
 from broker.log.storage.steps import Step
 from broker.log.storage.txn_index import AbortedTxn
@@ -37,7 +37,7 @@ def check_files(log: PartitionLog, segment: Segment) -> Iterator[Step]:
     elif size is None or segment.is_earlier_version(size):
         log.mark_lost(segment)
     elif size < segment.size:
-        yield from locate_damage(segment, log.epochs, size)
+        yield from locate_lost_end(segment, log.epochs, size)
     if not segment.gap_index.is_intact():
         yield from locate_damage(segment, log.epochs, 0)
 

@@ -18,7 +18,7 @@ from broker.log.epochs import LeaderEpochs
 from broker.log.files import FileCache
 from broker.log.integrity import lacks_derived_state, restore_derived_state, size_if_present
 from broker.log.partition_log import LogParts, PartitionLog
-from broker.log.storage.damage import locate_damage
+from broker.log.storage.damage import locate_damage, locate_lost_end
 from broker.log.storage.removal import removal_of
 from broker.log.storage.scan import LogCorrupt
 from broker.log.storage.segment import Segment
@@ -228,7 +228,7 @@ class _Recovery:
         elif size is None or segment.is_earlier_version(size):
             segment.mark_lost()
         elif is_short:
-            _run(locate_damage(segment, self._epochs, size))
+            _run(locate_lost_end(segment, self._epochs, size))
         elif (size > row.size and row.next_offset >= self._recovery_point) or not (is_complete or following is None):
             self._scan(segment, following)
         elif row.gap_index is None:

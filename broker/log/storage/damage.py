@@ -64,6 +64,15 @@ def locate_damage(segment: Segment, epochs: LeaderEpochs, position: int | None =
         yield None
 
 
+def locate_lost_end(segment: Segment, epochs: LeaderEpochs, file_size: int) -> Iterator[Step]:
+    """Record the damage of a segment whose file is too short."""
+    yield from locate_damage(segment, epochs, None if segment.has_earlier_version else file_size)
+    first = next((each for each in segment.damage if each not in segment.holes), None)
+    if first is not None and segment.has_earlier_version:
+        # In a file from before a compaction, later batches look intact although their records were removed.
+        segment.add_damage(first._replace(end=segment.size, next_offset=segment.next_offset))
+
+
 def _restore_gap_index(segment: Segment) -> Iterator[Step]:
     """Make the index again from the batches. If its checksum does not confirm the result, no offset can be trusted."""
     content, position, offset = bytearray(), 0, segment.base_offset

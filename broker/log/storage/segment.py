@@ -77,6 +77,8 @@ class Segment:
         self._offset_of_max_timestamp = entry.base_offset
         self._is_max_timestamp_exact = True
         self._set_timestamps(entry.timestamps)
+        #: Whether the time index was built around damage, so that it may point past a batch with a later timestamp.
+        self._is_time_index_partial = False
         self._last_batch: BatchHeader | None = None
         self._truncation_sync: Job[None] | None = None
         self.state = SegmentState.STAGED if is_staged else SegmentState.SEALED
@@ -451,7 +453,11 @@ class Segment:
 
     def is_earlier_version(self, file_size: int) -> bool:
         """Return whether a file of this size is one from before a compaction, whose batches must not be served."""
-        return file_size > self.size and self.version > 0 and self.gap_index.checksum != EMPTY
+        return file_size > self.size and self.has_earlier_version
+
+    @property
+    def has_earlier_version(self) -> bool:
+        return self.version > 0 and self.gap_index.checksum != EMPTY
 
     def mark_unlinked(self) -> None:
         assert not self.active
@@ -597,14 +603,16 @@ class Segment:
 
     def batches_since(self, timestamp: int, offset_min: int) -> Iterator[tuple[int, BatchHeader]]:
         """Yield (position, header) for the batches that have, or may have, a timestamp of at least `timestamp`."""
+        if self._is_time_index_partial and not self.damage:
+            self.rebuild_indexes()
         times = self._times if self._times is not None else self._sealed_entries(TIME_ENTRY, names.TIME_INDEX_SUFFIX)
-        number = floor_by_first(times, timestamp)
+        number = -1 if self._is_time_index_partial else floor_by_first(times, timestamp)
         start_offset = self.base_offset
         if number >= 0 and self.base_offset + times[number][1] >= offset_min:
             indexed, relative = times[number]
-            start_offset = self.base_offset + relative
-            found = self.locate(start_offset)
-            if found is None or found[1].last_offset != start_offset or found[1].latest_timestamp != indexed:
+            # A corrupt entry may point to a later batch with the same timestamp. The entry before it is right then.
+            start_offset += min(relative, times[number - 1][1]) if number else 0
+            if not self._time_entry_fits((indexed, relative)):
                 self.rebuild_indexes()
                 yield from self.batches_since(timestamp, offset_min)
                 return
@@ -648,6 +656,7 @@ class Segment:
                 scratch.size, next_offset = damage.end, damage.next_offset
         self._offsets, self._times, self._entry_counts_on_disk = scratch._offsets, scratch._times, None
         self._bytes_since_entry, self.index_bytes = scratch._bytes_since_entry, scratch.index_bytes
+        self._is_time_index_partial = bool(self.damage)
         if not self.damage or self._max_timestamp is None:
             self._set_timestamps(scratch._timestamps())
             self._is_max_timestamp_exact &= not self.damage

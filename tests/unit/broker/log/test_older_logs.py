@@ -9,9 +9,11 @@ from crc32c import crc32c
 
 from broker.log import names
 from broker.log.append.validator import AppendOrigin
+from broker.log.catalog.exports import exported_files
 from broker.log.cleaner.cleaner import dirty_part_of
 from broker.log.cleaner.records import empty_batch
 from broker.log.storage.index import TIME_ENTRY
+from broker.log.storage.scan import LogCorrupt
 from broker.replication.partition import Partition, ReplicationConfig
 from cluster.records import batch
 from cluster.records.batch import HEADER_SIZE, parse_header
@@ -242,3 +244,41 @@ def test_without_any_record_of_gaps_a_late_gap_is_found_and_an_emptied_file_is_n
         assert unavailable(broker.start()) == list(range(first_end))
     else:
         assert compacted.final_state(broker.start()) == before
+
+
+@pytest.mark.parametrize("damaged", range(1, 5))
+def test_a_lookup_by_time_does_not_pass_a_damaged_batch_of_an_imported_log(tmp_path, damaged):
+    broker = Broker(tmp_path, replace(SMALL, index_interval_bytes=1))
+    for number in range(6):
+        broker.log.append_as_leader(plain(b"v", timestamp=NOW + (number >= damaged)), 0, NOW)
+    stop_as_release_0_5(broker)
+    (path,) = broker.files(".log")
+    content = bytearray(path.read_bytes())
+    content[len(content) // 6 * damaged + HEADER_SIZE] ^= 1
+    path.write_bytes(content)
+    log = broker.start()
+    assert unavailable(log) == [damaged]
+    with pytest.raises(LogCorrupt):
+        log.offset_for_timestamp(NOW + 1)
+
+
+@pytest.mark.parametrize("is_imported", [False, True])
+def test_an_incomplete_write_after_a_gap_around_the_recovery_point_is_no_damage(tmp_path, is_imported):
+    broker = Broker(tmp_path, compacted.COMPACT)
+    for number in range(5):
+        broker.log.append_as_leader(compacted.keyed((b"key", b"v")), 0, NOW)
+        if number == 1:
+            broker.flush()
+            checkpoints = exported_files(broker.directory.catalog.stored)
+    broker.log.roll()
+    compacted.clean(broker.log)
+    broker.log.append_as_leader(compacted.keyed((b"torn", b"v")), 0, NOW)
+    broker.kill()
+    last = broker.files(".log")[-1]
+    last.write_bytes(last.read_bytes()[:23])
+    if is_imported:
+        for name, content in checkpoints.items():
+            (tmp_path / name).write_bytes(content)
+        remove_catalog(tmp_path)
+    log = broker.start()
+    assert (log.damage(), log.log_end_offset, [each.base_offset for each in compacted.headers_of(log)]) == ([], 5, [4])

@@ -6,12 +6,15 @@ Otherwise the offsets are named as unavailable, or the broker refuses to start a
 
 import asyncio
 import random
+from itertools import combinations, product
 
 import pytest
 
 from broker.log import names
+from broker.log.config import LogConfig
 from broker.log.log_dir import WrongDirectory
 from tests.fakes.virtual_loop import run
+from tests.unit.broker.log import logs
 from tests.unit.broker.maintenance.histories import answers, copy_of, put, replicas_on, with_history
 
 
@@ -103,3 +106,36 @@ def test_no_older_checkpoint_changes_what_readers_get(policy, name):
         await trial(media, older, policy, expected, [name], "older", victims=3, is_running=False)
 
     run(scene)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_no_two_damaged_files_of_a_segment_change_what_readers_get(policy):
+    async def scene():
+        media, older, expected = interrupted(policy, "stopped")
+        segments = {}
+        for path in media[0].files():
+            if (parsed := names.parse_segment_file(path.rpartition("/")[2])) is not None:
+                segments.setdefault(parsed[0], []).append(path)
+        for paths in (list(pair) for files in segments.values() for pair in combinations(files, 2)):
+            for harm in HARMS:
+                await trial(media, older, policy, expected, paths, harm, victims=1, is_running=False)
+
+    run(scene, limit_s=100_000)
+
+
+@pytest.mark.long
+def test_no_bit_of_a_time_index_changes_a_lookup_although_timestamps_repeat(tmp_path):
+    times = [0, 1, 1, 2, 1, 3, 2, 3]
+    broker = logs.Broker(tmp_path, LogConfig(index_interval_bytes=1))
+    for each in times:
+        broker.log.append_as_leader(logs.plain(b"v", timestamp=logs.NOW + each), 0, logs.NOW)
+    broker.log.roll()
+    broker.flush()
+    path = broker.files(".timeindex")[0]
+    content = path.read_bytes()
+    for bit, time in product(range(8 * len(content)), set(times)):
+        path.write_bytes((int.from_bytes(content) ^ 1 << bit).to_bytes(len(content)))
+        broker.log.files.close()
+        assert broker.log.offset_for_timestamp(logs.NOW + time).offset == times.index(time), bit
+    broker.kill()
