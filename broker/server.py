@@ -51,6 +51,9 @@ from broker.replication.throttles import Throttles
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.latencies import RequestLatencies
 from broker.requests.registry import ApiTable
+from broker.tiering.cache import ObjectCache
+from broker.tiering.service import Tiering
+from cluster.bucket.bucket import Bucket
 from cluster.config.node import BoundListener, NodeConfig
 from cluster.ids import Endpoint
 from cluster.metadata.image import MetadataImage
@@ -86,7 +89,8 @@ class BrokerServer:
 
     `files_max` is the process's limit of open files. `secure_port` creates the port for a
     listener that has TLS or is shared with other nodes, and returns None for other listeners. `read_stores` reads
-    certificates, and `fetch` reads a URL. Requests are timed only if `latencies` is given.
+    certificates, and `fetch` reads a URL. Requests are timed only if `latencies` is given. `bucket` is
+    the object store for tiered topics.
     """
 
     def __init__(
@@ -106,7 +110,10 @@ class BrokerServer:
         fetch: Callable[[str], Awaitable[bytes]] | None = None,
         read_stores: StoreReader | None = None,
         latencies: RequestLatencies | None = None,
+        bucket: Bucket | None = None,
     ) -> None:
+        self._bucket = bucket
+        self._objects = None if bucket is None else ObjectCache(bucket, clock, spawner)
         self._latencies = latencies
         self._read_stores = read_stores
         self._config = config
@@ -176,6 +183,7 @@ class BrokerServer:
         self._maintenance: LogMaintenance | None = None
         self._repair: LogRepair | None = None
         self._scrubber: Scrubber | None = None
+        self._tiering: Tiering | None = None
         self._apis: ApiTable | None = None
         self._offset_reports: OffsetReports | None = None
         own = config.own_controller
@@ -351,6 +359,7 @@ class BrokerServer:
             on_disk_full=self._on_disk_full,
             on_damage=self._on_damage,
             exit_disk_full=self._exit_disk_full,
+            objects=self._objects,
         )
         logs.catalog.on_failure = self._on_storage_error
         self._repair = repair = LogRepair(
@@ -407,6 +416,8 @@ class BrokerServer:
             on_storage_error=self._on_storage_error,
             throttles=self._throttle_buckets,
         ).watch(failover)
+        coordinator_apis = ApiTable(coordinators.handlers)
+        self._tiering = self._build_tiering(replicas, link, repair, coordinator_apis)
         self._apis = build_apis(
             broker_id=config.node_id,
             replicas=replicas,
@@ -426,9 +437,11 @@ class BrokerServer:
             read_stores=self._read_stores,
             is_disk_hung=lambda: self.disk_watchdog.is_hung,
             repair=repair,
+            tiering=self._tiering,
+            store_wait_ms=lambda: self._live.integer("remote.fetch.max.wait.ms"),
         )
         self._offset_reports = OffsetReports(
-            net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=ApiTable(coordinators.handlers)
+            net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=coordinator_apis
         )
         redirects = Redirects(
             table=self._apis,
@@ -456,8 +469,29 @@ class BrokerServer:
             ("disk-reserve", self._watch_reserve()),
             ("disk-watchdog", self._watch_disk()),
             *maintenance.tasks(),
+            *(() if self._tiering is None else self._tiering.tasks()),
         ):
             self._spawner.spawn(task, name)
+
+    def _build_tiering(
+        self, replicas: ReplicaManager, link: ControllerLink, repair: LogRepair, coordinator_apis: ApiTable
+    ) -> Tiering | None:
+        if self._bucket is None or self._objects is None:
+            return None
+        return Tiering(
+            broker_id=self._config.node_id,
+            bucket=self._bucket,
+            cache=self._objects,
+            replicas=replicas,
+            controller=link,
+            damaged_ranges=repair.damaged_ranges,
+            clock=self._clock,
+            rng=self._rng,
+            spawner=self._spawner,
+            properties=self._live,
+            configs=self._configs,
+            coordinator_apis=coordinator_apis,
+        )
 
     def _dynamic_configs(self) -> Mapping[str, str]:
         """Return the dynamic configs of this broker."""

@@ -35,13 +35,14 @@ from cluster.metadata.records import ResourceType
 #: - 6: the retry delay of share groups.
 #: - 7: the last known leader is elected only after its log was compared with the others; mirrored topics.
 #: - 8: a change of configs keeps the state of a mirror; a copy gets no more partitions than its source has;
-#:   replicas are spread over machines.
+#:   replicas are spread over machines; tiered storage.
 RULES: Final = 8
 SECURITY_RULES: Final = 3
 RESTORE_RULES: Final = 4
 CRASH_ELECTION_RULES: Final = 7
 MIRROR_STATE_RULES: Final = 8
 MACHINE_RULES: Final = 8
+TIERING_RULES: Final = 8
 _MIRROR_RULES: Final = 7
 _SHARE_RULES: Final = 4
 _RETRY_DELAY_RULES: Final = 6
@@ -80,6 +81,7 @@ _ADDED_IN_RULES_4: Final = (
     "blumfeld.disk.reserve.",
     "blumfeld.balance.",
 )
+_TIERING_PREFIXES: Final = ("blumfeld.remote.", "remote.")
 #: The bounds of group keys before rules version 4. Now each broker checks its own configured bounds.
 _BOUNDS_BEFORE_RULES_4: Final = {
     "share.delivery.count.limit": (2, 10),
@@ -132,6 +134,8 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     if key is not None and rules < _SHARE_RULES:
         key = _key_before_rules_4(key)
     if rules < MACHINE_RULES and name in ("blumfeld.machine", "blumfeld.brokers"):
+        key = None
+    if rules < TIERING_RULES and resource_type is ResourceType.BROKER and name.startswith(_TIERING_PREFIXES):
         key = None
     if key is not None and rules < _RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every broker is newer than 0.3.0")

@@ -35,6 +35,7 @@ from controller.decision import (
 )
 from controller.elections import PartitionChanges, eligibility_of
 from controller.mirrors import check_mirror_change
+from controller.remote_logs import records_for_config
 
 RESOURCES_MAX = 10_000
 CHANGES_MAX = 1000
@@ -140,6 +141,7 @@ def _decide(
             _check_balancing(context.image, kind, name, old, new)
             if kind is ResourceType.TOPIC and (topic := context.image.topic(name)) is not None:
                 check_mirror_change(topic, old, new)
+                records += records_for_config(topic, new)
             records += _config_records(kind, name, old, new)
         except KafkaError as error:
             result = AlteredConfigs(

@@ -40,6 +40,11 @@ class LeaderEpochs:
         return list(zip(self._epochs, self._starts, strict=True))
 
     @property
+    def earliest(self) -> int:
+        """The first epoch, or -1."""
+        return self._epochs[0] if self._epochs else UNDEFINED_EPOCH
+
+    @property
     def latest_start(self) -> int:
         """The start offset of the latest epoch, or -1."""
         return self._starts[-1] if self._starts else UNDEFINED_OFFSET

@@ -127,5 +127,8 @@ def _due_part(partition: Partition, now_ms: int) -> DirtyPart | None:
     each = partition.log
     if each.closed or partition.role is None or each.damage() or each.to_remove or lacks_derived_state(each):
         return None
+    if partition.tiers.remote is not None:
+        # A broker's default policy can ask for this. The uploaded records would outlive their tombstones.
+        return None
     dirty = dirty_part_of(each, now_ms=now_ms, high_watermark=partition.high_watermark)
     return dirty if dirty is not None and dirty.is_due(each.config) else None

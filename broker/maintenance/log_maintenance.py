@@ -218,8 +218,10 @@ class LogMaintenance:
         await when_cached(each.files, lambda: each.closed or each.retention_start_offset(now_ms))
         if each.closed:
             return
-        removed = each.delete_old_segments(now_ms, partition.high_watermark)
-        if removed:
+        if partition.tiers.remote is not None:
+            # The leader decides what leaves the disks.
+            each.delete_all_below_start()
+        elif removed := each.delete_old_segments(now_ms, partition.high_watermark):
             log.info("%s: %d segments removed, the log starts at %d", each.partition, removed, each.log_start_offset)
         each.expire_producers(now_ms)
 

@@ -27,12 +27,11 @@ TRIM_BYTES_MIN = 64 * 1024
 async def reclaim_space(
     logs: LogDir, partition: Partition, reserve: DiskReserve, flusher: Flusher, clock: Clock
 ) -> None:
-    """Apply retention to one log, and remove its deleted records from the disk. Raises OSError."""
-    log = partition.log
-    log.increment_log_start_offset(min(log.retention_start_offset(clock.wall_ms()), partition.high_watermark))
-    if log.segments.active.size and log.log_start_offset == log.log_end_offset:
-        log.roll()
-    log.delete_old_segments(clock.wall_ms(), partition.high_watermark)
+    """Apply retention to one log, or evict all that is uploaded, and remove that from the disk. Raises OSError."""
+    log, remote = partition.log, partition.tiers.remote
+    start_offset = log.retention_start_offset(clock.wall_ms()) if remote is None else remote.end_offset
+    log.increment_log_start_offset(min(start_offset, partition.high_watermark))
+    log.delete_all_below_start()
     first = log.segments.first
     found = first.locate(log.log_start_offset) if first.base_offset < log.log_start_offset and first.size else None
     if found is None:

@@ -81,9 +81,7 @@ class OffsetReports:
         except TimeoutError:
             is_complete = False
         # Read after the commits, so that a lag is not understated.
-        partitions = [
-            (p.topic, p.partition, p.log.log_start_offset, p.high_watermark) for p in self._replicas.leaders()
-        ]
+        partitions = [(p.topic, p.partition, p.tiers.start_offset, p.high_watermark) for p in self._replicas.leaders()]
         return OffsetReport(partitions, groups, commits, is_complete, share_groups, share_partitions)
 
     async def _read_groups(self, groups: list[tuple[str, int]], commits: list[tuple[str, str, int, int]]) -> bool:

@@ -7,6 +7,8 @@ appends the pushed batches, and acknowledges each partition that grew.
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from broker.log.producers.snapshot import parse_snapshot
+from broker.log.producers.state import ProducerStates
 from broker.replication.frames import (
     FrameError,
     PartitionPart,
@@ -251,10 +253,18 @@ class FollowerSession:
             self.follow(partition)
         elif refusal.diverging or refusal.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             start = refusal.diverging_end_offset if refusal.diverging else refusal.log_start_offset
-            partition.truncate_fully(_checked_offset(start), may_block=False, purge=purge_in(refusal.removals))
+            purge, producers = purge_in(refusal.removals), _producers_in(refusal)
+            partition.truncate_fully(_checked_offset(start), may_block=False, purge=purge, producers=producers)
             self.follow(partition)
         else:
             self._retry_later(partition.key)
+
+
+def _producers_in(refusal: Refusal) -> ProducerStates | None:
+    try:
+        return parse_snapshot(refusal.producers) if refusal.producers else None
+    except ValueError as error:
+        raise FrameError(str(error)) from None
 
 
 def _checked_offset(offset: int) -> int:

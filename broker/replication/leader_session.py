@@ -14,7 +14,7 @@ from functools import partial
 
 from broker.log.catalog.entry import Purge
 from broker.log.file_records import records_to_send
-from broker.log.partition_log import PartitionLog
+from broker.log.producers.snapshot import WINDOWS_MAX, render_snapshot
 from broker.log.read.reader import RecordsToSend
 from broker.quotas.token_bucket import TokenBucket
 from broker.replication.frames import (
@@ -291,7 +291,7 @@ class LeaderSession:
         if purge is not None:
             partition.give_up(spans_in(request.removals))
             if len(partition.log.given_up) > len(request.removals.given_up):
-                self._reject(request.handle, ErrorCode.KAFKA_STORAGE_ERROR, partition.log)
+                self._reject(request.handle, ErrorCode.KAFKA_STORAGE_ERROR, partition)
                 return
         subscription = Subscription(self, request.handle, partition, request.end_offset, purge)
         self._subscriptions[request.handle] = subscription
@@ -303,8 +303,10 @@ class LeaderSession:
     def _reject_if_diverged(self, partition: Partition, request: Subscribe) -> bool:
         """Reject a follower whose log is not a prefix of the leader's (KIP-101, KIP-279, KIP-595)."""
         log = partition.log
-        if request.end_offset < log.log_start_offset:
-            self._reject(request.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log)
+        # Once an epoch is evicted, the leader cannot tell whether the follower's producer state has diverged in it.
+        is_evicted = partition.tiers.remote is not None and 0 <= request.last_epoch < log.epochs.earliest
+        if request.end_offset < log.log_start_offset or (is_evicted and log.log_start_offset > 0):
+            self._reject(request.handle, ErrorCode.OFFSET_OUT_OF_RANGE, partition)
             return True
         if request.last_epoch < 0:
             # The follower's log is empty, so it cannot diverge, but it may start beyond the leader's end.
@@ -318,11 +320,15 @@ class LeaderSession:
         self._wake()
         return True
 
-    def _reject(self, handle: int, code: ErrorCode, log: PartitionLog | None = None) -> None:
+    def _reject(self, handle: int, code: ErrorCode, partition: Partition | None = None) -> None:
         refusal = Refusal(handle=handle, error_code=code, log_start_offset=-1)
-        if log is not None:
+        if partition is not None:
+            log = partition.log
             refusal.log_start_offset = log.log_start_offset
             refusal.removals.CopyFrom(removals_of(log))
+            if partition.tiers.remote is not None and log.knows_producers:
+                # Evicted batches may be seconds old, so their producers may still retry them.
+                refusal.producers = render_snapshot(log.producers.before(log.log_start_offset, WINDOWS_MAX))
         self._refusals.append(refusal)
         self._wake()
 
@@ -428,13 +434,13 @@ class LeaderSession:
         if subscription.next_offset < log.log_start_offset:
             # The records that the follower needs next were deleted meanwhile.
             self._end(subscription.handle, now_ms)
-            self._reject(subscription.handle, ErrorCode.OFFSET_OUT_OF_RANGE, log)
+            self._reject(subscription.handle, ErrorCode.OFFSET_OUT_OF_RANGE, partition)
             return 0
         if subscription.next_offset < log.purge.offset and self._has_missed_purge(subscription):
             self._end(subscription.handle, now_ms)
             # The follower keeps its log for as long as it may have the last copy of a batch.
             code = ErrorCode.KAFKA_STORAGE_ERROR if log.damage() else ErrorCode.OFFSET_OUT_OF_RANGE
-            self._reject(subscription.handle, code, log)
+            self._reject(subscription.handle, code, partition)
             return 0
         if subscription.data_due and not subscription.is_loading:
             throttles = self._throttles(partition.topic, partition.partition, self.broker_id)

@@ -10,6 +10,7 @@ from cluster.config.values import ConfigError, Value
 from cluster.metadata.features import LARGE_BATCHES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import is_read_only, switch_of
+from cluster.metadata.remote_log import COPY_DISABLE, ENABLE, SAME_AS_TOTAL
 from cluster.records.batch import TimestampType
 from cluster.records.compression import CompressionType
 
@@ -116,6 +117,10 @@ class TopicConfigs:
             min_cleanable_dirty_ratio=values.number("min.cleanable.dirty.ratio"),
             file_delete_delay_ms=values.integer("file.delete.delay.ms"),
             producer_id_expiration_ms=self._properties.integer("producer.id.expiration.ms"),
+            remote_storage_enable=values.get(ENABLE) is True,
+            remote_copy_disable=values.get(COPY_DISABLE) is True,
+            local_retention_ms=values.local_limit("retention.ms"),
+            local_retention_bytes=values.local_limit("retention.bytes"),
         )
 
     def _replication_config(self, image: MetadataImage, topic: str) -> ReplicationConfig:
@@ -152,6 +157,10 @@ class _Values:
         value = self.get(name)
         assert isinstance(value, int), f"{name} must be an integer"
         return value
+
+    def local_limit(self, total_name: str) -> int:
+        limit = self.integer(f"local.{total_name}")
+        return self.integer(total_name) if limit == SAME_AS_TOTAL else limit
 
     def number(self, name: str) -> float:
         value = self.get(name)

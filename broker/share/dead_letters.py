@@ -23,7 +23,7 @@ from cluster.metadata.results import CommandFailed
 from cluster.rate_limited_log import RateLimitedLog
 from cluster.records.batch import parse_header
 from cluster.records.record import NewRecord, Record, build_batch, decode_records
-from cluster.seams import Clock, Unavailable
+from cluster.seams import Clock, Unavailable, WouldBlock
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 
 log = logging.getLogger(__name__)
@@ -70,6 +70,9 @@ class DeadLetterWriter:
             topic = await self._find_topic(settings.dead_letter_topic)
             letters = self._build(group_id, source, settings, pending)
             return await self._produce_some(topic, source.partition % len(topic.partitions), letters)
+        except WouldBlock as blocked:
+            await blocked.job.wait()
+            return []
         except KafkaError as error:
             outcome = "will retry" if error.code.retriable else "archives them without a dead letter"
             self._warnings.warn(
@@ -144,9 +147,9 @@ class DeadLetterWriter:
     def _read_batch(self, source: Partition, offset: int) -> dict[int, Record]:
         """Return the records of the batch that contains `offset`, by offset. It may have been deleted."""
         source.leader_role()
-        if not source.log.log_start_offset <= offset < source.log.log_end_offset:
+        if not source.tiers.start_offset <= offset < source.log.log_end_offset:
             return {}
-        data = self._read_log(lambda: source.log.read(offset, 0)).data
+        data = self._read_log(lambda: source.tiers.holding(offset).read(offset, 0, source.log.log_end_offset)).data
         return {record.offset: record for record in decode_records(data, parse_header(data))} if data else {}
 
     async def _produce_some(self, topic: TopicImage, number: int, letters: list[_DeadLetter]) -> list[int]:

@@ -137,6 +137,9 @@ class SharePartition:
         while not self.error:
             try:
                 window = await self._read_window()
+            except WouldBlock as blocked:
+                await blocked.job.wait()
+                continue
             except KafkaError as error:
                 if error.code in (ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.OFFSET_NOT_AVAILABLE):
                     await self._services.clock.sleep_ms(_BACKOFF_MS)
@@ -179,12 +182,12 @@ class SharePartition:
         partition = self.partition
         latest = partition.latest_offset(self.leader_epoch)
         if settings.offset_reset == "earliest":
-            return partition.log.log_start_offset
+            return partition.tiers.start_offset
         duration_ms = reset_duration_ms(settings.offset_reset)
         if duration_ms is None:
             return latest
         timestamp = max(self._services.clock.wall_ms() - duration_ms, 0)
-        found = self._services.read_log(lambda: partition.log.offset_for_timestamp(timestamp))
+        found = self._services.read_log(lambda: partition.tiers.offset_for_timestamp(timestamp))
         return latest if found is None else min(found.offset, latest)
 
     def verify_state(self) -> None:
@@ -289,8 +292,8 @@ class SharePartition:
         window, delivery = self._current_window(), Delivery()
         if window is None or self._is_verifying:
             return delivery
-        if window.start_offset < self.partition.log.log_start_offset:
-            window.skip(window.start_offset, self.partition.log.log_start_offset - 1)
+        if window.start_offset < self.partition.tiers.start_offset:
+            window.skip(window.start_offset, self.partition.tiers.start_offset - 1)
         try:
             if all(self._acquire_next(window, budget, delivery) for _ in range(_READS_MAX)):
                 # There is more to read, though no event will announce it.
@@ -334,16 +337,16 @@ class SharePartition:
         return may_continue
 
     def _scan(self, window: DeliveryWindow, wanted: range, end_offset: int, budget: FetchBudget) -> Scan:
-        partition_log, read_log = self.partition.log, self._services.read_log
+        tier, read_log = self.partition.tiers.holding(wanted.start), self._services.read_log
         size = max(int(self._bytes_per_offset * len(wanted)) + _READ_MARGIN_BYTES, budget.bytes_min)
-        found = read_log(lambda: partition_log.read(wanted.start, min(size, budget.bytes_left), end_offset))
+        found = read_log(lambda: tier.read(wanted.start, min(size, budget.bytes_left), end_offset))
         if not found.data:
             # Compaction has removed all records up to `end_offset`.
             return Scan([], [(wanted.start, end_offset - 1)], end_offset)
         self._bytes_per_offset = len(found.data) / (found.next_offset - found.base_offset)
         aborted = []
         if window.settings.read_committed:
-            aborted = read_log(lambda: partition_log.aborted_transactions(found.base_offset, found.next_offset))
+            aborted = read_log(lambda: tier.aborted_transactions(wanted.start, found.next_offset))
         return scan_batches(found.data, wanted, budget.bytes_left, aborted, min_one_batch=not budget.has_records)
 
     # Acknowledging and releasing.

@@ -27,6 +27,7 @@ from cluster.wire.messages.backup import (
     HoldCommitsRequest,
     RestoreBatchesRequest,
     RestoreMetadataRequest,
+    RestoreRemoteLogRequest,
 )
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from cluster.wire.messages.offsets import OffsetFetchRequest, OffsetFetchRequestGroup
@@ -332,6 +333,28 @@ class BackupAdmin(Admin):
             previous_end_offset=previous_end_offset,
             records=batches,
             is_mirror=is_mirror,
+        )
+
+        async def attempt() -> None:
+            connection, _ = await self._cluster.leader_connection(key, deadline)
+            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+            if response.error_code:
+                raise failure(response.error_code, f"{key.topic}/{key.partition}", response.error_message)
+
+        await self._cluster.retrying(attempt, deadline, _WRITE_RETRIABLE)
+
+    async def check_remote_log(self, node_id: int, manifest: str) -> None:
+        """Check that a broker finds `manifest` in its object store."""
+        request = RestoreRemoteLogRequest(manifest=manifest, validate_only=True)
+        response = await self._call(node_id, request, self._cluster.deadline())
+        if response.error_code:
+            raise KafkaError(ErrorCode(response.error_code), f"broker {node_id}: {response.error_message}")
+
+    async def restore_remote_log(self, key: TopicPartition, topic_id: Uuid, manifest: str) -> None:
+        """Make an empty partition continue the one that `manifest` describes."""
+        deadline = self._cluster.deadline()
+        request = RestoreRemoteLogRequest(
+            timeout_ms=self._broker_timeout_ms(deadline), topic_id=topic_id, partition=key.partition, manifest=manifest
         )
 
         async def attempt() -> None:

@@ -1,5 +1,6 @@
 """Restores a backup into a new cluster. The backup and the cluster are checked before the first write."""
 
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, TypeVar
@@ -52,14 +53,11 @@ class RestoreOptions:
     skip_acls: bool = False
 
 
-class Restore:
-    """One restore. `prepare` and `write` raise BackupError, KafkaError and OSError."""
+class ClusterRestore(ABC):
+    """One restore, from any source of records. `prepare` and `write` raise BackupError, KafkaError and OSError."""
 
-    def __init__(
-        self, admin: BackupAdmin, folder: Folder, manifest: Manifest, options: RestoreOptions, progress: Progress
-    ) -> None:
+    def __init__(self, admin: BackupAdmin, manifest: Manifest, options: RestoreOptions, progress: Progress) -> None:
         self._admin = admin
-        self._folder = folder
         self._manifest = manifest
         self._source = manifest.metadata
         self._options = options
@@ -80,7 +78,7 @@ class Restore:
         await self._create_topics(validate_only=True)
         await self._set_cluster_defaults(validate_only=True)
         await self._set_group_configs(validate_only=True)
-        self._surveys = await survey_backup(self._folder, self._manifest, self._progress)
+        self._surveys = await self._survey()
         self._note_expired_topics()
         await self._check_is_new()
 
@@ -105,6 +103,14 @@ class Restore:
         # ACLs come last, because they may take rights from the user who restores.
         for acls in sliced([] if self._options.skip_acls else sorted(self._source.acls)):
             raise_first((await self._admin.create_acls(acls)).values())
+
+    @abstractmethod
+    async def _survey(self) -> dict[TopicIdPartition, LogSurvey]:
+        """Check the records of all partitions."""
+
+    @abstractmethod
+    async def _restore_log(self, partition: tuple[TopicIdPartition, TopicPartition]) -> None:
+        """Give a partition its records."""
 
     # Checks.
 
@@ -208,13 +214,7 @@ class Restore:
                 resource = ConfigResource(ResourceType.GROUP, name)
                 await self._admin.alter_configs(resource, _changes(values), validate_only=validate_only)
 
-    # Records, groups and users.
-
-    async def _restore_log(self, partition: tuple[TopicIdPartition, TopicPartition]) -> None:
-        key, name = partition
-        copy, topic_id = self._manifest.partitions[key], self._created[name.topic].topic_id
-        closing = self._surveys[key].closing_batches(copy.end_offset, self._manifest.taken_ms)
-        await restore_log(self._admin, self._folder, self._progress, name, topic_id, copy, closing)
+    # Groups and users.
 
     async def _restore_group(self, item: tuple[str, GroupOffsets]) -> None:
         group_id, group = item
@@ -239,6 +239,25 @@ class Restore:
                 await self._admin.restore_metadata(credentials=some)
         if kept := existing & {each.user for each in credentials}:
             self.notes.append(f"kept the passwords that the new cluster already had for: {some_of(kept)}")
+
+
+class Restore(ClusterRestore):
+    """Restores the backup in a folder."""
+
+    def __init__(
+        self, admin: BackupAdmin, folder: Folder, manifest: Manifest, options: RestoreOptions, progress: Progress
+    ) -> None:
+        super().__init__(admin, manifest, options, progress)
+        self._folder = folder
+
+    async def _survey(self) -> dict[TopicIdPartition, LogSurvey]:
+        return await survey_backup(self._folder, self._manifest, self._progress)
+
+    async def _restore_log(self, partition: tuple[TopicIdPartition, TopicPartition]) -> None:
+        key, name = partition
+        copy, topic_id = self._manifest.partitions[key], self._created[name.topic].topic_id
+        closing = self._surveys[key].closing_batches(copy.end_offset, self._manifest.taken_ms)
+        await restore_log(self._admin, self._folder, self._progress, name, topic_id, copy, closing)
 
 
 def in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:

@@ -12,6 +12,7 @@ from typing import Final, Generic, TypeVar, get_args
 from cluster.ids import ZERO_UUID, Endpoint, TopicPartition, Uuid
 from cluster.metadata.log_ends import BrokerLogs
 from cluster.metadata.records import Listener, RecoveryState, ResourceType
+from cluster.metadata.remote_log import Uploaded
 from cluster.metadata.results import (
     AclsDeleted,
     BrokerRegistered,
@@ -411,6 +412,30 @@ class AlterClientQuotas(CommandOf[Outcomes]):
     validate_only: bool = False
 
 
+@value_class(frozen=True, slots=True, kw_only=True)
+class RemoteLogAlteration:
+    """A leader's change of its partition's `RemoteLog`. The first one, with an empty `uploaded`, begins the tiering."""
+
+    topic_id: Uuid
+    partition: int
+    leader_epoch: int
+    #: The log start offset is raised to at least this.
+    start_offset: int
+    #: None changes only the log start offset.
+    uploaded: Uploaded | None = None
+    #: With `uploaded`, the sequence that is to follow the current one.
+    sequence: int = 0
+    #: Whether `uploaded` has the records of another cluster. A new leader epoch then begins at their end.
+    is_restored: bool = False
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class AlterRemoteLogs(CommandOf[Outcomes]):
+    broker_id: int
+    broker_epoch: int
+    partitions: tuple[RemoteLogAlteration, ...]
+
+
 #: Commands that the first 0.1.0 (66422b8) does not support, and the error message while such a node is in the cluster.
 SECURITY_COMMANDS: Final = (CreateAcls, DeleteAcls, AlterScramCredentials, AlterClientQuotas)
 SECURITY_UNSUPPORTED: Final = (
@@ -441,6 +466,7 @@ Command = (
     | AlterScramCredentials
     | AlterClientQuotas
     | AnnounceController
+    | AlterRemoteLogs
 )
 
 

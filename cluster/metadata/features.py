@@ -31,6 +31,8 @@ MIRROR_MIN_LEVEL: Final = 9
 MIRROR_STATE_MIN_LEVEL: Final = 10
 #: The lowest `feature_level_max` of a broker that tells what was removed from its logs, and may leave an ISR it leads.
 CATALOG_MIN_LEVEL: Final = 10
+#: The lowest `feature_level_max` of a broker that knows tiered storage.
+TIERING_MIN_LEVEL: Final = 10
 #: The `feature_level_max` of this release's brokers. From 9 on, reports of logs include the high watermark.
 BROKER_LEVEL: Final = 10
 

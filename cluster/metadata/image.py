@@ -27,6 +27,7 @@ from cluster.metadata.records import (
     ProducerIdsRecord,
     RecoveryState,
     RegisterBrokerRecord,
+    RemoteLogRecord,
     RemoveAclRecord,
     RemoveTopicRecord,
     ResourceType,
@@ -34,6 +35,7 @@ from cluster.metadata.records import (
     TopicRecord,
     UnregisterBrokerRecord,
 )
+from cluster.metadata.remote_log import RemoteLog
 from cluster.security.acls import Acl
 from cluster.security.quotas import QuotaEntity
 from cluster.security.scram import ScramCredential, ScramMechanism
@@ -104,18 +106,24 @@ class PartitionImage:
     recovery_state: RecoveryState = RecoveryState.RECOVERED
     #: Whether automatic balancing started the reassignment in progress, which then exchanges one replica.
     is_automatic_move: bool = False
+    #: None unless the partition is or was tiered.
+    remote: RemoteLog | None = None
+
+    @property
+    def is_tiered(self) -> bool:
+        return self.remote is not None and self.remote.is_enabled
 
     @property
     def preferred_leader(self) -> int:
         return self.replicas[0]
 
     def changed(self, record: PartitionChangeRecord) -> "PartitionImage":
-        automatic = record.is_automatic_move
+        automatic, next_epoch = record.is_automatic_move, max(self.leader_epoch + 1, record.leader_epoch_min)
         return PartitionImage(
             replicas=self.replicas if record.replicas is None else record.replicas,
             isr=self.isr if record.isr is None else record.isr,
             leader=self.leader if record.leader is None else record.leader,
-            leader_epoch=self.leader_epoch if record.leader is None else self.leader_epoch + 1,
+            leader_epoch=self.leader_epoch if record.leader is None else next_epoch,
             partition_epoch=self.partition_epoch + 1,
             elr=self.elr if record.elr is None else record.elr,
             last_known_elr=self.last_known_elr if record.last_known_elr is None else record.last_known_elr,
@@ -123,6 +131,7 @@ class PartitionImage:
             removing_replicas=self.removing_replicas if record.removing_replicas is None else record.removing_replicas,
             recovery_state=self.recovery_state if record.recovery_state is None else record.recovery_state,
             is_automatic_move=self.is_automatic_move if automatic is None else automatic,
+            remote=self.remote,
         )
 
 
@@ -299,6 +308,9 @@ class _Builder:
                 self._apply_scram_credential(record)
             case ClientQuotaRecord():
                 self._apply_client_quota(record)
+            case RemoteLogRecord():
+                partitions = self._partitions_of(record.topic_id)
+                partitions[record.partition] = replace(partitions[record.partition], remote=record.remote)
             case _:
                 assert_never(record)
 

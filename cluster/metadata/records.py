@@ -8,6 +8,7 @@ fields in `controller.proto`. Names and semantics follow KRaft's records (KIP-50
 from enum import IntEnum
 
 from cluster.ids import Endpoint, Uuid
+from cluster.metadata.remote_log import RemoteLog
 from cluster.security.acls import Acl
 from cluster.security.quotas import QuotaEntity
 from cluster.security.scram import ScramCredential, ScramMechanism
@@ -162,6 +163,17 @@ class PartitionChangeRecord:
     removing_replicas: tuple[int, ...] | None = None
     recovery_state: RecoveryState | None = None
     is_automatic_move: bool | None = None
+    #: With `leader`, the lowest value of the new leader epoch.
+    leader_epoch_min: int = 0
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class RemoteLogRecord:
+    """The new state of a partition in the object store. The partition epoch stays."""
+
+    topic_id: Uuid
+    partition: int
+    remote: RemoteLog
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -227,6 +239,7 @@ MetadataRecord = (
     | RemoveAclRecord
     | ScramCredentialRecord
     | ClientQuotaRecord
+    | RemoteLogRecord
 )
 
 

@@ -154,7 +154,7 @@ class PartitionRecord(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., elr: _Optional[_Iterable[int]] = ..., last_known_elr: _Optional[_Iterable[int]] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class PartitionChangeRecord(_message.Message):
-    __slots__ = ("topic_id", "partition", "replicas", "isr", "leader", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state", "is_automatic_move")
+    __slots__ = ("topic_id", "partition", "replicas", "isr", "leader", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state", "is_automatic_move", "leader_epoch_min")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
@@ -166,6 +166,7 @@ class PartitionChangeRecord(_message.Message):
     REMOVING_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     RECOVERY_STATE_FIELD_NUMBER: _ClassVar[int]
     IS_AUTOMATIC_MOVE_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_MIN_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     replicas: Int32List
@@ -177,7 +178,52 @@ class PartitionChangeRecord(_message.Message):
     removing_replicas: Int32List
     recovery_state: int
     is_automatic_move: bool
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., replicas: _Optional[_Union[Int32List, _Mapping]] = ..., isr: _Optional[_Union[Int32List, _Mapping]] = ..., leader: _Optional[int] = ..., elr: _Optional[_Union[Int32List, _Mapping]] = ..., last_known_elr: _Optional[_Union[Int32List, _Mapping]] = ..., adding_replicas: _Optional[_Union[Int32List, _Mapping]] = ..., removing_replicas: _Optional[_Union[Int32List, _Mapping]] = ..., recovery_state: _Optional[int] = ..., is_automatic_move: bool = ...) -> None: ...
+    leader_epoch_min: int
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., replicas: _Optional[_Union[Int32List, _Mapping]] = ..., isr: _Optional[_Union[Int32List, _Mapping]] = ..., leader: _Optional[int] = ..., elr: _Optional[_Union[Int32List, _Mapping]] = ..., last_known_elr: _Optional[_Union[Int32List, _Mapping]] = ..., adding_replicas: _Optional[_Union[Int32List, _Mapping]] = ..., removing_replicas: _Optional[_Union[Int32List, _Mapping]] = ..., recovery_state: _Optional[int] = ..., is_automatic_move: bool = ..., leader_epoch_min: _Optional[int] = ...) -> None: ...
+
+class EpochStart(_message.Message):
+    __slots__ = ("leader_epoch", "start_offset")
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    leader_epoch: int
+    start_offset: int
+    def __init__(self, leader_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ...) -> None: ...
+
+class Uploaded(_message.Message):
+    __slots__ = ("manifest", "end_offset", "size_bytes", "epochs", "complete_ms")
+    MANIFEST_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    EPOCHS_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_MS_FIELD_NUMBER: _ClassVar[int]
+    manifest: str
+    end_offset: int
+    size_bytes: int
+    epochs: _containers.RepeatedCompositeFieldContainer[EpochStart]
+    complete_ms: int
+    def __init__(self, manifest: _Optional[str] = ..., end_offset: _Optional[int] = ..., size_bytes: _Optional[int] = ..., epochs: _Optional[_Iterable[_Union[EpochStart, _Mapping]]] = ..., complete_ms: _Optional[int] = ...) -> None: ...
+
+class RemoteLog(_message.Message):
+    __slots__ = ("sequence", "start_offset", "uploaded", "is_enabled")
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    UPLOADED_FIELD_NUMBER: _ClassVar[int]
+    IS_ENABLED_FIELD_NUMBER: _ClassVar[int]
+    sequence: int
+    start_offset: int
+    uploaded: Uploaded
+    is_enabled: bool
+    def __init__(self, sequence: _Optional[int] = ..., start_offset: _Optional[int] = ..., uploaded: _Optional[_Union[Uploaded, _Mapping]] = ..., is_enabled: bool = ...) -> None: ...
+
+class RemoteLogRecord(_message.Message):
+    __slots__ = ("topic_id", "partition", "remote")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    REMOTE_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    remote: RemoteLog
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., remote: _Optional[_Union[RemoteLog, _Mapping]] = ...) -> None: ...
 
 class ConfigRecord(_message.Message):
     __slots__ = ("resource_type", "resource_name", "key", "value")
@@ -276,7 +322,7 @@ class ClientQuotaRecord(_message.Message):
     def __init__(self, entity: _Optional[_Union[QuotaEntity, _Mapping]] = ..., key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("cluster_record", "feature_level_record", "register_broker_record", "broker_registration_change_record", "unregister_broker_record", "topic_record", "remove_topic_record", "partition_record", "partition_change_record", "config_record", "producer_ids_record", "acl_record", "remove_acl_record", "scram_credential_record", "client_quota_record")
+    __slots__ = ("cluster_record", "feature_level_record", "register_broker_record", "broker_registration_change_record", "unregister_broker_record", "topic_record", "remove_topic_record", "partition_record", "partition_change_record", "config_record", "producer_ids_record", "acl_record", "remove_acl_record", "scram_credential_record", "client_quota_record", "remote_log_record")
     CLUSTER_RECORD_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_RECORD_FIELD_NUMBER: _ClassVar[int]
     REGISTER_BROKER_RECORD_FIELD_NUMBER: _ClassVar[int]
@@ -292,6 +338,7 @@ class MetadataRecord(_message.Message):
     REMOVE_ACL_RECORD_FIELD_NUMBER: _ClassVar[int]
     SCRAM_CREDENTIAL_RECORD_FIELD_NUMBER: _ClassVar[int]
     CLIENT_QUOTA_RECORD_FIELD_NUMBER: _ClassVar[int]
+    REMOTE_LOG_RECORD_FIELD_NUMBER: _ClassVar[int]
     cluster_record: ClusterRecord
     feature_level_record: FeatureLevelRecord
     register_broker_record: RegisterBrokerRecord
@@ -307,7 +354,8 @@ class MetadataRecord(_message.Message):
     remove_acl_record: RemoveAclRecord
     scram_credential_record: ScramCredentialRecord
     client_quota_record: ClientQuotaRecord
-    def __init__(self, cluster_record: _Optional[_Union[ClusterRecord, _Mapping]] = ..., feature_level_record: _Optional[_Union[FeatureLevelRecord, _Mapping]] = ..., register_broker_record: _Optional[_Union[RegisterBrokerRecord, _Mapping]] = ..., broker_registration_change_record: _Optional[_Union[BrokerRegistrationChangeRecord, _Mapping]] = ..., unregister_broker_record: _Optional[_Union[UnregisterBrokerRecord, _Mapping]] = ..., topic_record: _Optional[_Union[TopicRecord, _Mapping]] = ..., remove_topic_record: _Optional[_Union[RemoveTopicRecord, _Mapping]] = ..., partition_record: _Optional[_Union[PartitionRecord, _Mapping]] = ..., partition_change_record: _Optional[_Union[PartitionChangeRecord, _Mapping]] = ..., config_record: _Optional[_Union[ConfigRecord, _Mapping]] = ..., producer_ids_record: _Optional[_Union[ProducerIdsRecord, _Mapping]] = ..., acl_record: _Optional[_Union[AclRecord, _Mapping]] = ..., remove_acl_record: _Optional[_Union[RemoveAclRecord, _Mapping]] = ..., scram_credential_record: _Optional[_Union[ScramCredentialRecord, _Mapping]] = ..., client_quota_record: _Optional[_Union[ClientQuotaRecord, _Mapping]] = ...) -> None: ...
+    remote_log_record: RemoteLogRecord
+    def __init__(self, cluster_record: _Optional[_Union[ClusterRecord, _Mapping]] = ..., feature_level_record: _Optional[_Union[FeatureLevelRecord, _Mapping]] = ..., register_broker_record: _Optional[_Union[RegisterBrokerRecord, _Mapping]] = ..., broker_registration_change_record: _Optional[_Union[BrokerRegistrationChangeRecord, _Mapping]] = ..., unregister_broker_record: _Optional[_Union[UnregisterBrokerRecord, _Mapping]] = ..., topic_record: _Optional[_Union[TopicRecord, _Mapping]] = ..., remove_topic_record: _Optional[_Union[RemoveTopicRecord, _Mapping]] = ..., partition_record: _Optional[_Union[PartitionRecord, _Mapping]] = ..., partition_change_record: _Optional[_Union[PartitionChangeRecord, _Mapping]] = ..., config_record: _Optional[_Union[ConfigRecord, _Mapping]] = ..., producer_ids_record: _Optional[_Union[ProducerIdsRecord, _Mapping]] = ..., acl_record: _Optional[_Union[AclRecord, _Mapping]] = ..., remove_acl_record: _Optional[_Union[RemoveAclRecord, _Mapping]] = ..., scram_credential_record: _Optional[_Union[ScramCredentialRecord, _Mapping]] = ..., client_quota_record: _Optional[_Union[ClientQuotaRecord, _Mapping]] = ..., remote_log_record: _Optional[_Union[RemoteLogRecord, _Mapping]] = ...) -> None: ...
 
 class CausedRecord(_message.Message):
     __slots__ = ("record", "cause")
@@ -358,7 +406,7 @@ class BrokerImage(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., directory_id: _Optional[bytes] = ..., directory_epoch: _Optional[int] = ..., machine_name: _Optional[str] = ...) -> None: ...
 
 class PartitionImage(_message.Message):
-    __slots__ = ("replicas", "isr", "leader", "leader_epoch", "partition_epoch", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state", "is_automatic_move")
+    __slots__ = ("replicas", "isr", "leader", "leader_epoch", "partition_epoch", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state", "is_automatic_move", "remote")
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     ISR_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
@@ -370,6 +418,7 @@ class PartitionImage(_message.Message):
     REMOVING_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     RECOVERY_STATE_FIELD_NUMBER: _ClassVar[int]
     IS_AUTOMATIC_MOVE_FIELD_NUMBER: _ClassVar[int]
+    REMOTE_FIELD_NUMBER: _ClassVar[int]
     replicas: _containers.RepeatedScalarFieldContainer[int]
     isr: _containers.RepeatedScalarFieldContainer[int]
     leader: int
@@ -381,7 +430,8 @@ class PartitionImage(_message.Message):
     removing_replicas: _containers.RepeatedScalarFieldContainer[int]
     recovery_state: int
     is_automatic_move: bool
-    def __init__(self, replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., elr: _Optional[_Iterable[int]] = ..., last_known_elr: _Optional[_Iterable[int]] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., recovery_state: _Optional[int] = ..., is_automatic_move: bool = ...) -> None: ...
+    remote: RemoteLog
+    def __init__(self, replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., elr: _Optional[_Iterable[int]] = ..., last_known_elr: _Optional[_Iterable[int]] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., recovery_state: _Optional[int] = ..., is_automatic_move: bool = ..., remote: _Optional[_Union[RemoteLog, _Mapping]] = ...) -> None: ...
 
 class TopicImage(_message.Message):
     __slots__ = ("topic_id", "name", "partitions")
@@ -957,8 +1007,36 @@ class AlterClientQuotas(_message.Message):
     validate_only: bool
     def __init__(self, entities: _Optional[_Iterable[_Union[QuotaChanges, _Mapping]]] = ..., validate_only: bool = ...) -> None: ...
 
+class RemoteLogAlteration(_message.Message):
+    __slots__ = ("topic_id", "partition", "leader_epoch", "start_offset", "uploaded", "sequence", "is_restored")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    UPLOADED_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    IS_RESTORED_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    leader_epoch: int
+    start_offset: int
+    uploaded: Uploaded
+    sequence: int
+    is_restored: bool
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ..., uploaded: _Optional[_Union[Uploaded, _Mapping]] = ..., sequence: _Optional[int] = ..., is_restored: bool = ...) -> None: ...
+
+class AlterRemoteLogs(_message.Message):
+    __slots__ = ("broker_id", "broker_epoch", "partitions")
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    broker_epoch: int
+    partitions: _containers.RepeatedCompositeFieldContainer[RemoteLogAlteration]
+    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[RemoteLogAlteration, _Mapping]]] = ...) -> None: ...
+
 class Command(_message.Message):
-    __slots__ = ("bootstrap", "register_broker", "unfence_broker", "fence_broker", "begin_controlled_shutdown", "unregister_broker", "create_topics", "delete_topics", "create_partitions", "alter_partitions", "incremental_alter_configs", "replace_configs", "elect_leaders", "allocate_producer_ids", "reserve_producer_ids", "update_feature", "alter_partition_reassignments", "create_acls", "delete_acls", "alter_scram_credentials", "alter_client_quotas", "announce_controller", "balance_replicas")
+    __slots__ = ("bootstrap", "register_broker", "unfence_broker", "fence_broker", "begin_controlled_shutdown", "unregister_broker", "create_topics", "delete_topics", "create_partitions", "alter_partitions", "incremental_alter_configs", "replace_configs", "elect_leaders", "allocate_producer_ids", "reserve_producer_ids", "update_feature", "alter_partition_reassignments", "create_acls", "delete_acls", "alter_scram_credentials", "alter_client_quotas", "announce_controller", "alter_remote_logs", "balance_replicas")
     BOOTSTRAP_FIELD_NUMBER: _ClassVar[int]
     REGISTER_BROKER_FIELD_NUMBER: _ClassVar[int]
     UNFENCE_BROKER_FIELD_NUMBER: _ClassVar[int]
@@ -981,6 +1059,7 @@ class Command(_message.Message):
     ALTER_SCRAM_CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
     ALTER_CLIENT_QUOTAS_FIELD_NUMBER: _ClassVar[int]
     ANNOUNCE_CONTROLLER_FIELD_NUMBER: _ClassVar[int]
+    ALTER_REMOTE_LOGS_FIELD_NUMBER: _ClassVar[int]
     BALANCE_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     bootstrap: Bootstrap
     register_broker: RegisterBroker
@@ -1004,8 +1083,9 @@ class Command(_message.Message):
     alter_scram_credentials: AlterScramCredentials
     alter_client_quotas: AlterClientQuotas
     announce_controller: AnnounceController
+    alter_remote_logs: AlterRemoteLogs
     balance_replicas: BalanceReplicas
-    def __init__(self, bootstrap: _Optional[_Union[Bootstrap, _Mapping]] = ..., register_broker: _Optional[_Union[RegisterBroker, _Mapping]] = ..., unfence_broker: _Optional[_Union[UnfenceBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[FenceBroker, _Mapping]] = ..., begin_controlled_shutdown: _Optional[_Union[BeginControlledShutdown, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., create_topics: _Optional[_Union[CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[CreatePartitions, _Mapping]] = ..., alter_partitions: _Optional[_Union[AlterPartitions, _Mapping]] = ..., incremental_alter_configs: _Optional[_Union[IncrementalAlterConfigs, _Mapping]] = ..., replace_configs: _Optional[_Union[ReplaceConfigs, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeaders, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIds, _Mapping]] = ..., reserve_producer_ids: _Optional[_Union[ReserveProducerIds, _Mapping]] = ..., update_feature: _Optional[_Union[UpdateFeature, _Mapping]] = ..., alter_partition_reassignments: _Optional[_Union[AlterPartitionReassignments, _Mapping]] = ..., create_acls: _Optional[_Union[CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[DeleteAcls, _Mapping]] = ..., alter_scram_credentials: _Optional[_Union[AlterScramCredentials, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[AlterClientQuotas, _Mapping]] = ..., announce_controller: _Optional[_Union[AnnounceController, _Mapping]] = ..., balance_replicas: _Optional[_Union[BalanceReplicas, _Mapping]] = ...) -> None: ...
+    def __init__(self, bootstrap: _Optional[_Union[Bootstrap, _Mapping]] = ..., register_broker: _Optional[_Union[RegisterBroker, _Mapping]] = ..., unfence_broker: _Optional[_Union[UnfenceBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[FenceBroker, _Mapping]] = ..., begin_controlled_shutdown: _Optional[_Union[BeginControlledShutdown, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., create_topics: _Optional[_Union[CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[CreatePartitions, _Mapping]] = ..., alter_partitions: _Optional[_Union[AlterPartitions, _Mapping]] = ..., incremental_alter_configs: _Optional[_Union[IncrementalAlterConfigs, _Mapping]] = ..., replace_configs: _Optional[_Union[ReplaceConfigs, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeaders, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIds, _Mapping]] = ..., reserve_producer_ids: _Optional[_Union[ReserveProducerIds, _Mapping]] = ..., update_feature: _Optional[_Union[UpdateFeature, _Mapping]] = ..., alter_partition_reassignments: _Optional[_Union[AlterPartitionReassignments, _Mapping]] = ..., create_acls: _Optional[_Union[CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[DeleteAcls, _Mapping]] = ..., alter_scram_credentials: _Optional[_Union[AlterScramCredentials, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[AlterClientQuotas, _Mapping]] = ..., announce_controller: _Optional[_Union[AnnounceController, _Mapping]] = ..., alter_remote_logs: _Optional[_Union[AlterRemoteLogs, _Mapping]] = ..., balance_replicas: _Optional[_Union[BalanceReplicas, _Mapping]] = ...) -> None: ...
 
 class Stamp(_message.Message):
     __slots__ = ("wall_ms", "seed", "num_partitions", "default_replication_factor", "min_insync_replicas", "unclean_leader_election_enable", "rules", "balance_enable")

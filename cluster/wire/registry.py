@@ -119,6 +119,7 @@ APIS: Final = MappingProxyType(
             backup.HOLD_COMMITS,
             backup.RESTORE_METADATA,
             backup.RESTORE_BATCHES,
+            backup.RESTORE_REMOTE_LOG,
         )
     }
 )

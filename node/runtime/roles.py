@@ -24,19 +24,22 @@ from broker.network.listener import SecurePort
 from broker.replication.frames import FOLLOW_METHOD
 from broker.requests.latencies import RequestLatencies
 from broker.server import BrokerServer, StartRefused
+from cluster.bucket.bucket import Bucket
 from cluster.config.further_brokers import readiness_files
 from cluster.config.node import BoundListener, NodeConfig
+from cluster.config.store import URL_KEY
 from cluster.config.tls import CertificateStores
 from cluster.host.clock import SystemClock
 from cluster.host.disk import HostDisk
 from cluster.host.rng import SystemRng
 from cluster.host.spawner import TaskSpawner
+from cluster.host.stores import open_bucket
 from cluster.metadata.messages import SESSION, WATCH
 from cluster.net import web
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.loop_net import LoopNet
 from cluster.net.port import Port
-from cluster.seams import Net
+from cluster.seams import Net, StoreError
 from cluster.storage import FULL
 from controller.kafka_clients import KafkaClientRefusal
 from controller.raft import transport
@@ -149,6 +152,7 @@ def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: 
             fetch=web.fetch,
             read_stores=_read_stores,
             latencies=None if channel is None else RequestLatencies(time.perf_counter),
+            bucket=_open_bucket(config),
         )
         auth.image = lambda: server.image
         status = _status("broker", config, server, server.disk_watchdog, stalls)
@@ -206,6 +210,14 @@ def _port_factory(config: NodeConfig, net: LoopNet) -> Callable[[BoundListener],
         return None if nodes is None else Port(listener.advertised.name, nodes)
 
     return port
+
+
+def _open_bucket(config: NodeConfig) -> Bucket | None:
+    timeout_ms = config.properties.integer("blumfeld.remote.storage.timeout.ms")
+    try:
+        return None if config.store is None else open_bucket(config.store, timeout_ms)
+    except StoreError as error:
+        raise StartRefused(f"{URL_KEY}: {error}") from None
 
 
 def _read_stores(stores: CertificateStores) -> None:

@@ -39,6 +39,10 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
         # At most one for each broker.
         "_watchers": lambda it: max(0, it._watchers - len(it.image.brokers)) + min(0, it._watchers),
     },
+    "ObjectCache": {
+        "size_bytes": lambda it: it.size_bytes - sum(each.size for each in it._cached.values()),
+        "_load_bytes": lambda it: it._load_bytes,
+    },
     "OffsetStore": {
         "count": lambda it: it.count - sum(len(each) for topics in it._groups.values() for each in topics.values())
     },

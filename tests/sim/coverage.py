@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from itertools import combinations, product
 from typing import Final
 
-from tests.sim import file_faults
+from tests.sim import file_faults, tiering
 from tests.sim.run import Result
 from tests.sim.schedule import FILE_FAULTS, FaultKind
 
@@ -29,6 +29,7 @@ WORKLOADS: Final = {
     "consumer groups": "groups commit NONE",
     "copiers": "copier commits",
     "share groups": "share dead letters",
+    "tiered storage": "reads from the store",
     "unclean elections": "unclean elections among different logs",
     "voter changes": "voters removed",
 }
@@ -43,6 +44,7 @@ REQUIRED: Final = (
     *(f"fault {kind}" for kind in FaultKind),
     *(f"automatic moves {what}" for what in ("off a broker that is gone", "to a broker that joined")),
     *file_faults.COVERAGE,
+    *tiering.COVERAGE,
     *WORKLOADS.values(),
     "runs in which a damaged leader hands over",
     "runs in which a follower fetches anew after a purge",

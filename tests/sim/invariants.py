@@ -16,7 +16,7 @@ begins with the name of its invariant:
 import zlib
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from broker.log.partition_log import PartitionLog
@@ -240,7 +240,7 @@ class Observer:
         self._count_brokers(old, image)
         for topic, number, state in image.partitions():
             before = old.partition(topic.topic_id, number)
-            if state != before:
+            if state != before and (before is None or replace(before, remote=state.remote) != state):
                 self._on_partition_change(TopicIdPartition(topic.topic_id, number), before, state)
         for listener in self.image_listeners:
             listener(old, image)

@@ -27,6 +27,7 @@ from tests.sim.loop import Violation
 from tests.sim.rot import changed_batches, remaining_rot
 from tests.sim.scenario import Scenario
 from tests.sim.stored_topics import StoredTopics
+from tests.sim.tiering import Tiering
 from tests.sim.unclean_elections import UncleanElections
 from tests.sim.workload import Workload
 from tests.sim.world import World
@@ -135,7 +136,7 @@ async def _story(world: World, workload: Workload) -> None:
     workload.start()
     workload.groups.start(injector)
     workload.copying.start(injector)
-    scripts = (Balancing(world, workload), UncleanElections(world, workload), stored_topics)
+    scripts = (Balancing(world, workload), UncleanElections(world, workload), stored_topics, Tiering(world))
     for script in scripts:
         script.start(injector)
     await injector.run()

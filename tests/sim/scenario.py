@@ -56,6 +56,12 @@ _REMOVING_PROPERTIES: Final = {
     "offsets.topic.segment.bytes": "2048",
     "transaction.state.log.segment.bytes": "2048",
 }
+TIERING_PROPERTIES: Final = {
+    "blumfeld.remote.storage.url": "s3://simulated",
+    "blumfeld.remote.storage.timeout.ms": "1000",
+    "blumfeld.remote.upload.max.lag.ms": "4000",
+    "remote.log.manager.task.interval.ms": "300",
+}
 _DRAWN_APART: Final = (FaultKind.BIT_ROT, FaultKind.FILL_ALL, FaultKind.LOSE_ALL_COPIES, *FILE_FAULTS)
 #: Between two writes of one producer -> how often that is drawn. Little is written in most seeds: an hour takes less of
 #: the processor then, and it is faults that find bugs.
@@ -100,6 +106,7 @@ class StoredPlan:
     deletes_records: bool = False
     gives_up: bool = False
     transactional_producers: int = 0
+    is_tiered: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -208,7 +215,11 @@ def draw(seed: int, duration_s: float = 40.0) -> Scenario:
     rng = random.Random(seed * 67_867_967 + 7)
     drawn = _with_share_group(drawn, rng) if rng.random() < 1 / 3 else drawn
     rng = random.Random(seed * 198_491_317 + 29)
-    return _with_file_faults(_with_stored_topics(drawn, (_stored(rng),)), rng) if seed % 5 == 2 else drawn
+    return (
+        _with_file_faults(_with_stored_topics(drawn, (_stored(rng), *_tiered(seed, 0.6))), rng)
+        if seed % 5 == 2
+        else drawn
+    )
 
 
 def draw_without_share_group(seed: int, duration_s: float = 40.0) -> Scenario:
@@ -320,8 +331,15 @@ def _stored(rng: random.Random) -> StoredPlan:
     )
 
 
+def _tiered(seed: int, chance: float) -> tuple[StoredPlan, ...]:
+    rng = random.Random(seed * 236_887_691 + 37)
+    return (replace(_stored(rng), name="tiered", is_compacted=False, is_tiered=True),) if rng.random() < chance else ()
+
+
 def _with_stored_topics(drawn: Scenario, stored: tuple[StoredPlan, ...]) -> Scenario:
     properties = drawn.properties | _REMOVING_PROPERTIES
+    if any(plan.is_tiered for plan in stored):
+        properties |= TIERING_PROPERTIES
     # The other clients do little, so that these seeds cost no more than the rest.
     return replace(
         drawn, properties=properties, stored=stored, pause_s=max(_PAUSES_S), consumers=1, raft_heartbeat_ms=300
@@ -353,7 +371,7 @@ def draw_with_stored_topics(seed: int, stored: tuple[StoredPlan, ...], duration_
 def draw_with_file_faults(seed: int, duration_s: float = 40.0) -> Scenario:
     """The scenario of a seed with a stored topic and harm to files, and with as little else as possible."""
     rng = random.Random(seed * 198_491_317 + 29)
-    drawn = draw_with_stored_topics(seed, (_stored(rng),), duration_s)
+    drawn = draw_with_stored_topics(seed, _tiered(seed, 0.4) or (_stored(rng),), duration_s)
     light = replace(
         drawn,
         topics=(replace(drawn.topics[0], partitions=1, group_commit=True),),

@@ -32,6 +32,7 @@ from tests.sim.file_faults import exposed_partitions, is_whole, logs_of
 from tests.sim.loop import Violation
 from tests.sim.scenario import TopicPlan
 from tests.sim.stored_ledger import Outcome, StoredLedger
+from tests.sim.tiering import remote_records
 from tests.sim.world import CLIENT_PORT
 
 _PAUSE_S = (0.05, 0.4)
@@ -92,8 +93,15 @@ class StoredTopics:
             except OSError as error:
                 return f"a replica cannot be read: {error}"
             if name in ledgers:
-                ledgers[name].check_replicas(found)
+                ledgers[name].check_replicas({node: self._with_remote(name, *each) for node, each in found.items()})
         return ""
+
+    def _with_remote(self, name, local_start_offset, records):
+        remote = self._observer.image.topic(name.topic).partitions[0].remote
+        if remote is None or remote.is_empty:
+            return local_start_offset, records
+        local = [record for record in records if record.offset >= remote.start_offset]
+        return remote.start_offset, remote_records(self._world.store, remote, local_start_offset) + local
 
     async def _read(self, client, ledger):
         """Read the topic from its start again and again."""
@@ -104,7 +112,7 @@ class StoredTopics:
             size = client.random.choice((1, 2000, 2000))
             wanted = FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=size)
             topics = (FetchTopic(topic=ledger.plan.name, partitions=(wanted,)),)
-            request = FetchRequest(isolation_level=1, topics=topics)
+            request = FetchRequest(isolation_level=1, topics=topics, max_wait_ms=offset % 2 * ledger.plan.is_tiered)
             try:
                 found = await _ask_leader(client, ledger, request, lambda each: each.responses[0].partitions[0])
             except ClientError:
@@ -115,6 +123,9 @@ class StoredTopics:
             records = list(committed_records(data, found.aborted_transactions or (), offset))
             ledger.check_start("a leader", found.log_start_offset)
             ledger.check_read("a leader", records, offset, next_offset)
+            logs = logs_of(self._world, ledger.partition).values()
+            if data and ledger.plan.is_tiered and all(log and offset < log.log_start_offset for log in logs):
+                self._observer.count("reads from the store")
             offset = next_offset if data else found.log_start_offset
 
     def _observe_logs(self, ledger):
@@ -122,12 +133,19 @@ class StoredTopics:
         logs = logs_of(self._world, ledger.partition).values()
         entries = [log and log._catalog.stored.logs.get(log.directory) for log in logs]
         starts = [entry.start_offset if entry else 0 for entry in entries] or [0]
+        if ledger.plan.is_tiered:
+            starts = [self._remote_start(node, ledger.partition) for node in self._world.machines]
         ledger.deleted_until = max(ledger.deleted_until, min(starts))
         if max(starts) > ledger.deletable_until:
             self._observer.count("reads after retention")
         if any(entry and entry.purge.offset for entry in entries):
             self._observer.count("reads after a purge")
         return max(starts)
+
+    def _remote_start(self, node, name):
+        broker = self._observer.brokers.get(node)
+        topic = broker and broker.server.image.topic(name.topic)
+        return remote.start_offset if topic and (remote := topic.partitions[0].remote) else 0
 
     async def _give_up(self, client, ledger, files):
         """Give up what a broker reports as lost, but only after a fault that has left no copy."""
@@ -169,6 +187,9 @@ async def _create(client, plan):
         "retention.bytes": "4096" if plan.has_retention else "-1",
         "file.delete.delay.ms": client.random.choice(("0", "3000")),
     }
+    if plan.is_tiered:
+        limit, value = client.random.choice((("ms", "0"), ("ms", "1500"), ("bytes", "0"), ("bytes", "2048")))
+        configs |= {"remote.storage.enable": "true", f"local.retention.{limit}": value}
     wanted.configs = (*wanted.configs, *(CreatableTopicConfig(name=k, value=v) for k, v in configs.items()))
     while client.world.observer.image.topic(plan.name) is None:
         with suppress(ClientError):

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from broker.metadata.link import watch
 from broker.server import BrokerServer, StartRefused
+from cluster.bucket.bucket import Bucket
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint, Uuid, format_uuid
@@ -30,6 +31,7 @@ from tests.sim.invariants import ObservedMachine, Observer
 from tests.sim.loop import Process, ProcessExit, SimLoop, Violation
 from tests.sim.net import SimNet
 from tests.sim.scenario import NODES, Scenario
+from tests.sim.store import SimStore
 from tests.sim.tcp import SimTcp
 from tests.sim.wire import Network
 
@@ -70,6 +72,8 @@ class Machine:
     held_down: set[str] = field(default_factory=set)
     #: Until this time, a disk fault is a valid reason for a process to exit.
     disk_trouble_until_s: float = -1.0
+    #: An object store other than that of the world.
+    store: SimStore | None = None
 
 
 class World:
@@ -83,6 +87,7 @@ class World:
         self.loop.tcp = SimTcp(self.loop, self.network)
         self.loop.set_exception_handler(self._on_unhandled)
         self.observer = Observer()
+        self.store = SimStore(scenario.seed, self.network.at)
         self.machines = {node: self._machine(node) for node in NODES}
 
     def _machine(self, node: int) -> Machine:
@@ -158,7 +163,12 @@ class World:
         )
         if role == "controller":
             return self._build_controller(machine, process, net, disk, clock, rng, spawner)
+        settings, timeout_ms = (
+            machine.config.store,
+            machine.config.properties.integer("blumfeld.remote.storage.timeout.ms"),
+        )
         server = BrokerServer(
+            bucket=None if settings is None else Bucket(machine.store or self.store, settings.url, timeout_ms),
             config=machine.config,
             net=net,
             disk=disk,

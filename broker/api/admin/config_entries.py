@@ -7,13 +7,16 @@ Source: KIP-226 (sources, synonyms).
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from enum import IntEnum
+from functools import partial
 from typing import Final
 
 from broker.api.admin import broker_loggers
+from broker.api.admin.tiering_checks import check_tiering
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import CLIENT_METRICS_KEYS, GROUP_KEYS
+from cluster.config.store import URL_KEY
 from cluster.config.values import ConfigType, Key
 from cluster.metadata.features import MIRROR_STATE_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
@@ -101,6 +104,11 @@ class ConfigEntries:
                 synonyms = [Synonym(name, value, ConfigSource.TOPIC)]
                 merged[name] = _entry(TOPIC_KEYS[name], value, synonyms, read_only=False)
         return merged.values() if len(merged) == len(entries) else [merged[name] for name in sorted(merged)]
+
+    def check_topic(self, image: MetadataImage, old: Mapping[str, str], changes: Mapping[str, str | None]) -> None:
+        """Check new values of a topic's configs together with this broker's defaults. Raises KafkaError."""
+        if self._properties.string(URL_KEY):
+            check_tiering(old, changes, partial(self._topic_configs.default_text, image))
 
     def _topic_entry(self, image: MetadataImage, topic: str, name: str) -> ConfigEntry:
         key, overrides = TOPIC_KEYS[name], image.topic_config(topic)

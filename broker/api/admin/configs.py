@@ -254,6 +254,8 @@ class ConfigsApi:
         for item, values in changes:
             try:
                 check_values(self._properties, item.resource_type, self._stored(item), values)
+                if item.resource_type == ResourceType.TOPIC:
+                    self._entries.check_topic(self._controller.image, self._stored(item), values)
             except KafkaError as error:
                 local_results[_resource_key(item)] = (error.code, error.message)
         return local_results

@@ -2,7 +2,7 @@
 
 Versions 0-2. Offset -1 means the high watermark, which is also the upper limit (KIP-107). The leader's log start offset
 moves at once, and followers learn it with the next replication frame. Internal topics, and topics that are only
-compacted, are rejected.
+compacted, are rejected. For a tiered partition, the response waits until the controller has committed the offset.
 
 With tagged fields of ours, a client instead gives up damaged offsets of the replica on this broker, for any topic.
 
@@ -16,9 +16,11 @@ from broker.log.config import CleanupPolicy
 from broker.maintenance.repair.loop import LogRepair
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
-from broker.requests.responses import RequestContext
+from broker.requests.responses import HandlerResult, RequestContext
+from broker.tiering.commits import Commits, alteration
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from cluster.metadata.commands import RemoteLogAlteration
 from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.topics import (
     DAMAGED_RECORDS,
@@ -30,6 +32,9 @@ from cluster.wire.messages.topics import (
     DeleteRecordsTopicResult,
 )
 
+#: The log start offsets of tiered partitions that are still to be committed, each with its result.
+_Due = list[tuple[RemoteLogAlteration, DeleteRecordsPartitionResult]]
+
 
 class Replicas(Protocol):
     """The part of the replica manager that DeleteRecords uses."""
@@ -40,22 +45,34 @@ class Replicas(Protocol):
 
 
 class DeleteRecordsApi:
-    def __init__(self, *, replicas: Replicas, repair: LogRepair | None) -> None:
+    def __init__(self, *, replicas: Replicas, repair: LogRepair | None, commits: Commits) -> None:
+        self._commits = commits
         self._repair = repair
         self._replicas = replicas
 
     @serves(DELETE_RECORDS, "0-2")
-    def delete_records(self, request: DeleteRecordsRequest, context: RequestContext) -> DeleteRecordsResponse:
-        return DeleteRecordsResponse(
+    def delete_records(
+        self, request: DeleteRecordsRequest, context: RequestContext
+    ) -> HandlerResult[DeleteRecordsResponse]:
+        due: _Due = []
+        response = DeleteRecordsResponse(
             topics=[
                 DeleteRecordsTopicResult(
-                    name=topic.name, partitions=[self._delete(topic.name, item) for item in topic.partitions]
+                    name=topic.name, partitions=[self._delete(topic.name, item, due) for item in topic.partitions]
                 )
                 for topic in request.topics
             ]
         )
+        return self._commit(due, response, request.timeout_ms) if due else response
 
-    def _delete(self, topic: str, item: DeleteRecordsPartition) -> DeleteRecordsPartitionResult:
+    async def _commit(self, due: _Due, response: DeleteRecordsResponse, timeout_ms: int) -> DeleteRecordsResponse:
+        errors = await self._commits.commit_all([item for item, _ in due], timeout_ms)
+        for (_, result), error in zip(due, errors, strict=True):
+            if error is not None:
+                result.low_watermark, result.error_code = -1, error.code
+        return response
+
+    def _delete(self, topic: str, item: DeleteRecordsPartition, due: _Due) -> DeleteRecordsPartitionResult:
         try:
             if item.offset == DAMAGED_RECORDS and self._repair is not None and item.last_damaged_offset >= 0:
                 name = TopicPartition(topic, item.partition_index)
@@ -73,4 +90,7 @@ class DeleteRecordsApi:
             return DeleteRecordsPartitionResult(
                 partition_index=item.partition_index, low_watermark=-1, error_code=error.code
             )
-        return DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=low_watermark)
+        result = DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=low_watermark)
+        if low_watermark > partition.tiers.start_offset:
+            due.append((alteration(partition, low_watermark), result))
+        return result

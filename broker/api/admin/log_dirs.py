@@ -7,7 +7,8 @@ unknown partition.
 
 DescribeLogDirs, versions 1-5. Version 3 adds a top-level error (KIP-784), version 4 the size of the disk (KIP-827),
 version 5 whether a directory is cordoned (KIP-1066), which it never is. From version 2, a client can request the stray
-logs, the damaged offsets, the log ends of leaderless partitions and whether the disk hangs with a tagged field of ours.
+logs, the damaged offsets, the log ends of leaderless partitions, whether the disk hangs, and the state of tiered
+storage with a tagged field of ours. A partition's size is that of its local log.
 A broker whose disk is full reports no usable bytes, because its reserve is not for records. A hung disk is reported
 without its size and its stray logs, because asking for them could block the event loop.
 """
@@ -21,6 +22,8 @@ from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from broker.requests.turns import in_turns
+from broker.tiering.service import Tiering
+from broker.tiering.status import TierStatus, tier_status
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
@@ -38,6 +41,7 @@ from cluster.wire.messages.log_dirs import (
     DescribeLogDirsRequest,
     DescribeLogDirsResponse,
     DescribeLogDirsResult,
+    DescribeLogDirsTiered,
     DescribeLogDirsTopic,
 )
 
@@ -83,7 +87,9 @@ class LogDirsApi:
         disk: DiskSpace,
         repair: LogRepair | None,
         is_disk_hung: Callable[[], bool],
+        tiering: Tiering | None = None,
     ) -> None:
+        self._tiering = tiering
         self._repair = repair
         self._log_dir = log_dir
         self._replicas = replicas
@@ -134,10 +140,12 @@ class LogDirsApi:
                 (yield from collect((each.topic, number) for each in request.topics for number in each.partitions))
             )
         by_topic: dict[str, list[DescribeLogDirsPartition]] = {}
-        budget = Budget()
+        tiered, budget = [], Budget()
         for partition in self._replicas.partitions():
             if requested is None or (partition.topic, partition.partition) in requested:
                 by_topic.setdefault(partition.topic, []).append(_describe_partition(partition))
+                if request.include_strays and (status := tier_status(partition, self._tiering)) is not None:
+                    tiered.append(_describe_tiered(partition, status))
             if budget.spend():
                 yield
         topics = (DescribeLogDirsTopic(name=name, partitions=by_topic[name]) for name in sorted(by_topic))
@@ -156,7 +164,9 @@ class LogDirsApi:
                 )
                 for each in (self._repair.damaged_ranges() if self._repair is not None else ())
             ]
-            result.leaderless = self._leaderless()
+            result.leaderless, result.tiered = self._leaderless(), tiered
+            if self._tiering is not None:
+                result.store_url, result.store_problem = self._tiering.bucket.url, self._tiering.problem
         if not is_hung:
             self._add_disk_space(result)
         return DescribeLogDirsResponse(results=[result])
@@ -190,4 +200,13 @@ def _describe_partition(partition: Partition) -> DescribeLogDirsPartition:
         partition_index=partition.partition,
         partition_size=log.size_bytes,
         offset_lag=max(partition.high_watermark - log.log_end_offset, 0),
+    )
+
+
+def _describe_tiered(partition: Partition, status: TierStatus) -> DescribeLogDirsTiered:
+    return DescribeLogDirsTiered(
+        topic=partition.topic,
+        partition_index=partition.partition,
+        log_start_offset=partition.tiers.start_offset,
+        **status._asdict(),
     )

@@ -22,7 +22,7 @@ from broker.quotas.mutation_quota import MESSAGE as QUOTA_EXCEEDED
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.registry import Handle, serves
 from broker.requests.responses import RequestContext
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.metadata.commands import (
     Assignment,
@@ -134,8 +134,10 @@ class TopicsApi:
         return topic.num_partitions if topic.num_partitions > 0 else len(topic.assignments) or self._default_partitions
 
     async def _create(self, request: CreateTopicsRequest, context: RequestContext) -> CreateTopicsResponse:
-        requested = [topic for topic in request.topics if topic.name not in INTERNAL_TOPICS]
-        created: Mapping[str, CreatedTopic] = {}
+        created = {topic.name: refusal for topic in request.topics if (refusal := self._config_refusal(topic))}
+        requested = [
+            topic for topic in request.topics if topic.name not in INTERNAL_TOPICS and topic.name not in created
+        ]
         failure: CommandFailed | None = None
         if requested:
             command = CreateTopics(
@@ -145,7 +147,7 @@ class TopicsApi:
             if isinstance(result, CommandFailed):
                 failure = result
             else:
-                created = {topic.name: topic for topic in result.topics}
+                created |= {topic.name: topic for topic in result.topics}
         with_configs = context.api_version >= _FIRST_CREATE_VERSION_WITH_CONFIGS
         configs = {topic.name: topic.configs if request.validate_only else () for topic in request.topics}
         return CreateTopicsResponse(
@@ -154,6 +156,13 @@ class TopicsApi:
                 for name, given in configs.items()
             ]
         )
+
+    def _config_refusal(self, topic: CreatableTopic) -> CreatedTopic | None:
+        try:
+            self._configs.check_topic(self._controller.image, {}, {each.name: each.value for each in topic.configs})
+        except KafkaError as error:
+            return CreatedTopic(name=topic.name, error_code=error.code, error_message=error.message)
+        return None
 
     def _creation_result(
         self,

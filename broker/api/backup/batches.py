@@ -8,7 +8,8 @@ from typing import Protocol
 from broker.metadata.commands import TIMEOUT_MS_MAX
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
-from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext
+from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext, await_response
+from broker.tiering.commits import Commits, alteration
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.seams import Clock
@@ -35,7 +36,8 @@ class Replicas(Protocol):
 
 
 class RestoreBatchesApi:
-    def __init__(self, *, replicas: Replicas, clock: Clock) -> None:
+    def __init__(self, *, replicas: Replicas, clock: Clock, commits: Commits) -> None:
+        self._commits = commits
         self._replicas = replicas
         self._clock = clock
 
@@ -55,7 +57,8 @@ class RestoreBatchesApi:
                 raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.topic} is not a read-only copy")
             elif not records:
                 self._replicas.follow_log_start(partition, start_offset)
-                return RestoreBatchesResponse()
+                due_offset = min(start_offset, partition.high_watermark)
+                return self._with_remote_start(partition, due_offset, RestoreBatchesResponse(), request.timeout_ms)
             end_offset = self._replicas.append_restored(
                 partition, bytearray(records), request.previous_end_offset, start_offset
             )
@@ -67,9 +70,27 @@ class RestoreBatchesApi:
                 partition.delete_records(min(start_offset, end_offset))
             return RestoreBatchesResponse(error_code=code)
 
+        due_offset = min(start_offset, end_offset)
         if end_offset <= partition.high_watermark:
-            return finish(ErrorCode.NONE)
+            return self._with_remote_start(partition, due_offset, finish(ErrorCode.NONE), request.timeout_ms)
         deferred = DeferredResponse[RestoreBatchesResponse]()
         deadline_ms = self._clock.now_ms() + min(request.timeout_ms, TIMEOUT_MS_MAX)
         partition.wait_for(end_offset, deadline_ms, lambda code: deferred.complete(finish(code)))
-        return deferred
+        return self._with_remote_start(partition, due_offset, deferred, request.timeout_ms)
+
+    def _with_remote_start(
+        self, partition: Partition, offset: int, result: HandlerResult[RestoreBatchesResponse], timeout_ms: int
+    ) -> HandlerResult[RestoreBatchesResponse]:
+        """If the partition is tiered and `result` succeeds, have the controller commit the log start offset."""
+
+        async def commit() -> RestoreBatchesResponse:
+            response = await await_response(result)
+            try:
+                if not response.error_code:
+                    await self._commits.commit(alteration(partition, offset), timeout_ms)
+            except KafkaError as error:
+                return RestoreBatchesResponse(error_code=error.code, error_message=error.message)
+            return response
+
+        remote = partition.tiers.remote
+        return result if remote is None or offset <= remote.start_offset else commit()

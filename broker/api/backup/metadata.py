@@ -5,7 +5,6 @@ brokers' registrations, their own configs and the founding id.
 """
 
 import hashlib
-from dataclasses import replace
 
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
@@ -13,7 +12,7 @@ from broker.requests.responses import HandlerResult, RequestContext
 from broker.requests.turns import in_turns
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import AlterScramCredentials, ReserveProducerIds
-from cluster.metadata.records import ResourceType
+from cluster.metadata.exports import without_node_secrets
 from cluster.metadata.results import CommandFailed
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import encode_image
@@ -41,17 +40,9 @@ class BackupMetadataApi:
     def _export(self) -> Steps[ExportMetadataResponse]:
         image = self._controller.image
         identity = b"backup" + image.cluster_id.encode() + (image.founding_id or b"")
-        configs = {
-            (kind, name): values
-            for (kind, name), values in image.configs.items()
-            if kind is not ResourceType.BROKER or not name
-        }
-        exported = replace(
-            image, brokers={}, configs=configs, founding_id=None, removed_topics={}, removed_topic_ids={}
-        )
         return ExportMetadataResponse(
             fingerprint=hashlib.sha256(identity).hexdigest(),
-            snapshot=(yield from encode_image(exported)),
+            snapshot=(yield from encode_image(without_node_secrets(image))),
         )
 
     @serves(RESTORE_METADATA, "0")

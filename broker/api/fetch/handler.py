@@ -13,7 +13,9 @@ Versions 4-18.
   replica.selector.class a leader redirects consumers to a follower in their rack. An offset past a follower's log end
   is out of range. A request for an offset between the follower's high watermark and log end waits.
 - Records that are not in the page cache are read beside the loop. A request that has found no others waits for them,
-  even beyond `max_wait_ms`.
+  even beyond `max_wait_ms`. For records in the object store it waits `max_wait_ms`, or remote.fetch.max.wait.ms if that
+  is longer, and the next request finds them cached. Differs from Kafka: with `max_wait_ms` 0, a request waits for the
+  store as for the disk, so that an empty response still means that there are no records.
 - Records are empty rather than null, because librdkafka treats null as a malformed response.
 """
 
@@ -27,6 +29,7 @@ from broker.api.log_access import read_or_fail
 from broker.log.epochs import UNDEFINED_EPOCH, UNDEFINED_OFFSET
 from broker.log.file_records import records_to_send
 from broker.log.read.reader import RecordsToSend
+from broker.log.remote.reader import RemoteReader, WaitsForStore
 from broker.metadata.cluster_view import Address, Images, leader_hint
 from broker.replication.partition import LeaderRole, Partition
 from broker.requests.registry import serves
@@ -81,7 +84,7 @@ class FetchApi:
     """Handles Fetch. `max_bytes` is fetch.max.bytes, which limits a response whatever the client requests.
 
     `unsent_bytes` returns the bytes buffered for clients that read slowly. With `rack_aware`, consumers are redirected
-    to a follower in their rack.
+    to a follower in their rack. `store_wait_ms` returns remote.fetch.max.wait.ms.
     """
 
     def __init__(
@@ -94,7 +97,9 @@ class FetchApi:
         max_bytes: int,
         unsent_bytes: Callable[[], int],
         rack_aware: bool,
+        store_wait_ms: Callable[[], int] = lambda: 0,
     ) -> None:
+        self._store_wait_ms = store_wait_ms
         self._broker_id = broker_id
         self._rack_aware = rack_aware
         self._replicas = replicas
@@ -112,7 +117,8 @@ class FetchApi:
         fetch.read_all()
         if fetch.is_ready or (request.max_wait_ms <= 0 and not fetch.needs_the_disk):
             return fetch.response()
-        fetch.start_waiting(self._clock, min(max(request.max_wait_ms, 0), WAIT_MS_MAX))
+        wait_ms = max(request.max_wait_ms, self._store_wait_ms() if fetch.needs_the_store else 0)
+        fetch.start_waiting(self._clock, min(wait_ms, WAIT_MS_MAX))
         return fetch
 
     # Lookups and reads, used by `_Fetch`.
@@ -140,6 +146,9 @@ class FetchApi:
     ) -> RecordsToSend | None:
         """Return the records, or None if there is nothing to read. Raises KafkaError and WouldBlock."""
         log = partition.log
+        if partition.tiers.remote is not None and isinstance(tier := partition.tiers.holding(offset), RemoteReader):
+            found = tier.read(offset, max_bytes, limit_offset, min_one_batch=min_one_batch)
+            return RecordsToSend(found.data, found.next_offset)
         if limit_offset <= offset <= log.log_end_offset and offset >= log.log_start_offset:
             return None
         on_failure = self._replicas.on_storage_error
@@ -148,14 +157,11 @@ class FetchApi:
         )
         return read_or_fail(self._replicas, lambda: log.files.without_blocking(read))
 
-    def aborted(self, partition: Partition, first_offset: int, end_offset: int) -> list[AbortedTransaction]:
-        """Return the aborted transactions of a range, sorted by first offset as some clients require.
-
-        Raises KafkaError.
-        """
-        log = partition.log
-        found = read_or_fail(self._replicas, lambda: log.aborted_transactions(first_offset, end_offset))
-        return [AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset) for each in found]
+    def aborted(self, partition: Partition, first_offset: int, end_offset: int) -> list[tuple[int, int]]:
+        """Return (first offset, producer id) of the aborted transactions of the last `read`. Raises KafkaError."""
+        tier = partition.tiers.holding(first_offset)
+        found = read_or_fail(self._replicas, lambda: tier.aborted_transactions(first_offset, end_offset))
+        return [(each.first_offset, each.producer_id) for each in found]
 
     def add_leader_hints(self, response: FetchResponse, context: RequestContext) -> None:
         """Add the current leader for each partition that this broker does not lead (KIP-951)."""
@@ -178,6 +184,7 @@ class _PartitionFetch:
     """One partition of a fetch and the records read so far. It watches the partition while the fetch is parked."""
 
     __slots__ = (
+        "aborted",
         "buffers",
         "data",
         "is_done",
@@ -200,6 +207,8 @@ class _PartitionFetch:
         self.next_offset = request.fetch_offset
         self.buffers: list[Payload] = []
         self.size = 0
+        #: They are looked up with each read, because its segments may be gone when the response is built.
+        self.aborted: tuple[tuple[int, int], ...] = ()
         self.data = PartitionData(partition_index=request.partition, high_watermark=-1)
         #: Whether reading has ended because of an error, a divergence or a redirect to a nearer replica.
         self.is_done = False
@@ -233,6 +242,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
         "_is_expired",
         "_loading",
         "_loop",
+        "_may_wait",
         "_min_bytes",
         "_must_respond",
         "_rack",
@@ -253,8 +263,9 @@ class _Fetch(DeferredResponse[FetchResponse]):
         self._min_bytes = min(request.min_bytes, self._bytes_left)
         self._size = 0
         self._must_respond = self._is_expired = False
-        #: Partitions whose next records are being read into the page cache.
-        self._loading: set[_PartitionFetch] = set()
+        self._may_wait = request.max_wait_ms > 0
+        #: Partitions whose next records are being loaded, each with whether a response may be sent without them.
+        self._loading: dict[_PartitionFetch, bool] = {}
         self._timer: Timer | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
         #: Partitions that have changed since the last read. `_read_changed` is scheduled while there are any.
@@ -282,7 +293,11 @@ class _Fetch(DeferredResponse[FetchResponse]):
     @property
     def needs_the_disk(self) -> bool:
         """Whether a response would be empty only because records are not in the page cache yet."""
-        return bool(self._loading) and not self._size
+        return not self._size and not all(self._loading.values())
+
+    @property
+    def needs_the_store(self) -> bool:
+        return any(self._loading.values())
 
     def read_all(self) -> None:
         for _, partitions in self._topics:
@@ -296,7 +311,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
             self._try_read(part)
         except WouldBlock as blocked:
             if part not in self._loading:
-                self._loading.add(part)
+                self._loading[part] = self._may_wait and isinstance(blocked, WaitsForStore)
                 blocked.job.on_done(partial(self._on_loaded, part))
         except KafkaError as error:
             self._size -= part.size
@@ -314,7 +329,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
         log = partition.log
         data.high_watermark = limit = partition.high_watermark
         data.last_stable_offset = log.last_stable_offset(limit)
-        data.log_start_offset = log.log_start_offset
+        data.log_start_offset = partition.tiers.start_offset
         if not part.buffers:
             preferred_replica = self._api.preferred_replica(
                 partition, part.next_offset, self._rack, self._context.listener
@@ -334,6 +349,8 @@ class _Fetch(DeferredResponse[FetchResponse]):
             return
         found = self._api.read(partition, part.next_offset, max(capacity, 0), limit, first)
         if found is not None and found.data:
+            if self._read_committed:
+                part.aborted += tuple(self._api.aborted(partition, part.next_offset, found.next_offset))
             size = len(found.data)
             part.buffers.append(found.data)
             part.next_offset = found.next_offset
@@ -360,7 +377,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
         self._changed[part] = None
 
     def _on_loaded(self, part: _PartitionFetch) -> None:
-        self._loading.discard(part)
+        self._loading.pop(part, None)
         if self._timer is not None:
             self.on_change(part)
 
@@ -413,7 +430,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
 
     def _data(self, part: _PartitionFetch) -> PartitionData:
         if self._read_committed and not part.is_done:
-            self._find_aborted(part)
+            part.data.aborted_transactions = _in_order(part.aborted) if part.buffers else ()
         if part.partition is not None:
             traffic = part.partition.traffic
             traffic.fetch_requests += 1
@@ -426,15 +443,10 @@ class _Fetch(DeferredResponse[FetchResponse]):
             part.data.records = cast(list[Buffer], part.buffers)
         return part.data
 
-    def _find_aborted(self, part: _PartitionFetch) -> None:
-        part.data.aborted_transactions = ()
-        if part.buffers and part.partition is not None:
-            try:
-                part.data.aborted_transactions = self._api.aborted(
-                    part.partition, part.request.fetch_offset, part.next_offset
-                )
-            except KafkaError as error:
-                part.fail(error.code)
+
+def _in_order(aborted: tuple[tuple[int, int], ...]) -> list[AbortedTransaction]:
+    """Some clients require the transactions sorted by their first offset."""
+    return [AbortedTransaction(producer_id=producer, first_offset=first) for first, producer in sorted(set(aborted))]
 
 
 def _diverges(partition: Partition, request: FetchPartition, data: PartitionData) -> bool:
@@ -442,7 +454,7 @@ def _diverges(partition: Partition, request: FetchPartition, data: PartitionData
 
     Raises KafkaError OFFSET_OUT_OF_RANGE if that cannot be determined.
     """
-    epoch, end_offset = partition.log.end_offset_for_epoch(request.last_fetched_epoch)
+    epoch, end_offset = partition.tiers.end_offset_for_epoch(request.last_fetched_epoch)
     if epoch == UNDEFINED_EPOCH or end_offset == UNDEFINED_OFFSET or request.fetch_offset < data.log_start_offset:
         raise KafkaError(
             ErrorCode.OFFSET_OUT_OF_RANGE,

@@ -2,14 +2,14 @@
 
 ListOffsets, versions 1-11. v2 adds the isolation level (KIP-98), v4 leader epochs (KIP-320), v5 OFFSET_NOT_AVAILABLE
 (KIP-207), v7 the largest timestamp (KIP-734), v8 the earliest local offset (KIP-405), v9 the latest tiered offset
-(KIP-1005), v10 a timeout for tiered lookups (KIP-1075), v11 the earliest offset pending upload (KIP-1023). There is no
-tiered storage.
+(KIP-1005), v10 a timeout for tiered lookups (KIP-1075), v11 the earliest offset pending upload (KIP-1023).
 
 - The latest offset is the high watermark, or the last stable offset for read_committed. While a new leader's high
   watermark may lag, the error is OFFSET_NOT_AVAILABLE, or LEADER_NOT_AVAILABLE before v5.
 - With the debugging replica id, the latest offset is the log end offset, and followers answer too.
-- A lookup by timestamp returns the first readable record at or after that time. If it needs the disk, the response is
-  deferred.
+- A lookup by timestamp returns the first readable record at or after that time. If it needs the disk or the object
+  store, the response is deferred.
+- Differs from Kafka: the largest timestamp is found in the object store too.
 
 OffsetForLeaderEpoch, versions 2-4: where an epoch ends in the leader's log, so that a client can detect truncation
 (KIP-320). The latest epoch ends at the log end offset, not at the high watermark.
@@ -128,18 +128,22 @@ class OffsetsApi:
 
     def _find(self, partition: Partition, item: ListOffsetsPartition, read_committed: bool) -> TimestampOffset:
         role = partition.leader_role(item.current_leader_epoch)
-        log = partition.log
+        log, tiers = partition.log, partition.tiers
         timestamp = item.timestamp
-        if timestamp in (EARLIEST, EARLIEST_LOCAL):
+        if timestamp == EARLIEST:
+            return tiers.with_epoch(tiers.start_offset)
+        if timestamp == EARLIEST_LOCAL:
             return log.earliest_offset()
         if timestamp in (LATEST_TIERED, EARLIEST_PENDING_UPLOAD):
-            return _NOT_FOUND
+            return _upload_progress(partition, timestamp)
         if timestamp == LATEST:
             latest = partition.latest_offset(item.current_leader_epoch)
             limit = log.last_stable_offset(latest) if read_committed else latest
             return TimestampOffset(limit, leader_epoch=role.leader_epoch)
         look_up = (
-            log.offset_of_max_timestamp if timestamp == MAX_TIMESTAMP else partial(log.offset_for_timestamp, timestamp)
+            tiers.offset_of_max_timestamp
+            if timestamp == MAX_TIMESTAMP
+            else partial(tiers.offset_for_timestamp, timestamp)
         )
         found = read_or_fail(self._replicas, lambda: log.files.without_blocking(look_up))
         high_watermark = partition.high_watermark
@@ -169,8 +173,19 @@ class OffsetsApi:
             partition.leader_role(item.current_leader_epoch)
         except KafkaError as error:
             return EpochEndOffset(error_code=error.code, partition=item.partition)
-        epoch, end_offset = partition.log.end_offset_for_epoch(item.leader_epoch)
+        epoch, end_offset = partition.tiers.end_offset_for_epoch(item.leader_epoch)
         return EpochEndOffset(partition=item.partition, leader_epoch=epoch, end_offset=end_offset)
+
+
+def _upload_progress(partition: Partition, timestamp: int) -> TimestampOffset:
+    """Return the last uploaded offset, or the first that is still to be uploaded."""
+    tiers, remote = partition.tiers, partition.tiers.remote
+    if remote is None:
+        return _NOT_FOUND
+    if timestamp == LATEST_TIERED:
+        return _NOT_FOUND if remote.is_empty else tiers.with_epoch(remote.end_offset - 1)
+    pending_offset = max(remote.end_offset, tiers.start_offset)
+    return tiers.with_epoch(pending_offset) if pending_offset < partition.log.log_end_offset else _NOT_FOUND
 
 
 async def _wait_for_all(

@@ -14,7 +14,7 @@ from cluster.records.batch import FLAGS_AT, TRANSACTIONAL_BIT
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.topic_names import is_legal_name
 from cluster.wire.codec import records_view
-from cluster.wire.messages.backup import RestoreBatchesRequest
+from cluster.wire.messages.backup import RestoreBatchesRequest, RestoreRemoteLogRequest
 from cluster.wire.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, FetchTopic, PartitionData
 from cluster.wire.messages.list_offsets import (
     EpochEndOffset,
@@ -254,8 +254,17 @@ describe_producers: Final = require_on_each(
 )
 
 
+def restore_remote_log(
+    access: AccessControl, handle: Handle, request: RestoreRemoteLogRequest, context: RequestContext
+) -> HandlerResult[Any]:
+    return handle(request, context) if request.validate_only else restore_batches(access, handle, request, context)
+
+
 def restore_batches(
-    access: AccessControl, handle: Handle, request: RestoreBatchesRequest, context: RequestContext
+    access: AccessControl,
+    handle: Handle,
+    request: RestoreBatchesRequest | RestoreRemoteLogRequest,
+    context: RequestContext,
 ) -> HandlerResult[Any]:
     """The request appends records and moves the log start offset, so it requires WRITE and DELETE on the topic."""
     found = access.image.topics.get(request.topic_id)

@@ -179,6 +179,7 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     backup.HOLD_COMMITS: _BACKUP,
     backup.RESTORE_METADATA: _BACKUP,
     backup.RESTORE_BATCHES: (*_BACKUP, records.restore_batches),
+    backup.RESTORE_REMOTE_LOG: (*_BACKUP, records.restore_remote_log),
     # Users, ACLs and quotas.
     DESCRIBE_ACLS: (require_on_cluster(_DESCRIBE),),
     CREATE_ACLS: (require_on_cluster(_ALTER, error_responses.create_acls_error),),

@@ -100,7 +100,7 @@ class Appender:
                 return
         response.base_offset = info.base_offset
         response.log_append_time_ms = info.log_append_time
-        response.log_start_offset = partition.log.log_start_offset
+        response.log_start_offset = partition.tiers.start_offset
 
     def reject(
         self, topic: str | Uuid, records: Buffer | None, response: PartitionProduceResponse, error: KafkaError

@@ -118,7 +118,7 @@ class SharePartitionsApi:
         share = self._sessions.find(group_id, key)
         return messages.LeaderResult(
             partition=key.partition,
-            log_start_offset=partition.log.log_start_offset,
+            log_start_offset=partition.tiers.start_offset,
             high_watermark=partition.high_watermark,
             held_count=0 if share is None or share.window is None else share.window.held_count,
         )

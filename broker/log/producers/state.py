@@ -6,7 +6,7 @@ transactions).
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
 from cluster.errors import ErrorCode, KafkaError
@@ -336,6 +336,24 @@ class ProducerStates:
                 entry.coordinator_epoch = min(entry.coordinator_epoch, 0)
                 if not entry.batches and entry.txn_first_offset == NO_TXN:
                     del self.entries[producer_id]
+
+    def before(self, offset: int, count_max: int) -> "ProducerStates":
+        """Return the batches below `offset` that the most recent producers may still retry.
+
+        Applying the log from `offset` on to the result gives this state again, as far as those producers go.
+        """
+        earlier = [item for item in self.entries.items() if item[1].batches and item[1].batches[0].last_offset < offset]
+        return ProducerStates(
+            (
+                producer_id,
+                replace(
+                    entry,
+                    batches=[each for each in entry.batches if each.last_offset < offset],
+                    txn_first_offset=NO_TXN,
+                ),
+            )
+            for producer_id, entry in earlier[-count_max:]
+        )
 
     def is_unaffected_from(self, offset: int) -> bool:
         """Return whether truncating the log to `offset` would leave the producer state unchanged."""

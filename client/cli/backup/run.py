@@ -9,22 +9,28 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+import click
 from rich import progress as bars
 from rich.console import Console
 
 from client.admin.health import use_current_broker
 from client.backup.backup import back_up
+from client.backup.bucket_contents import find_cluster, read_contents
+from client.backup.bucket_restore import BucketRestore
 from client.backup.calls import BackupAdmin
 from client.backup.folder import Folder
 from client.backup.foreign_metadata import ForeignMetadata
 from client.backup.manifest import BackupError, Manifest, user_partitions, user_topics
 from client.backup.progress import Progress
-from client.backup.restore import Restore, RestoreOptions, some_of
+from client.backup.restore import ClusterRestore, Restore, RestoreOptions, some_of
 from client.backup.survey import survey_backup
 from client.cli.failures import CommandFailed
 from client.cli.options import Target
 from client.cli.output import count, format_size
 from client.cli.terminal import echo
+from cluster.config.store import parse_store_url
+from cluster.host.stores import open_bucket
+from cluster.seams import StoreError
 from cluster.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 #: Unless --timeout is given, each step may take this long, which outlasts a failover or a restart.
@@ -91,32 +97,77 @@ async def restore(target: Target, path: Path, options: RestoreOptions, *, dry_ru
     async with _connected(target) as admin, _reporting() as progress:
         with folder.for_reading() as manifest:
             work = Restore(admin, folder, manifest, options, progress)
-            await work.prepare()
-            try:
-                if not dry_run:
-                    await work.write()
-            except BaseException:
-                echo("the restore is incomplete: discard this cluster, and restore into a new one", err=True)
-                raise
+            await _carry_out(work, dry_run=dry_run)
     echo(f"{'would restore' if dry_run else 'restored'} {_describe(manifest)}")
     _echo_skipped(manifest)
     for note in work.notes:
         echo(note)
 
 
+async def restore_from_store(
+    target: Target, url: str, cluster_name: str | None, options: RestoreOptions, *, dry_run: bool
+) -> None:
+    try:
+        settings = parse_store_url(url)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    async with _connected(target) as admin, _reporting() as progress:
+        try:
+            bucket = open_bucket(settings, _STEP_TIMEOUT_MS)
+            contents = await read_contents(bucket, await find_cluster(bucket, cluster_name), progress)
+        except StoreError as error:
+            raise CommandFailed(f"{url} cannot be read: {error}") from None
+        work = BucketRestore(admin, contents, options, progress)
+        await _carry_out(work, dry_run=dry_run)
+    manifest = contents.manifest
+    size_bytes = sum(each.size for _, stored in contents.logs.values() for each in stored.segments)
+    echo(
+        f"{'would restore' if dry_run else 'restored'} cluster {manifest.fingerprint}: {_counts(manifest, size_bytes)}"
+    )
+    for key, name in user_partitions(manifest.metadata):
+        end = f"{name.topic}/{name.partition} ends at offset {manifest.partitions[key].end_offset}"
+        if key in contents.logs:
+            echo(f"{end}; it has every record from before {_utc(contents.logs[key].manifest.complete_ms)}")
+        else:
+            echo(end if manifest.partitions[key].end_offset else f"{end}: nothing of it was uploaded")
+    if contents.omitted:
+        echo(f"left out, because they were not tiered: {some_of(contents.omitted)}")
+    for note in work.notes:
+        echo(note)
+    echo(f"the records stay in the directory {manifest.fingerprint} of the object store: do not delete it")
+
+
+async def _carry_out(work: ClusterRestore, *, dry_run: bool) -> None:
+    await work.prepare()
+    try:
+        if not dry_run:
+            await work.write()
+    except BaseException:
+        echo("the restore is incomplete: discard this cluster, and restore into a new one", err=True)
+        raise
+
+
+def _utc(wall_ms: int) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(wall_ms // 1000))
+
+
 def _describe(manifest: Manifest) -> str:
+    counts = _counts(manifest, manifest.size_bytes)
+    return f"cluster {manifest.metadata.cluster_id} as of {_utc(manifest.taken_ms)}: {counts}"
+
+
+def _counts(manifest: Manifest, size_bytes: int) -> str:
     metadata = manifest.metadata
-    taken = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(manifest.taken_ms // 1000))
     parts = (
         count(len(user_topics(metadata)), "topic"),
         count(len(manifest.partitions), "partition"),
-        format_size(manifest.size_bytes),
+        format_size(size_bytes),
         count(len(manifest.groups), "group"),
         count(len({user for user, _ in metadata.scram_credentials}), "user"),
         count(len(metadata.acls), "ACL"),
         count(len(metadata.client_quotas), "quota"),
     )
-    return f"cluster {metadata.cluster_id} as of {taken}: {', '.join(parts)}"
+    return ", ".join(parts)
 
 
 @asynccontextmanager

@@ -74,3 +74,21 @@ class RestoreBatchesRequest(Request["RestoreBatchesResponse"], api=RESTORE_BATCH
 class RestoreBatchesResponse(Response, api=RESTORE_BATCHES):
     error_code: int16 = field("0+")
     error_message: str | None = field("0+", nullable="0+")
+
+
+RESTORE_REMOTE_LOG = Api(21004, "RestoreRemoteLog", versions="0", flexible="0+")
+
+
+class RestoreRemoteLogRequest(Request["RestoreRemoteLogResponse"], api=RESTORE_REMOTE_LOG):
+    timeout_ms: int32 = field("0+")
+    topic_id: Uuid = field("0+")
+    partition: int32 = field("0+")
+    # The name of another cluster's manifest in the object store, without its suffix.
+    manifest: str = field("0+")
+    # Only check that this broker can read the manifest. No partition is needed then.
+    validate_only: bool = field("0+")
+
+
+class RestoreRemoteLogResponse(Response, api=RESTORE_REMOTE_LOG):
+    error_code: int16 = field("0+")
+    error_message: str | None = field("0+", nullable="0+")

@@ -76,6 +76,24 @@ class DescribeLogDirsResult(Struct):
     leaderless: Array[DescribeLogDirsLeaderless] = field("2+", tag=PRIVATE_TAG + 2)
     #: Sent to the same clients: an operation on the disk has run for blumfeld.disk.timeout.ms, and still runs.
     is_hung: bool = field("2+", tag=PRIVATE_TAG + 3)
+    #: Sent to the same clients: blumfeld.remote.storage.url or nothing, and why this broker cannot use that store.
+    store_url: str = field("2+", tag=PRIVATE_TAG + 4)
+    store_problem: str = field("2+", tag=PRIVATE_TAG + 5)
+    #: Sent to the same clients: those of the requested partitions that are tiered, and that this broker leads.
+    tiered: Array[DescribeLogDirsTiered] = field("2+", tag=PRIVATE_TAG + 6)
+
+
+class DescribeLogDirsTiered(Struct):
+    topic: str = field("2+")
+    partition_index: int32 = field("2+")
+    log_start_offset: int64 = field("2+")
+    #: The fields of `TierStatus`.
+    local_start_offset: int64 = field("2+")
+    remote_end_offset: int64 = field("2+")
+    remote_bytes: int64 = field("2+")
+    pending_bytes: int64 = field("2+")
+    due_bytes: int64 = field("2+")
+    problems: Array[str] = field("2+")
 
 
 class DescribeLogDirsLeaderless(Struct):

@@ -4,6 +4,8 @@
 and one broker epoch per incarnation.
 """
 
+from dataclasses import replace
+
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import NO_LEADER
 
@@ -61,7 +63,10 @@ def _check_partition(image: MetadataImage, where: str, partition: PartitionImage
 
 
 def _check_partition_step(where: str, before: PartitionImage, after: PartitionImage) -> None:
-    if before == after:
+    if before.remote is not None:
+        assert after.remote.sequence >= before.remote.sequence, f"{where}: the sequence of the remote log decreased"
+        assert not after.is_tiered or after.remote.end_offset >= before.remote.end_offset, f"{where}: uploads are gone"
+    if replace(before, remote=after.remote) == after:
         return
     assert after.partition_epoch > before.partition_epoch, f"{where} changed without a new partition epoch"
     assert after.leader_epoch >= before.leader_epoch, f"{where}: the leader epoch decreased"

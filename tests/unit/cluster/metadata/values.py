@@ -9,16 +9,16 @@ from google.protobuf.descriptor import FieldDescriptor
 from hypothesis import strategies as st
 
 from cluster.ids import Endpoint, TopicPartition, Uuid
-from cluster.metadata import commands, history, image, log_ends, messages, records, results, snapshot
+from cluster.metadata import commands, history, image, log_ends, messages, records, remote_log, results, snapshot
 from cluster.rpc import controller_pb2
 from cluster.security import acls, quotas, scram
 
-_MODULES = (records, history, image, snapshot, commands, results, messages, log_ends, acls, quotas, scram)
+_MODULES = (records, remote_log, history, image, snapshot, commands, results, messages, log_ends, acls, quotas, scram)
 
 
 def value_classes() -> list[type]:
     """Return every class that has a protobuf message. `MetadataImage` is excluded because it is sent as a snapshot."""
-    found: list[type] = [Endpoint, TopicPartition]
+    found: list[type] = [Endpoint, TopicPartition, remote_log.EpochStart]
     for module in _MODULES:
         found += [
             cls

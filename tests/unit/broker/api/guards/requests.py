@@ -478,6 +478,7 @@ def _the_cluster() -> Iterator[VerificationParams]:
         (backup.HoldCommitsRequest(), 0),
         (backup.RestoreMetadataRequest(), 0),
         (backup.RestoreBatchesRequest(), 0),
+        (backup.RestoreRemoteLogRequest(), 0),
         (DescribeClientQuotasRequest(), 1),
         (AlterClientQuotasRequest(entries=[quota], validate_only=True), 1),
     )

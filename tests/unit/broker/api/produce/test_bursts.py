@@ -211,7 +211,9 @@ OTHER_SETTINGS = {
 def test_every_log_config_field_is_covered():
     later = {"retention_ms", "retention_bytes", "flush_ms", "file_delete_delay_ms", "producer_id_expiration_ms"}
     of_cleaner = {"delete_retention_ms", "min_compaction_lag_ms", "min_cleanable_dirty_ratio"}
-    assert {field.name for field in fields(LogConfig) if field.init} == {*LOG_SETTINGS, *later, *of_cleaner}
+    of_tiering = {"remote_storage_enable", "remote_copy_disable", "local_retention_ms", "local_retention_bytes"}
+    covered = {*LOG_SETTINGS, *later, *of_cleaner, *of_tiering}
+    assert {field.name for field in fields(LogConfig) if field.init} == covered
 
 
 @st.composite

@@ -1,0 +1,1 @@
+"""Reads the part of a log that is in the object store."""

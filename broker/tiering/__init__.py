@@ -1,0 +1,1 @@
+"""Tiered storage: uploads, eviction, retention over both tiers, and the cache of objects."""

@@ -1,0 +1,247 @@
+"""Loads objects of the store beside the loop, verifies them, and keeps the recent ones in bounded memory.
+
+It also remembers which objects were missing or corrupt, until they can be read again.
+"""
+
+import asyncio
+import logging
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from crc32c import crc32c
+
+from broker.log.remote.index import Block, SegmentIndex, parse_index
+from broker.log.remote.reader import OffsetRange, WaitsForStore
+from cluster.bucket import names
+from cluster.bucket.bucket import Bucket
+from cluster.bucket.documents import ObjectCorrupt
+from cluster.bucket.manifest import RemoteManifest, RemoteSegment
+from cluster.errors import ErrorCode, KafkaError
+from cluster.eviction import evict_oldest
+from cluster.ids import TopicIdPartition
+from cluster.rate_limited_log import RateLimitedLog
+from cluster.seams import Clock, ObjectMissing, Spawner, StoreError
+
+log = logging.getLogger(__name__)
+
+CACHE_BYTES_MAX: Final = 64 * 2**20
+#: The limits for the loads in flight. Read-ahead leaves a quarter of them to the readers that wait.
+LOADS_MAX: Final = 32
+LOAD_BYTES_MAX: Final = 32 * 2**20
+#: The blocks that are loaded ahead, for all partitions that were read within `_READER_MS` together.
+AHEAD_BLOCKS: Final = 20
+_READER_MS: Final = 2000
+#: After a failed load, reads of that object fail at once for this long.
+RETRY_MS: Final = 1000
+#: An object that nobody has used for this long is dropped.
+IDLE_MS: Final = 60_000
+#: A read needs a manifest, an index and a block at once, however large they are.
+_KEPT_MIN: Final = 4
+#: About the memory of an entry of a parsed manifest or index.
+_ROW_BYTES: Final = 400
+_FAILURES_MAX: Final = 1000
+
+#: The name of an object, and the position of a block in it.
+_Key = tuple[str, int]
+
+
+class _Wanted(NamedTuple):
+    key: _Key
+    needed_for: OffsetRange
+    #: As far as it is known before the load.
+    size: int
+    #: Returns the value and the memory that it takes.
+    load: Callable[[], Awaitable[tuple[Any, int]]]
+
+
+class _Cached(NamedTuple):
+    value: Any
+    size: int
+    used_ms: int
+
+
+class _Failure(NamedTuple):
+    wanted: _Wanted
+    reason: str
+    is_damage: bool
+    retry_ms: int
+
+
+class _Load:
+    """The `Job` of one load. It never fails: the repeated read reports the error."""
+
+    def __init__(self) -> None:
+        self._future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    def complete(self) -> None:
+        self._future.set_result(None)
+
+    def done(self) -> bool:
+        return self._future.done()
+
+    def finish(self) -> None:
+        assert self.done(), "nothing may block on the object store"
+
+    def on_done(self, callback: Callable[[], None]) -> None:
+        self._future.add_done_callback(lambda _: callback())
+
+    async def wait(self) -> None:
+        await asyncio.shield(self._future)
+
+
+class ObjectCache:
+    """Implements `Objects`."""
+
+    def __init__(self, bucket: Bucket, clock: Clock, spawner: Spawner) -> None:
+        self._bucket = bucket
+        self._clock = clock
+        self._spawner = spawner
+        self._warnings = RateLimitedLog(log, clock)
+        #: The least recently used comes first.
+        self._cached: OrderedDict[_Key, _Cached] = OrderedDict()
+        self._loads: dict[_Key, _Load] = {}
+        self._load_bytes = 0
+        #: Completes with the next load, for the reads that found too many in flight.
+        self._vacancy: _Load | None = None
+        self._failures: dict[_Key, _Failure] = {}
+        #: When each partition was last read, the earliest first.
+        self._readers: dict[TopicIdPartition, int] = {}
+        self.size_bytes = 0
+        #: Totals since the process started.
+        self.loaded_bytes = self.failed_loads = 0
+
+    def manifest(self, needed_for: OffsetRange, name: str) -> RemoteManifest:
+        manifest: RemoteManifest = self._get(_Wanted((name, 0), needed_for, 0, partial(self._load_manifest, name)))
+        return manifest
+
+    def index(self, key: TopicIdPartition, segment: RemoteSegment) -> SegmentIndex:
+        index: SegmentIndex = self._get(self._wanted_index(key, segment))
+        return index
+
+    def block(self, key: TopicIdPartition, segment: RemoteSegment, block: Block) -> bytes:
+        data: bytes = self._get(self._wanted_block(key, segment, block))
+        return data
+
+    def read_ahead(self, key: TopicIdPartition, segments: Sequence[RemoteSegment], offset: int) -> None:
+        readers, now_ms = self._readers, self._clock.now_ms()
+        readers.pop(key, None)
+        readers[key] = now_ms
+        while next(iter(readers.values())) < now_ms - _READER_MS:
+            evict_oldest(readers)
+        remaining = AHEAD_BLOCKS // len(readers)
+        for segment in segments:
+            index = self._wanted_index(key, segment)
+            wanted = [index]
+            if (cached := self._cached.get(index.key)) is not None:
+                blocks = cached.value.blocks_from(offset)[:remaining]
+                wanted = [self._wanted_block(key, segment, block) for block in blocks]
+                remaining -= len(blocks)
+            else:
+                remaining -= 1 + segment.size // 2**20
+            for each in wanted:
+                if self._has_room(each, share=0.75) and not (each.key in self._cached or each.key in self._failures):
+                    self._start(each)
+            if remaining <= 0:
+                return
+
+    def add_manifest(self, name: str, manifest: RemoteManifest) -> None:
+        """Spare the readers the load of a manifest that this broker has written."""
+        self._add((name, 0), manifest, _ROW_BYTES * len(manifest.segments))
+
+    def damage(self) -> Iterator[tuple[OffsetRange, str]]:
+        """Yield the offsets that readers have found missing or corrupt, each with the reason."""
+        return ((each.wanted.needed_for, each.reason) for each in self._failures.values() if each.is_damage)
+
+    def tidy(self, is_needed: Callable[[OffsetRange, str], bool]) -> None:
+        """Drop idle objects, and try the damaged ones again unless no reader needs them any more."""
+        now_ms = self._clock.now_ms()
+        while self._cached and next(iter(self._cached.values())).used_ms < now_ms - IDLE_MS:
+            self.size_bytes -= self._cached.popitem(last=False)[1].size
+        for key, failure in tuple(self._failures.items()):
+            if now_ms < failure.retry_ms:
+                continue
+            if not (failure.is_damage and is_needed(failure.wanted.needed_for, key[0])):
+                del self._failures[key]
+            elif now_ms >= failure.retry_ms + 10 * RETRY_MS and self._has_room(failure.wanted, share=0.25):
+                self._start(failure.wanted)
+
+    def _wanted_index(self, key: TopicIdPartition, segment: RemoteSegment) -> _Wanted:
+        name, offsets = segment.directory + names.INDEX, OffsetRange(key, segment.base_offset, segment.next_offset)
+        return _Wanted((name, 0), offsets, 0, partial(self._load_index, name))
+
+    def _wanted_block(self, key: TopicIdPartition, segment: RemoteSegment, block: Block) -> _Wanted:
+        name = names.part_name(segment.directory, block.part)
+        offsets = OffsetRange(key, segment.base_offset, segment.next_offset)
+        return _Wanted((name, block.position), offsets, block.size, partial(self._load_block, name, block))
+
+    async def _load_manifest(self, name: str) -> tuple[RemoteManifest, int]:
+        manifest = await self._bucket.read_manifest(name)
+        return manifest, _ROW_BYTES * len(manifest.segments)
+
+    async def _load_index(self, name: str) -> tuple[SegmentIndex, int]:
+        index = parse_index(await self._bucket.read(name))
+        return index, _ROW_BYTES * (len(index.blocks) + len(index.aborted))
+
+    async def _load_block(self, name: str, block: Block) -> tuple[bytes, int]:
+        data = await self._bucket.get(name, range(block.position, block.position + block.size))
+        if (len(data), crc32c(data)) != (block.size, block.crc):
+            raise ObjectCorrupt(name)
+        self.loaded_bytes += len(data)
+        return data, len(data)
+
+    def _get(self, wanted: _Wanted) -> Any:
+        key, now_ms = wanted.key, self._clock.now_ms()
+        if (cached := self._cached.pop(key, None)) is not None:
+            self._cached[key] = _Cached(cached.value, cached.size, now_ms)
+            return cached.value
+        if (failure := self._failures.get(key)) is not None and now_ms < failure.retry_ms:
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, failure.reason)
+        if key in self._loads or self._has_room(wanted, share=1.0):
+            raise WaitsForStore(self._start(wanted))
+        self._vacancy = self._vacancy or _Load()
+        raise WaitsForStore(self._vacancy)
+
+    def _has_room(self, wanted: _Wanted, *, share: float) -> bool:
+        fits = len(self._loads) < share * LOADS_MAX and self._load_bytes + wanted.size <= share * LOAD_BYTES_MAX
+        return fits or not self._loads
+
+    def _start(self, wanted: _Wanted) -> _Load:
+        if wanted.key not in self._loads:
+            self._loads[wanted.key] = _Load()
+            self._load_bytes += wanted.size
+            self._spawner.spawn(self._load(wanted), "remote-read")
+        return self._loads[wanted.key]
+
+    async def _load(self, wanted: _Wanted) -> None:
+        try:
+            self._add(wanted.key, *await wanted.load())
+            self._failures.pop(wanted.key, None)
+        except StoreError as error:
+            self._on_failure(wanted, error)
+        self._load_bytes -= wanted.size
+        self._loads.pop(wanted.key).complete()
+        if self._vacancy is not None:
+            self._vacancy.complete()
+            self._vacancy = None
+
+    def _on_failure(self, wanted: _Wanted, error: StoreError) -> None:
+        self.failed_loads += 1
+        earlier = self._failures.pop(wanted.key, None)
+        reason, is_damage = str(error), isinstance(error, ObjectMissing | ObjectCorrupt)
+        if earlier is None or earlier.reason != reason:
+            self._warnings.warn(f"a read of {self._bucket.url} has failed: {reason}")
+        if earlier is not None and earlier.is_damage and not is_damage:
+            # An outage does not show that the object is back.
+            reason, is_damage = earlier.reason, True
+        if len(self._failures) >= _FAILURES_MAX:
+            evict_oldest(self._failures)
+        self._failures[wanted.key] = _Failure(wanted, reason, is_damage, self._clock.now_ms() + RETRY_MS)
+
+    def _add(self, key: _Key, value: object, size: int) -> None:
+        if key not in self._cached:
+            self._cached[key] = _Cached(value, size + _ROW_BYTES, self._clock.now_ms())
+            self.size_bytes += size + _ROW_BYTES
+        while self.size_bytes > CACHE_BYTES_MAX and len(self._cached) > _KEPT_MIN:
+            self.size_bytes -= self._cached.popitem(last=False)[1].size

@@ -1,0 +1,390 @@
+"""The work of one leader on its tiered partition.
+
+`upload → read back → write the manifest → commit → write its copy → check the objects → evict`. Objects are deleted
+only after a committed manifest has ceased to list them, and the log start offset has moved before that.
+"""
+
+import logging
+from collections.abc import Awaitable, Callable
+from typing import Final, NamedTuple
+
+from broker.log.retention import SegmentInfo
+from broker.maintenance.repair.ranges import offsets_text
+from broker.maintenance.step_runner import LogChanged
+from broker.replication.cached_reads import when_cached
+from broker.replication.partition import Partition
+from broker.tiering import policy
+from broker.tiering.cache import ObjectCache
+from broker.tiering.commits import Commits, alteration
+from broker.tiering.store_watch import StoreWatch
+from broker.tiering.upload import Uploader
+from cluster.bucket import names
+from cluster.bucket.bucket import Bucket
+from cluster.bucket.manifest import RemoteManifest, RemoteSegment, render_manifest
+from cluster.config.properties import BrokerProperties
+from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.remote_log import RemoteLog
+from cluster.seams import Clock, Rng, StoreError
+
+log = logging.getLogger(__name__)
+
+#: A round ends with a commit once it has uploaded this much, so that other partitions get their turn.
+ROUND_BYTES: Final = 256 * 2**20
+ROUND_SEGMENTS: Final = 32
+#: The longest time between two rounds, and between two searches for garbage.
+CHECK_MS_MAX: Final = 30_000
+COLLECT_MS_MAX = 3_600_000
+#: The pause after a failed round doubles up to the second value.
+BACKOFF_MS: Final = (500, 8000)
+#: A broker that has just started needs a moment to show up in the store, so its absence is reported only after this.
+ABSENT_MS: Final = 10_000
+
+
+class TieringServices(NamedTuple):
+    """What all tiered leaders of a broker use."""
+
+    bucket: Bucket
+    cache: ObjectCache
+    uploader: Uploader
+    watch: StoreWatch
+    commits: Commits
+    clock: Clock
+    rng: Rng
+    properties: BrokerProperties
+    #: Returns the ends of a partition's corrupt ranges of which no replica has a copy.
+    lost_ends: Callable[[Partition], list[int]]
+    on_storage_error: Callable[[OSError], None]
+
+
+class _Blocked(Exception):
+    """The work cannot go on for the reason given."""
+
+
+class _Committed(NamedTuple):
+    sequence: int
+    #: Empty if there is no manifest, or if all its segments are deleted.
+    name: str
+    manifest: RemoteManifest
+
+
+class TieredLeader:
+    """For one leader epoch of a partition that is tiered or was. `directory` is the partition's in the store."""
+
+    def __init__(self, partition: Partition, directory: str, services: TieringServices) -> None:
+        self.partition = partition
+        self.role = partition.leader_role()
+        self._log = partition.log
+        self._generation = partition.log.generation
+        self._directory = directory
+        self._services = services
+        self._clock = services.clock
+        self._committed = _Committed(-1, "", RemoteManifest())
+        #: The segments that wait for the next commit, and the new `complete_ms` that they bring.
+        self._added: list[RemoteSegment] = []
+        self._complete_ms: int | None = None
+        #: The commit whose garbage is deleted at `_collect_ms`. Readers of earlier ones have had their time by then.
+        self._to_collect = self._committed
+        self._collect_ms = 0
+        self._collected_sequence = -1
+        #: What the last round began with, and when the next one is due even if that stays the same.
+        self._inputs: object = None
+        self._check_ms = self._retry_ms = self._backoff_ms = 0
+        self._absent_since_ms: int | None = None
+        #: Whether the last round has left work for the next one.
+        self.is_behind = False
+        #: Why the steps of the last round have failed, and why nothing may be deleted.
+        self._failures: list[str] = []
+        self._conflict = ""
+
+    @property
+    def is_current(self) -> bool:
+        return self.partition.role is self.role and self._log.generation == self._generation
+
+    def problems(self) -> list[str]:
+        start_offset = self.partition.tiers.start_offset
+        holes = policy.holes(self._committed.manifest, start_offset, self._log.log_start_offset)
+        lost = [
+            f"{offsets_text(hole.start, hole.stop)} are neither local nor in the object store"
+            for hole in (holes if self._committed.sequence == self._remote.sequence else ())
+        ]
+        return [*self._failures, *filter(None, [self._conflict]), *lost]
+
+    def is_due(self) -> bool:
+        now_ms = self._clock.now_ms()
+        return now_ms >= self._retry_ms and (now_ms >= self._check_ms or self._inputs != self._current_inputs())
+
+    async def run_round(self) -> None:
+        """A step that fails does not keep the later ones from running."""
+        self.is_behind, failures = False, list[str]()
+        try:
+            self._check()
+            self._inputs = self._current_inputs()
+            for step in (self._load, self._apply_retention, self._upload, self._commit, self._evict, self._collect):
+                if (failure := await self._run_step(step)) and failure not in failures:
+                    failures.append(failure)
+                if self._committed.sequence != self._remote.sequence:
+                    break
+        except LogChanged:
+            self._inputs = None
+            return
+        self._end_round(failures)
+
+    async def _run_step(self, step: Callable[[], Awaitable[None]]) -> str:
+        self._check()
+        try:
+            await step()
+        except StoreError as error:
+            self._services.watch.check_soon()
+            return str(error)
+        except _Blocked as error:
+            return str(error)
+        except KafkaError as error:
+            if error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                raise LogChanged from None
+            return f"the controllers have not committed the change: {error.message}"
+        except OSError as error:
+            self._check()
+            self._services.on_storage_error(error)
+            return f"the local log cannot be read: {error}"
+        return ""
+
+    def _end_round(self, failures: list[str]) -> None:
+        if failures and not self._failures:
+            log.warning("%s: tiered storage is held up: %s", self._log.partition, failures[0])
+        elif self._failures and not failures:
+            log.info("%s: tiered storage goes on", self._log.partition)
+        self._failures, now_ms, config = failures, self._clock.now_ms(), self._log.config
+        self._backoff_ms = min(max(2 * self._backoff_ms, BACKOFF_MS[0]), BACKOFF_MS[1]) if failures else 0
+        self._retry_ms = now_ms + self._backoff_ms
+        limits_ms = [each // 2 for each in (config.local_retention_ms, config.retention_ms) if each >= 0]
+        is_waiting = bool(failures or self._added) or self.is_behind or self._absent_since_ms is not None
+        self._check_ms = now_ms if is_waiting else min(self._collect_ms, now_ms + min([CHECK_MS_MAX, *limits_ms]))
+
+    def _check(self) -> None:
+        if not self.is_current:
+            raise LogChanged
+
+    @property
+    def _remote(self) -> RemoteLog:
+        image = self.partition.image
+        assert image is not None and image.remote is not None, "a remote log stays as long as its partition"  # noqa: PT018
+        return image.remote
+
+    def _current_inputs(self) -> object:
+        return self._remote, self._log.config, self.upload_end()
+
+    # The committed manifest.
+
+    async def _load(self) -> None:
+        """Read the committed manifest, and write its copy, which tells a restore that it is committed."""
+        remote, bucket = self._remote, self._services.bucket
+        if remote.sequence == self._committed.sequence:
+            return
+        name, manifest = remote.uploaded.manifest, RemoteManifest()
+        if remote.is_empty:
+            # Deleting all uploaded records is the cure for a lost manifest, so none is needed then.
+            name = ""
+        else:
+            manifest = await bucket.read_manifest(name)
+            await bucket.write(name + names.COMMITTED_SUFFIX, render_manifest(manifest))
+        self._adopt(_Committed(remote.sequence, name, manifest))
+
+    def _adopt(self, committed: _Committed) -> None:
+        self._committed, self._added, self._complete_ms = committed, [], None
+
+    async def _commit(self) -> None:
+        remote, old, services = self._remote, self._committed, self._services
+        start_offset = self.partition.tiers.start_offset
+        has_outdated_start = remote.uploaded.manifest and (old.manifest.start_offset < start_offset or not old.name)
+        if not (remote.is_enabled and (self._added or has_outdated_start)):
+            return
+        end_offset = max([old.manifest.end_offset, *(each.next_offset for each in self._added)])
+        if self._added and self._log.log_start_offset > max(
+            start_offset, min(each.base_offset for each in self._added)
+        ):
+            # The local log no longer has the epochs of these uploads.
+            self._adopt(old)
+            raise LogChanged
+        spans = self._log.epochs.spans(max(old.manifest.end_offset, self._log.log_start_offset), end_offset)
+        complete_ms = remote.uploaded.complete_ms if self._complete_ms is None else self._complete_ms
+        manifest = policy.next_manifest(old.manifest, start_offset, self._added, spans, complete_ms)
+        new = _Committed(old.sequence + 1, self._new_name(names.MANIFESTS), manifest)
+        item, body = (
+            alteration(self.partition, start_offset, manifest.summary(new.name), new.sequence),
+            render_manifest(manifest),
+        )
+        await services.bucket.write(new.name + names.MANIFEST_SUFFIX, body)
+        services.cache.add_manifest(new.name, manifest)
+        await services.commits.commit(item)
+        if self._remote.uploaded.manifest != new.name:
+            raise LogChanged
+        await services.bucket.write(new.name + names.COMMITTED_SUFFIX, body)
+        self._adopt(new)
+
+    def _new_name(self, kind: str) -> str:
+        return self._directory + kind + names.new_stem(self._committed.sequence + 1, self._services.rng.uuid())
+
+    # Uploading.
+
+    def _stable_offset(self) -> int:
+        return self._log.last_stable_offset(self.partition.high_watermark)
+
+    def upload_end(self) -> int:
+        """Return the offset up to which uploads are due: the end of the full segments, or all stable records."""
+        remote, config = self._remote, self._log.config
+        if not remote.is_enabled or config.remote_copy_disable:
+            return 0
+        stable_offset, wall_ms = self._stable_offset(), self._clock.wall_ms()
+        if stable_offset <= remote.end_offset:
+            return 0
+        active, lag_ms = (
+            self._log.segments.active,
+            self._services.properties.integer("blumfeld.remote.upload.max.lag.ms"),
+        )
+        is_idle = active.max_timestamp >= 0 and 0 <= config.local_retention_ms < wall_ms - active.max_timestamp
+        if is_idle or abs(wall_ms - remote.uploaded.complete_ms) >= lag_ms:
+            return stable_offset
+        return self._log.segments.floor(stable_offset).base_offset
+
+    async def _upload(self) -> None:
+        began_ms, end_offset = self._clock.wall_ms(), self.upload_end()
+        is_complete = end_offset == self._stable_offset()
+        offset = max([self._remote.end_offset, self._log.log_start_offset, *(each.next_offset for each in self._added)])
+        if offset >= end_offset:
+            self._absent_since_ms = None
+            return
+        if not self._log.knows_producers:
+            raise _Blocked("the open transactions are unknown until the local log is repaired")
+        if not self._is_store_shared():
+            return
+        segments = self._log.segments.from_offset(offset)
+        for limit in [min(each.next_offset, end_offset) for each in segments if each.base_offset < end_offset]:
+            if len(self._added) >= ROUND_SEGMENTS or sum(each.size for each in self._added) >= ROUND_BYTES:
+                self.is_behind = True
+                return
+            if (segment := await self._upload_range(range(offset, limit))) is not None:
+                offset = segment.next_offset
+        if is_complete:
+            self._complete_ms = began_ms
+
+    async def _upload_range(self, offsets: range) -> RemoteSegment | None:
+        directory = self._new_name(names.SEGMENTS) + "/"
+        segment = await self._services.uploader.upload(self._log, offsets, directory, self._check)
+        if segment is not None:
+            self._added.append(segment)
+        return segment
+
+    def _is_store_shared(self) -> bool:
+        """Return whether every replica that could lead next uses this store. Raises _Blocked after a while."""
+        absent, now_ms = self._services.watch.absent(self.role.isr.isr), self._clock.now_ms()
+        if not absent:
+            self._absent_since_ms = None
+        elif self._services.watch.problem:
+            raise _Blocked(self._services.watch.problem)
+        elif self._absent_since_ms is None:
+            self._absent_since_ms = now_ms
+        elif now_ms - self._absent_since_ms > ABSENT_MS:
+            raise _Blocked(
+                f"broker {absent[0]} has not written to this object store: give all brokers the same "
+                "blumfeld.remote.storage.url and working keys; a directory must be shared between the machines"
+            )
+        return not absent
+
+    # Deleting.
+
+    async def _apply_retention(self) -> None:
+        if not self._remote.is_enabled:
+            return
+        pending = await when_cached(self._log.files, self._pending_segments)
+        start_offset = self.partition.tiers.start_offset
+        uploaded = [each for each in self._committed.manifest.segments if each.next_offset > start_offset]
+        due_offset = policy.retention_start(uploaded, pending, self._log.config, self._clock.wall_ms())
+        if start_offset < (due_offset := min(due_offset, self.partition.high_watermark)):
+            await self._services.commits.commit(alteration(self.partition, due_offset))
+            log.info("%s: retention moves the log start offset to %d", self._log.partition, due_offset)
+
+    def _pending_segments(self) -> list[SegmentInfo]:
+        """Describe the local segments without their uploaded batches."""
+        offset = self._remote.end_offset
+        first, *others = self._local_segments(offset)
+        if offset > first.base_offset and first.size:
+            found = None if offset >= first.next_offset else self._log.segments.floor(offset).locate(offset)
+            first = first._replace(size=0 if found is None else first.size - found[0])
+        return [first, *others]
+
+    def _local_segments(self, offset: int) -> list[SegmentInfo]:
+        self._check()
+        return [
+            SegmentInfo(each.base_offset, each.next_offset, 0 if each.is_lost else each.size, each.max_timestamp)
+            for each in self._log.segments.from_offset(offset)
+        ]
+
+    async def _evict(self) -> None:
+        """Also evict corrupt offsets that no replica has, so that the store's copy is served in their place."""
+        log, committed = self._log, self._committed
+        local = await when_cached(log.files, lambda: self._local_segments(log.log_start_offset))
+        due_offset = policy.eviction_end(local, committed.manifest.segments, log.config, self._clock.wall_ms())
+        lost_ends = self._services.lost_ends(self.partition) if log.damage() else []
+        due_offset = max([due_offset, *(end for end in lost_ends if end <= committed.manifest.end_offset)])
+        leaving = [
+            each
+            for each in committed.manifest.segments
+            if each.next_offset > log.log_start_offset and each.base_offset < due_offset
+        ]
+        if len(leaving) > ROUND_SEGMENTS:
+            due_offset, leaving, self.is_behind = leaving[ROUND_SEGMENTS].base_offset, leaving[:ROUND_SEGMENTS], True
+        for segment in leaving:
+            if not await self._is_present(segment):
+                due_offset = min(due_offset, segment.base_offset)
+        self._check()
+        if leaving and self._remote.sequence == committed.sequence:
+            self.partition.raise_log_start(due_offset)
+            log.delete_all_below_start()
+
+    async def _is_present(self, segment: RemoteSegment) -> bool:
+        """Return whether the store still has a segment's objects. If it has not, upload them again."""
+        listed = await self._services.bucket.children(segment.directory)
+        if {names.INDEX, *(names.part_name("", number) for number in range(segment.parts))} <= set(listed):
+            return True
+        first_offset = max(segment.base_offset, self.partition.tiers.start_offset)
+        offsets = offsets_text(first_offset, segment.next_offset)
+        if first_offset < self._log.log_start_offset:
+            raise _Blocked(f"{offsets} lack objects in {segment.directory}")
+        if all(each.next_offset != segment.next_offset for each in self._added):
+            log.warning("%s: %s lack objects, and are uploaded again", self._log.partition, offsets)
+            await self._upload_range(range(first_offset, segment.next_offset))
+        return False
+
+    async def _collect(self) -> None:
+        """Delete the objects that were garbage file.delete.delay.ms ago."""
+        now_ms, delay_ms = self._clock.now_ms(), self._log.config.file_delete_delay_ms
+        is_collected = self._to_collect.sequence == self._collected_sequence
+        if is_collected and self._committed.sequence != self._collected_sequence:
+            self._to_collect, self._collect_ms = self._committed, now_ms + delay_ms
+        if now_ms < self._collect_ms:
+            return
+        # Without a name, the manifest that is to replace a needless one is not committed yet.
+        if self._committed.name == self._remote.uploaded.manifest:
+            await self._delete_garbage(self._to_collect)
+        self._collected_sequence, self._collect_ms = self._to_collect.sequence, now_ms + COLLECT_MS_MAX
+        if self._committed.sequence != self._collected_sequence:
+            self._to_collect, self._collect_ms = self._committed, now_ms + delay_ms
+
+    async def _delete_garbage(self, committed: _Committed) -> None:
+        bucket, manifests = self._services.bucket, self._directory + names.MANIFESTS
+        listed = await bucket.children(manifests)
+        self._check()
+        foreign = policy.foreign_commit(manifests, listed, self._remote.sequence, self._remote.uploaded.manifest)
+        self._conflict = (
+            f"no object is deleted, because this cluster has not committed {foreign}: a copy of its disks uses the "
+            "same store, or its metadata is from an old snapshot"
+            if foreign
+            else ""
+        )
+        if foreign:
+            return
+        referenced = {*names.manifest_copies(committed.name), *(each.directory for each in committed.manifest.segments)}
+        await bucket.delete(manifests, policy.garbage(manifests, listed, committed.sequence, referenced))
+        segments = self._directory + names.SEGMENTS
+        listed = await bucket.children(segments)
+        await bucket.delete(segments, policy.garbage(segments, listed, committed.sequence, referenced))

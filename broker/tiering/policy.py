@@ -1,0 +1,98 @@
+"""Decides what a leader uploads, evicts and deletes. No I/O."""
+
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import pairwise
+
+from broker.log.catalog.entry import Span
+from broker.log.config import LogConfig
+from broker.log.epochs import LeaderEpochs
+from broker.log.retention import SegmentInfo, count_past_limits
+from cluster.bucket import names
+from cluster.bucket.manifest import RemoteManifest, RemoteSegment
+from cluster.metadata.remote_log import EPOCHS_MAX, EpochStart
+from cluster.records.batch import NO_TIMESTAMP
+
+
+def retention_start(
+    uploaded: Sequence[RemoteSegment], pending: Sequence[SegmentInfo], config: LogConfig, now_ms: int
+) -> int:
+    """Return the offset below which retention deletes both tiers, or 0.
+
+    `pending` are the local segments without the uploaded bytes, so that no byte counts twice. The last is active.
+    """
+    infos = [SegmentInfo(each.base_offset, each.next_offset, each.size, each.max_timestamp) for each in uploaded]
+    infos += pending
+    count = count_past_limits(infos, config.retention_ms, config.retention_bytes, now_ms) if config.deletes else 0
+    return infos[count - 1].next_offset if count else 0
+
+
+def eviction_end(
+    local: Sequence[SegmentInfo], uploaded: Sequence[RemoteSegment], config: LogConfig, now_ms: int
+) -> int:
+    """Return the offset below which local retention removes the local copies, or 0. All of them are uploaded.
+
+    A segment is at least as old as its upload, so timestamps that are missing or in the future cannot fill the disk.
+    """
+    aged, uploaded_count = list(local), 0
+    for segment in local:
+        at = bisect_left(uploaded, segment.next_offset, key=lambda each: each.next_offset)
+        if at == len(uploaded):
+            break
+        if not NO_TIMESTAMP < segment.max_timestamp <= uploaded[at].uploaded_ms:
+            aged[uploaded_count] = segment._replace(max_timestamp=uploaded[at].uploaded_ms)
+        uploaded_count += 1
+    count = count_past_limits(aged, config.local_retention_ms, config.local_retention_bytes, now_ms)
+    count = min(count, uploaded_count)
+    return local[count - 1].next_offset if count else 0
+
+
+def next_manifest(
+    old: RemoteManifest, start_offset: int, added: Iterable[RemoteSegment], spans: Iterable[Span], complete_ms: int
+) -> RemoteManifest:
+    """An added segment replaces one with the same end. `spans` are the epochs of the offsets after the old end."""
+    by_end = {each.next_offset: each for each in (*old.segments, *added) if each.next_offset > start_offset}
+    epochs = LeaderEpochs(old.epochs)
+    for span in spans:
+        if span.leader_epoch >= 0:
+            epochs.assign(span.leader_epoch, span.first_offset)
+    epochs.truncate_from_start(start_offset)
+    return RemoteManifest(
+        start_offset,
+        complete_ms,
+        tuple(map(EpochStart._make, epochs.entries[-EPOCHS_MAX:])),
+        tuple(by_end[end] for end in sorted(by_end)),
+    )
+
+
+def holes(manifest: RemoteManifest, start_offset: int, local_start_offset: int) -> Iterator[range]:
+    """Yield the offsets that are not deleted, and in neither tier."""
+    segments = [each for each in manifest.segments if each.next_offset > start_offset]
+    if segments:
+        bounds = [(first.next_offset, second.base_offset) for first, second in pairwise(segments)]
+        bounds = [(start_offset, segments[0].base_offset), *bounds, (segments[-1].next_offset, local_start_offset)]
+        yield from (range(first, end) for first, end in bounds if first < end)
+
+
+def garbage(directory: str, listed: Iterable[str], sequence: int, referenced: set[str]) -> list[str]:
+    """Return the names in a listing of `directory` that neither the commit `sequence` nor any later one refers to.
+
+    A later commit adds only names with a higher sequence. So even a deposed leader deletes nothing that is needed.
+    """
+    return [
+        name
+        for name in listed
+        if (number := names.number_of(name)) is not None and number <= sequence and directory + name not in referenced
+    ]
+
+
+def foreign_commit(directory: str, listed: Iterable[str], sequence: int, manifest: str) -> str | None:
+    """Return a committed manifest in a listing that is not of the history which has led to `manifest`, or None."""
+    by_sequence = {sequence: manifest + names.COMMITTED_SUFFIX}
+    for name in listed:
+        number = names.number_of(name)
+        if number is None or not name.endswith(names.COMMITTED_SUFFIX):
+            continue
+        if number > sequence or by_sequence.setdefault(number, directory + name) != directory + name:
+            return directory + name
+    return None

@@ -1,0 +1,199 @@
+"""Runs the tiered storage of one broker: begins it for new partitions, and gives each tiered leader its rounds."""
+
+import logging
+from collections.abc import Callable, Coroutine, Iterator
+from dataclasses import replace
+from typing import Any, Final
+
+from broker.log.remote.reader import OffsetRange
+from broker.maintenance.pacing import PAUSE_MS, Pacer
+from broker.maintenance.repair.ranges import DamagedRange
+from broker.metadata.commands import Controller
+from broker.replication.manager import ReplicaManager
+from broker.replication.partition import LeaderRole, Partition
+from broker.replication.topic_configs import TopicConfigs
+from broker.requests.registry import ApiTable
+from broker.tiering.cache import ObjectCache
+from broker.tiering.commits import Commits, alteration, next_sequence
+from broker.tiering.leader import TieredLeader, TieringServices
+from broker.tiering.state_export import StateExport
+from broker.tiering.store_watch import StoreWatch
+from broker.tiering.upload import Uploader
+from cluster.bucket import names
+from cluster.bucket.bucket import Bucket
+from cluster.bucket.manifest import RemoteManifest, render_manifest
+from cluster.config.properties import BrokerProperties
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicIdPartition
+from cluster.metadata.features import TIERING_MIN_LEVEL
+from cluster.metadata.remote_log import Uploaded
+from cluster.seams import Clock, Rng, Spawner
+from cluster.topic_names import INTERNAL_TOPICS
+
+log = logging.getLogger(__name__)
+
+#: The partitions that have a round at once.
+WORKERS_MAX: Final = 8
+
+
+class Tiering:
+    """`damaged_ranges` returns the unavailable offsets of the local logs."""
+
+    def __init__(
+        self,
+        *,
+        broker_id: int,
+        bucket: Bucket,
+        cache: ObjectCache,
+        replicas: ReplicaManager,
+        controller: Controller,
+        damaged_ranges: Callable[[], list[DamagedRange]],
+        clock: Clock,
+        rng: Rng,
+        spawner: Spawner,
+        properties: BrokerProperties,
+        configs: TopicConfigs,
+        coordinator_apis: ApiTable,
+    ) -> None:
+        self._replicas = replicas
+        self._damaged_ranges = damaged_ranges
+        self._clock = clock
+        self._spawner = spawner
+        self.bucket = bucket
+        self.cache = cache
+        self.uploader = Uploader(bucket, clock)
+        self.watch = StoreWatch(broker_id=broker_id, bucket=bucket, controller=controller, clock=clock)
+        self._services = TieringServices(
+            bucket=bucket,
+            cache=cache,
+            uploader=self.uploader,
+            watch=self.watch,
+            commits=Commits(broker_id, controller),
+            clock=clock,
+            rng=rng,
+            properties=properties,
+            lost_ends=self._lost_ends,
+            on_storage_error=replicas.on_storage_error,
+        )
+        self._export = StateExport(
+            broker_id=broker_id,
+            bucket=bucket,
+            watch=self.watch,
+            replicas=replicas,
+            configs=configs,
+            coordinator_apis=coordinator_apis,
+            clock=clock,
+            properties=properties,
+        )
+        self._leaders: dict[TopicIdPartition, TieredLeader] = {}
+        #: The leaders that wait for a round, in order, and those that have one.
+        self._queue: dict[TieredLeader, None] = {}
+        self._running: set[TieredLeader] = set()
+        self._workers = 0
+
+    def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
+        """Yield each task with its name."""
+        yield "tiering", self._run()
+        yield "store-watch", self.watch.run()
+        yield "state-export", self._export.run()
+
+    @property
+    def problem(self) -> str:
+        """Why this broker cannot use the store, or empty."""
+        return self.watch.problem or self._export.problem
+
+    def leader_of(self, partition: Partition) -> TieredLeader | None:
+        """Return None unless this broker leads the partition, which must be tiered or have been."""
+        if not isinstance(partition.role, LeaderRole):
+            return None
+        leader = self._leaders.get(partition.key)
+        if leader is None or not leader.is_current:
+            leader = TieredLeader(partition, self._directory_of(partition), self._services)
+            self._leaders[partition.key] = leader
+        return leader
+
+    async def restore(self, partition: Partition, manifest: RemoteManifest, timeout_ms: int) -> None:
+        """Make an empty partition continue another cluster's. Its objects stay where they are, and are never deleted.
+
+        Raises KafkaError and StoreError.
+        """
+        remote = partition.tiers.remote
+        if remote is not None and remote.uploaded.manifest and remote.end_offset == manifest.end_offset:
+            return
+        sequence = next_sequence(partition)
+        name = self._directory_of(partition) + names.MANIFESTS + names.new_stem(sequence, self._services.rng.uuid())
+        await self.bucket.write(name + names.MANIFEST_SUFFIX, render_manifest(manifest))
+        item = alteration(partition, manifest.start_offset, manifest.summary(name), sequence)
+        if partition.log.log_end_offset:
+            raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.topic}/{partition.partition} is not empty")
+        await self._services.commits.commit(replace(item, is_restored=True), timeout_ms)
+
+    async def _run(self) -> None:
+        interval_ms = self._services.properties.integer("remote.log.manager.task.interval.ms")
+        while True:
+            await self._clock.sleep_ms(interval_ms)
+            self._leaders = {key: leader for key, leader in self._leaders.items() if leader.is_current}
+            new, pacer = [], Pacer(self._clock)
+            for partition in self._replicas.partitions():
+                if partition.image is not None and partition.image.remote is not None:
+                    self._look_at(partition)
+                    await pacer.step()
+                if partition.log.config.remote_storage_enable and partition.tiers.remote is None:
+                    new.append(partition)
+            self.cache.tidy(self._is_needed)
+            await self._begin(new)
+
+    def _look_at(self, partition: Partition) -> None:
+        if partition.log.closed:
+            return
+        try:
+            partition.log.delete_all_below_start()
+        except OSError as error:
+            self._replicas.on_storage_error(error)
+        leader = self.leader_of(partition)
+        if leader is not None and leader not in self._running and leader.is_due():
+            self._queue[leader] = None
+            if self._workers < WORKERS_MAX:
+                self._workers += 1
+                self._spawner.spawn(self._work(), "tiering-round")
+
+    def _directory_of(self, partition: Partition) -> str:
+        return names.partition_directory(names.cluster_directory(self._replicas.image), partition.key)
+
+    async def _work(self) -> None:
+        while self._queue:
+            leader = next(iter(self._queue))
+            del self._queue[leader]
+            self._running.add(leader)
+            await leader.run_round()
+            self._running.remove(leader)
+            if leader.is_behind and leader.is_current and leader.is_due():
+                self._queue[leader] = None
+            await self._clock.sleep_ms(PAUSE_MS)
+        self._workers -= 1
+
+    async def _begin(self, partitions: list[Partition]) -> None:
+        """Have the controller record these partitions as tiered. One that is refused is tried again."""
+        uploaded = Uploaded(complete_ms=self._clock.wall_ms())
+        items = [
+            alteration(each, each.log.log_start_offset, uploaded, next_sequence(each))
+            for each in partitions
+            if isinstance(each.role, LeaderRole) and each.tiers.remote is None
+            if not (each.log.config.compacted or each.topic in INTERNAL_TOPICS)
+        ]
+        if items and self._replicas.image.supports(TIERING_MIN_LEVEL):
+            errors = await self._services.commits.commit_all(items)
+            if None in errors:
+                log.info("tiered storage begins for %d partitions", errors.count(None))
+
+    def _lost_ends(self, partition: Partition) -> list[int]:
+        name = partition.log.partition
+        return [each.next_offset for each in self._damaged_ranges() if each.partition == name and each.is_lost]
+
+    def _is_needed(self, offsets: OffsetRange, name: str) -> bool:
+        """Return whether a reader of this broker may still need the object `name`."""
+        partition = self._replicas.find(offsets.key)
+        remote = None if partition is None else partition.tiers.remote
+        if remote is None or offsets.next_offset <= remote.start_offset:
+            return False
+        return names.MANIFESTS not in name or name == remote.uploaded.manifest

@@ -1,0 +1,195 @@
+"""Keeps in the store what a restore needs beside the records, and deletes the objects of deleted topics.
+
+The broker with the lowest id writes the metadata, each group coordinator its offsets, and the leader of `_schemas` that
+topic. Each document has a version, so a deposed writer cannot replace a newer one.
+"""
+
+import logging
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from typing import Final
+
+from crc32c import crc32c
+
+from broker.coordinator.routing import partition_for
+from broker.maintenance.pacing import Pacer
+from broker.replication.cached_reads import when_cached
+from broker.replication.manager import ReplicaManager
+from broker.replication.partition import LeaderRole, Partition
+from broker.replication.topic_configs import TopicConfigs
+from broker.requests.registry import ApiTable
+from broker.tiering.group_offsets import read_groups
+from broker.tiering.store_watch import StoreWatch
+from cluster.bucket import names
+from cluster.bucket.bucket import Bucket
+from cluster.bucket.state import SavedGroup, render_groups
+from cluster.config.keys import TOPIC_KEYS
+from cluster.config.properties import BrokerProperties
+from cluster.errors import KafkaError
+from cluster.ids import TopicIdPartition
+from cluster.metadata.exports import without_node_secrets
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.records import ResourceType
+from cluster.metadata.remote_log import ENABLE, is_set
+from cluster.metadata.snapshot import encode_image
+from cluster.seams import Clock, StoreError
+from cluster.topic_names import CONSUMER_OFFSETS, SCHEMAS
+from cluster.turns import finish
+
+log = logging.getLogger(__name__)
+
+#: The longest time between two exports of the groups, and between two searches for deleted topics.
+PERIOD_MS: Final = 60_000
+SCHEMAS_BYTES_MAX: Final = 64 * 2**20
+_READ_BYTES: Final = 256 * 1024
+#: The version of the schemas is their leader epoch times this, plus their end offset.
+_OFFSETS_PER_EPOCH: Final = 10**10
+#: A restored topic keeps these limits even if its brokers supplied them. A lower default would delete its records.
+_PINNED_KEYS: Final = ("retention.ms", "retention.bytes")
+
+
+class StateExport:
+    """`coordinator_apis` are the coordinators' handlers without their guards."""
+
+    def __init__(
+        self,
+        *,
+        broker_id: int,
+        bucket: Bucket,
+        watch: StoreWatch,
+        replicas: ReplicaManager,
+        configs: TopicConfigs,
+        coordinator_apis: ApiTable,
+        clock: Clock,
+        properties: BrokerProperties,
+    ) -> None:
+        self._broker_id = broker_id
+        self._bucket = bucket
+        self._watch = watch
+        self._replicas = replicas
+        self._configs = configs
+        self._apis = coordinator_apis
+        self._clock = clock
+        self._properties = properties
+        #: For each directory of documents, something that differs if the document must be written again.
+        self._written: dict[str, object] = {}
+        self._seen_image: MetadataImage | None = None
+        self._groups_due_ms = self._deletions_due_ms = 0
+        self._removed_topic_ids: object = None
+        #: Why the last attempt has failed, or empty.
+        self.problem = ""
+
+    async def run(self) -> None:
+        interval_ms = self._properties.integer("remote.log.manager.task.interval.ms")
+        while True:
+            await self._clock.sleep_ms(interval_ms)
+            if self._watch.problem or self._watch.absent([self._broker_id]):
+                continue
+            steps = (self._export_metadata, self._export_schemas, self._export_groups, self._delete_topics)
+            problem = next(filter(None, [await self._attempt(step) for step in steps]), "")
+            if problem and not self.problem:
+                log.warning("the object store lacks the newest metadata, offsets or schemas: %s", problem)
+            self.problem = problem
+
+    async def _attempt(self, step: Callable[[MetadataImage], Awaitable[None]]) -> str:
+        try:
+            await step(self._replicas.image)
+        except KafkaError:
+            # A coordinator is loading, or a leadership has moved.
+            return ""
+        except StoreError as error:
+            self._watch.check_soon()
+            return str(error)
+        except OSError as error:
+            self._replicas.on_storage_error(error)
+            return str(error)
+        return ""
+
+    def _is_first(self, image: MetadataImage) -> bool:
+        unfenced = {each.broker_id for each in image.brokers.values() if not each.fenced}
+        return self._broker_id == min(unfenced.difference(self._watch.absent(unfenced)), default=None)
+
+    async def _write(self, directory: str, version: int, body: bytes, inputs: object) -> None:
+        await self._bucket.write_version(names.cluster_directory(self._replicas.image) + directory, version, body)
+        self._written[directory] = inputs
+
+    async def _export_metadata(self, image: MetadataImage) -> None:
+        if image is self._seen_image or not self._is_first(image):
+            return
+        sizes = [(len(topic.partitions), len(topic.partitions[0].replicas)) for topic in image.topics.values()]
+        inputs = (image.topic_ids, sizes, image.configs, image.acls, image.scram_credentials, image.client_quotas)
+        if inputs != self._written.get(names.METADATA):
+            body = await finish(encode_image(self._exported(image)))
+            await self._write(names.METADATA, image.offset, body, inputs)
+        self._seen_image = image
+
+    def _exported(self, image: MetadataImage) -> MetadataImage:
+        exported = without_node_secrets(image)
+        defaults = {key: self._configs.default_text(image, key) for key in _PINNED_KEYS}
+        pinned = {key: text for key, text in defaults.items() if text != TOPIC_KEYS[key].default}
+        configs = {
+            (kind, name): {**pinned, **values} if kind is ResourceType.TOPIC and is_set(values, ENABLE) else values
+            for (kind, name), values in exported.configs.items()
+        }
+        return replace(exported, configs=configs)
+
+    async def _export_schemas(self, image: MetadataImage) -> None:
+        for partition in self._led(image, SCHEMAS)[:1]:
+            role, end_offset = partition.leader_role(), partition.log.last_stable_offset(partition.high_watermark)
+            version = role.leader_epoch * _OFFSETS_PER_EPOCH + end_offset
+            is_new = version != self._written.get(names.SCHEMAS) and end_offset >= role.epoch_start_offset
+            if is_new and partition.tiers.remote is None and partition.partition == 0:
+                await self._write(names.SCHEMAS, version, await self._batches_of(partition, role, end_offset), version)
+
+    async def _batches_of(self, partition: Partition, role: LeaderRole, end_offset: int) -> bytes:
+        def read() -> tuple[bytes, int]:
+            partition.leader_role(role.leader_epoch)
+            found = partition.log.read(offset, _READ_BYTES, end_offset)
+            return found.data, found.next_offset if found.data else end_offset
+
+        content, offset, pacer = bytearray(), partition.log.log_start_offset, Pacer(self._clock)
+        while offset < end_offset:
+            data, offset = await when_cached(partition.log.files, read)
+            content += data
+            if len(content) > SCHEMAS_BYTES_MAX:
+                raise StoreError(f"{SCHEMAS} has more than {SCHEMAS_BYTES_MAX // 2**20} MiB: use `blumfeld backup`")
+            await pacer.step()
+        return bytes(content)
+
+    async def _export_groups(self, image: MetadataImage) -> None:
+        now_ms, led = self._clock.now_ms(), self._led(image, CONSUMER_OFFSETS)
+        if now_ms < self._groups_due_ms or not led:
+            return
+        epochs = {each: each.leader_role().leader_epoch for each in led}
+        by_partition: dict[int, dict[str, SavedGroup]] = {}
+        count = len(image.topics[led[0].topic_id].partitions)
+        for group_id, group in (await read_groups(self._apis, image, Pacer(self._clock))).items():
+            by_partition.setdefault(partition_for(group_id, count), {})[group_id] = group
+        for partition, epoch in epochs.items():
+            partition.leader_role(epoch)
+            directory, body = (
+                f"{names.GROUPS}{partition.partition}/",
+                render_groups(by_partition.get(partition.partition, {})),
+            )
+            if (epoch, crc32c(body)) != self._written.get(directory):
+                await self._write(directory, epoch, body, (epoch, crc32c(body)))
+        self._groups_due_ms = now_ms + min(PERIOD_MS, self._properties.integer("blumfeld.remote.upload.max.lag.ms"))
+
+    def _led(self, image: MetadataImage, name: str) -> list[Partition]:
+        topic = image.topic(name)
+        if topic is None:
+            return []
+        found = (self._replicas.find(TopicIdPartition(topic.topic_id, n)) for n in range(len(topic.partitions)))
+        return [each for each in found if each is not None and isinstance(each.role, LeaderRole)]
+
+    async def _delete_topics(self, image: MetadataImage) -> None:
+        """Only a recorded deletion counts. A topic that the metadata does not know may be newer than the metadata."""
+        now_ms, removed = self._clock.now_ms(), image.removed_topic_ids
+        is_due = removed is not self._removed_topic_ids or now_ms >= self._deletions_due_ms
+        if removed and is_due and self._is_first(image):
+            directory = names.cluster_directory(image) + names.TOPICS
+            deleted = set(map(names.topic_directory, removed))
+            await self._bucket.delete(
+                directory, [each for each in await self._bucket.children(directory) if each in deleted]
+            )
+            self._removed_topic_ids, self._deletions_due_ms = removed, now_ms + PERIOD_MS

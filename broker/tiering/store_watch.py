@@ -1,0 +1,79 @@
+"""Checks that this broker can use the store, and finds out which brokers use the same one.
+
+Each broker writes an object with its id and epoch. Without that check, a directory that is not shared would leave the
+evicted records on one machine.
+"""
+
+import logging
+from collections.abc import Iterable
+from typing import Final
+
+from broker.metadata.commands import Controller
+from cluster.bucket import names
+from cluster.bucket.bucket import Bucket
+from cluster.seams import Clock, StoreError
+from cluster.wakeup import Wakeup
+
+log = logging.getLogger(__name__)
+
+CHECK_MS: Final = 15_000
+#: The shortest pause between two checks.
+RETRY_MS: Final = 500
+
+
+class StoreWatch:
+    def __init__(self, *, broker_id: int, bucket: Bucket, controller: Controller, clock: Clock) -> None:
+        self._broker_id = broker_id
+        self._bucket = bucket
+        self._controller = controller
+        self._clock = clock
+        self._listed: set[str] = set()
+        self._wakeup = Wakeup()
+        #: Why the last check has failed, or empty.
+        self.problem = ""
+
+    async def run(self) -> None:
+        while True:
+            if self._broker_id in self._controller.image.brokers:
+                await self._check()
+            await self._clock.sleep_ms(RETRY_MS)
+            if self._listed and not self.problem:
+                await self._wakeup.wait_at_most(self._clock, CHECK_MS)
+            elif self.problem:
+                await self._clock.sleep_ms(3 * RETRY_MS)
+
+    def check_soon(self) -> None:
+        self._wakeup.set()
+
+    def absent(self, broker_ids: Iterable[int]) -> list[int]:
+        """Return those of the brokers that have not written to this store since they started."""
+        absent = [broker_id for broker_id in broker_ids if self._name_of(broker_id) not in self._listed]
+        if absent:
+            self.check_soon()
+        return absent
+
+    def _name_of(self, broker_id: int) -> str:
+        broker = self._controller.image.brokers.get(broker_id)
+        return f"{broker_id}-{-1 if broker is None else broker.broker_epoch}"
+
+    async def _check(self) -> None:
+        bucket, own = self._bucket, self._name_of(self._broker_id)
+        directory = names.cluster_directory(self._controller.image) + names.BROKERS
+        try:
+            listed = await bucket.children(directory)
+            if own not in listed:
+                await bucket.write(directory + own, b"")
+            await bucket.delete(directory, [name for name in listed if _is_earlier(name, own)])
+        except StoreError as error:
+            if not self.problem:
+                log.error("the object store %s cannot be used: %s", bucket.url, error)
+            self.problem = str(error)
+            return
+        if self.problem or not self._listed:
+            log.info("tiered storage uses the object store %s", bucket.url)
+        self._listed, self.problem = {*listed, own}, ""
+
+
+def _is_earlier(name: str, own: str) -> bool:
+    (broker_id, _, epoch), (own_id, _, own_epoch) = name.partition("-"), own.partition("-")
+    return broker_id == own_id and (not epoch.isdecimal() or int(epoch) < int(own_epoch))

@@ -1,0 +1,132 @@
+"""Copies offsets of a local log into the store, as the parts and the index of one segment."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from crc32c import crc32c
+
+from broker.log.partition_log import PartitionLog
+from broker.log.read.reader import LogSlice
+from broker.log.remote.index import Block, SegmentIndex, render_index
+from broker.maintenance.pacing import Pacer
+from broker.maintenance.step_runner import LogChanged
+from broker.replication.cached_reads import when_cached
+from cluster.bucket import names
+from cluster.bucket.bucket import Bucket
+from cluster.bucket.manifest import RemoteSegment
+from cluster.records.batch import iterate_batches
+from cluster.seams import Clock, ResultT
+
+#: The limits for one read of the log, for a block and for an object. A larger batch exceeds them.
+READ_BYTES = 256 * 1024
+BLOCK_BYTES = 2**20
+PART_BYTES = 8 * 2**20
+#: The parts that a broker has in memory at once.
+PARTS_MAX: Final = 4
+
+
+class Uploader:
+    def __init__(self, bucket: Bucket, clock: Clock) -> None:
+        self._bucket = bucket
+        self._clock = clock
+        self._parts = asyncio.Semaphore(PARTS_MAX)
+        #: The total since the process started.
+        self.uploaded_bytes = 0
+
+    async def upload(
+        self, log: PartitionLog, offsets: range, directory: str, check: Callable[[], None]
+    ) -> RemoteSegment | None:
+        """Return the segment once all its objects have been read back, or None if `offsets` have no batch.
+
+        No transaction with records among the offsets may be open. `check` raises if the log must no longer be read.
+        Raises StoreError, and the errors of the log.
+        """
+        source = _Source(log, offsets, check, Pacer(self._clock))
+        puts: list[asyncio.Task[None]] = []
+        try:
+            while source.has_more and not any(each.done() and each.exception() for each in puts):
+                await self._start_part(source, directory, puts)
+            for put in puts:
+                await put
+        finally:
+            for put in puts:
+                put.cancel()
+            await asyncio.gather(*puts, return_exceptions=True)
+        if not source.blocks:
+            return None
+        next_offset = source.blocks[-1].next_offset
+        aborted = await source.when_cached(lambda: log.aborted_transactions(offsets.start, next_offset))
+        index = SegmentIndex(tuple(source.blocks), tuple(aborted))
+        await self._bucket.write(directory + names.INDEX, render_index(index))
+        size = sum(block.size for block in index.blocks)
+        self.uploaded_bytes += size
+        max_timestamp = max(block.max_timestamp for block in index.blocks)
+        return RemoteSegment(
+            offsets.start, next_offset, size, len(puts), max_timestamp, self._clock.wall_ms(), directory
+        )
+
+    async def _start_part(self, source: "_Source", directory: str, puts: list[asyncio.Task[None]]) -> None:
+        await self._parts.acquire()
+        number, content = len(puts), b""
+        try:
+            content = await source.read_part(number)
+        finally:
+            if not content:
+                self._parts.release()
+        if content:
+            puts.append(asyncio.create_task(self._bucket.put(names.part_name(directory, number), content)))
+            puts[-1].add_done_callback(lambda _: self._parts.release())
+
+
+class _Source:
+    """Reads verified batches, and describes them as blocks."""
+
+    def __init__(self, log: PartitionLog, offsets: range, check: Callable[[], None], pacer: Pacer) -> None:
+        self._log = log
+        self._offsets = offsets
+        self._offset = offsets.start
+        self._check = check
+        self._pacer = pacer
+        self.blocks: list[Block] = []
+
+    @property
+    def has_more(self) -> bool:
+        return self._offset < self._offsets.stop
+
+    async def when_cached(self, read: Callable[[], ResultT]) -> ResultT:
+        def checked_read() -> ResultT:
+            self._check()
+            # The aborted transactions of removed segments would be missing without an error.
+            if self._log.log_start_offset > self._offsets.start:
+                raise LogChanged
+            return read()
+
+        return await when_cached(self._log.files, checked_read)
+
+    async def read_part(self, number: int) -> bytes:
+        pieces: list[bytes] = []
+        size = 0
+        while self.has_more and size + READ_BYTES <= PART_BYTES:
+            found = await self.when_cached(lambda: self._log.read(self._offset, READ_BYTES, self._offsets.stop))
+            self._offset = found.next_offset if found.data else self._offsets.stop
+            if found.data:
+                self._add_to_blocks(found, number, size)
+                pieces.append(found.data)
+                size += len(found.data)
+            await self._pacer.step()
+        return b"".join(pieces)
+
+    def _add_to_blocks(self, found: LogSlice, part: int, position: int) -> None:
+        timestamp = max(header.latest_timestamp for _, header in iterate_batches(found.data))
+        block = Block(found.next_offset, timestamp, part, position, 0, 0)
+        if position and self.blocks[-1].size + len(found.data) <= BLOCK_BYTES:
+            block = self.blocks.pop()
+        self.blocks.append(
+            block._replace(
+                next_offset=found.next_offset,
+                max_timestamp=max(block.max_timestamp, timestamp),
+                size=block.size + len(found.data),
+                crc=crc32c(found.data, block.crc),
+            )
+        )

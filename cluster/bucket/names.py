@@ -1,0 +1,73 @@
+"""The names of the objects. No I/O.
+
+    CLUSTER/topics/TOPIC_ID/PARTITION/segments/STEM/N.log      parts of a segment: whole batches, as in a log file
+    CLUSTER/topics/TOPIC_ID/PARTITION/segments/STEM/index      its blocks and aborted transactions
+    CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.manifest  the list of segments, written before the commit
+    CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.committed its copy, written after the commit
+    CLUSTER/state/metadata/VERSION, schemas/VERSION, groups/PARTITION/VERSION
+    CLUSTER/brokers/ID-EPOCH                                   shows that a broker uses this store
+
+A STEM is the sequence of the commit that is to introduce the object, and a random part. So no name is used twice.
+"""
+
+import hashlib
+import re
+from typing import Final
+
+from cluster.ids import TopicIdPartition, Uuid
+from cluster.metadata.image import MetadataImage
+
+TOPICS: Final = "topics/"
+SEGMENTS: Final = "segments/"
+MANIFESTS: Final = "manifests/"
+BROKERS: Final = "brokers/"
+METADATA: Final = "state/metadata/"
+SCHEMAS: Final = "state/schemas/"
+GROUPS: Final = "state/groups/"
+INDEX: Final = "index"
+MANIFEST_SUFFIX: Final = ".manifest"
+COMMITTED_SUFFIX: Final = ".committed"
+
+_NUMBER: Final = re.compile(r"[0-9]{20}")
+_CLUSTER: Final = re.compile(r"[A-Za-z0-9_-]{22}\.[0-9a-f]{12}/")
+
+
+def cluster_directory(image: MetadataImage) -> str:
+    """Operators choose cluster ids, so the name also has a hash of the founding id, which is a secret."""
+    digest = hashlib.sha256(b"bucket" + (image.founding_id or b"")).hexdigest()
+    return f"{image.cluster_id}.{digest[:12]}/"
+
+
+def is_cluster_directory(name: str) -> bool:
+    return _CLUSTER.fullmatch(name) is not None
+
+
+def topic_directory(topic_id: Uuid) -> str:
+    return f"{topic_id.hex()}/"
+
+
+def partition_directory(cluster: str, key: TopicIdPartition) -> str:
+    return f"{cluster}{TOPICS}{topic_directory(key.topic_id)}{key.partition}/"
+
+
+def number_name(number: int) -> str:
+    """Return twenty digits, so that names sort by number."""
+    return f"{number:020d}"
+
+
+def new_stem(sequence: int, unique: Uuid) -> str:
+    return f"{number_name(sequence)}-{unique.hex()}"
+
+
+def number_of(name: str) -> int | None:
+    """Return the sequence or the version that a name in a listing begins with, or None for a foreign object."""
+    match = _NUMBER.match(name)
+    return None if match is None else int(match[0])
+
+
+def part_name(segment_directory: str, number: int) -> str:
+    return f"{segment_directory}{number}.log"
+
+
+def manifest_copies(manifest: str) -> tuple[str, str]:
+    return manifest + MANIFEST_SUFFIX, manifest + COMMITTED_SUFFIX

@@ -1,0 +1,33 @@
+"""The formats of what a restore needs beside the tiered records: group offsets and schemas. No I/O.
+
+The metadata is a `MetadataSnapshot`, and the schemas are the batches of their topic.
+"""
+
+import json
+from collections.abc import Mapping
+from typing import NamedTuple
+
+
+class SavedOffset(NamedTuple):
+    #: In hexadecimal, so that a topic which was created again does not inherit the offset.
+    topic_id: str
+    partition: int
+    offset: int
+    metadata: str
+
+
+class SavedGroup(NamedTuple):
+    is_share: bool
+    offsets: tuple[SavedOffset, ...]
+
+
+def render_groups(groups: Mapping[str, SavedGroup]) -> bytes:
+    return json.dumps(groups, sort_keys=True, separators=(",", ":")).encode()
+
+
+def parse_groups(body: bytes) -> dict[str, SavedGroup]:
+    """`body` has passed its checksum."""
+    return {
+        group_id: SavedGroup(is_share, tuple(map(SavedOffset._make, offsets)))
+        for group_id, (is_share, offsets) in json.loads(body).items()
+    }

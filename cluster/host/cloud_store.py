@@ -1,0 +1,86 @@
+"""An `ObjectStore` on S3 and the other clouds that obstore supports.
+
+obstore starts threads at its first request, after which a forked child hangs. So only the process that uses the store
+may make a request.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from datetime import timedelta
+from typing import Any, Final
+
+from obstore import exceptions, store
+
+from cluster.config.store import StoreSettings
+from cluster.seams import ObjectMissing, StoreError
+
+_MESSAGE_CHARS_MAX: Final = 300
+_ERROR_CODE: Final = re.compile(r"<Code>(\w+)</Code>")
+_REFUSED: Final = "the object store refuses the keys, or they lack the rights to get, put, list and delete"
+
+
+class CloudStore:
+    def __init__(self, settings: StoreSettings, timeout_ms: int) -> None:
+        config: dict[str, Any] = dict(settings.parameters)
+        if settings.keys is not None:
+            config["access_key_id"], config["secret_access_key"] = settings.keys
+        self._settings = settings
+        timeout = timedelta(milliseconds=timeout_ms)
+        options: dict[str, Any] = {"timeout": timeout}
+        if config.get("endpoint", "").startswith("http://"):
+            options["allow_http"] = True
+        # The callers retry, so these attempts only hide a single closed connection or a request to slow down.
+        retries = {"max_retries": 2, "retry_timeout": timeout}
+        from_url: Any = store.from_url
+        with self._translating_errors():
+            self._store = from_url(settings.location, config=config, client_options=options, retry_config=retries)
+
+    async def put(self, name: str, content: bytes) -> None:
+        # A multipart upload that is cancelled would stay in the bucket, where no listing shows it.
+        with self._translating_errors():
+            await self._store.put_async(name, content, use_multipart=False)
+
+    async def get(self, name: str, part: range | None = None) -> bytes:
+        with self._translating_errors(name):
+            try:
+                found = await self._store.get_async(name, options={"range": (part.start, part.stop)} if part else {})
+            except exceptions.GenericError as error:
+                if part is not None and "416 Range Not Satisfiable" in str(error):
+                    return b""
+                raise
+            return bytes(await found.bytes_async())
+
+    async def children(self, directory: str) -> list[str]:
+        with self._translating_errors():
+            found = await self._store.list_with_delimiter_async(directory or None)
+        paths = [*(each["path"] for each in found["objects"]), *(f"{each}/" for each in found["common_prefixes"])]
+        # Some stores list a directory's own placeholder.
+        return sorted(path[len(directory) :] for path in paths if len(path) > len(directory))
+
+    async def delete(self, names: Sequence[str]) -> None:
+        with self._translating_errors():
+            try:
+                await self._store.delete_async(list(names))
+            except FileNotFoundError:
+                # Unlike S3, the other clouds report a missing object, and then leave the rest.
+                for name in names if len(names) > 1 else ():
+                    await self.delete([name])
+
+    @contextmanager
+    def _translating_errors(self, wanted: str = "") -> Iterator[None]:
+        try:
+            yield
+        except (exceptions.BaseError, OSError, ValueError) as error:
+            text = str(error).partition("\n\nDebug source")[0]
+            code = match[1] if (match := _ERROR_CODE.search(text)) else ""
+            if code == "NoSuchBucket":
+                raise StoreError(f"the bucket of {self._settings.location} does not exist: create it") from None
+            if isinstance(error, FileNotFoundError) and wanted:
+                raise ObjectMissing(wanted) from None
+            is_denied = isinstance(error, exceptions.PermissionDeniedError | exceptions.UnauthenticatedError)
+            if is_denied or "403 Forbidden" in text:
+                raise StoreError(f"{_REFUSED} ({code or 'access denied'})") from None
+            # The body of a response may repeat the keys.
+            summary = " ".join(text.partition("<")[0].split())[:_MESSAGE_CHARS_MAX]
+            raise StoreError(f"the object store has failed: {summary} {code}".rstrip()) from None
