@@ -8,6 +8,8 @@ COMPILED_BUILD := build/compiled
 COMPILED_SIM   := build/sim
 PROTOC         := build/protoc
 SITE_TOOLS     := build/mkdocs
+HELM           := build/helm
+KUBERNETES     := build/kubernetes
 BIOME          := npx --yes @biomejs/biome@2.6.11
 PLAYWRIGHT     := playwright==1.66.1
 IS_SUPPORTED   := -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Blumfeld needs Python 3.11 or newer, but " \
@@ -17,11 +19,13 @@ SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.
 MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
 E2E      := $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder tests/e2e
+WITH_HELM := PATH="$$PATH:$(abspath $(HELM))/bin"
+NEEDS_MICROMAMBA = command -v micromamba >/dev/null || { echo "install micromamba, which fetches the programs for $(@D)"; exit 1; }
 # The unit tests that `make test` leaves to `make test-long`. Hypothesis marks the property tests.
 LONG     := long or hypothesis
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test test-long console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose bench bench-smoke profile proto docs site coverage lock format clean
+.PHONY: help demo check test test-long console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-smoke profile proto docs site coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -72,6 +76,16 @@ $(PROTOC)/ready: Makefile
 $(SITE_TOOLS)/ready:
 	@$(PYTHON) -m venv $(SITE_TOOLS)
 	@$(SITE_TOOLS)/bin/pip install --quiet --disable-pip-version-check mkdocs==1.6.1
+	@touch $@
+
+# A helm that is on the PATH is used as it is.
+$(HELM)/ready:
+	@command -v helm >/dev/null || { $(NEEDS_MICROMAMBA); micromamba create -y -q -p $(abspath $(HELM)) -c conda-forge kubernetes-helm; }
+	@mkdir -p $(HELM) && touch $@
+
+$(KUBERNETES)/ready:
+	@$(NEEDS_MICROMAMBA)
+	@micromamba create -y -q -p $(abspath $(KUBERNETES)) -c conda-forge kubernetes-server kubernetes-client etcd 'kubernetes-helm>=4'
 	@touch $@
 
 demo: $(VENV)/runtime          ## start three nodes, kill a leader under load, and check that nothing is lost
@@ -137,6 +151,17 @@ interop: $(VENV)/development   ## test with clients in other languages, Kafka's 
 
 compose: $(VENV)/development   ## docker-compose: three containers, one killed under load; COMPILED=1
 	PYTHON=$(BIN)/python BLUMFELD_COMPILE=$(if $(COMPILED),1,0) deploy/test-compose.sh
+
+chart: $(VENV)/development $(HELM)/ready ## lint and render the Helm chart (needs helm or micromamba)
+	$(WITH_HELM) $(BIN)/pytest tests/helm/test_chart.py
+
+manifest: $(HELM)/ready        ## render the chart's defaults into deploy/kubernetes.yaml
+	@{ sed '/^---/,$$d' deploy/kubernetes.yaml && $(WITH_HELM) helm template blumfeld deploy/chart --no-hooks; } > build/kubernetes.yaml
+	mv build/kubernetes.yaml deploy/kubernetes.yaml
+
+helm: $(VENV)/development $(DEFAULT_BUILD)/ready $(KUBERNETES)/ready ## install, upgrade and resize the chart in a real API server (Linux, micromamba); PICK=secured
+	PATH="$(abspath $(DEFAULT_BUILD))/bin:$(abspath $(KUBERNETES))/bin:$$PATH" HELM_TEST_NAMESPACES=1 PYTEST_ADDOPTS='-o faulthandler_timeout=2700' \
+		unshare --map-root-user --net --mount $(BIN)/pytest -rP --basetemp=build/helm-test $(if $(PICK),-k '$(PICK)') tests/helm/test_cluster.py
 
 bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## compare with Apache Kafka; QUICK=1, PICK=app,latency ROUNDS=n DURATION=s ONLY=blumfeld ADD=1 COMPILED=1 PAGE=1
 	@$(MEASURE) bench/compare.py $(if $(QUICK),--quick) $(if $(PICK),--pick $(PICK)) $(if $(ROUNDS),--rounds $(ROUNDS)) \

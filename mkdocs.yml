@@ -23,6 +23,7 @@ nav:
   - Operating:
       - docs/configuration.md
       - docs/deployment.md
+      - docs/kubernetes.md
       - docs/servers.md
       - docs/security.md
       - docs/monitoring.md

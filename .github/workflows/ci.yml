@@ -42,7 +42,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: ["sim JOBS=4", "package", "console", "test-compiled", "interop PICK='not long'", "compose"]
+        target: ["sim JOBS=4", "package", "chart", "console", "test-compiled", "interop PICK='not long'", "compose"]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5

@@ -59,7 +59,7 @@ def test_every_pod_is_a_node_of_the_same_cluster() -> None:
     service = DOCUMENTS["Service"]["metadata"]["name"]
     for pod in pods:
         host = f"blumfeld-{pod.node_id}.{service}"
-        assert pod.voters[pod.node_id].host == host
+        assert pod.voters[pod.node_id].host == f"{host}.events.svc"
         assert pod.properties.string("blumfeld.machine") == "worker"
         assert [listener.advertised.host for listener in pod.listeners] == [f"{host}.events.svc"]
 

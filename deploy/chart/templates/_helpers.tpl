@@ -1,0 +1,177 @@
+{{- define "blumfeld.name" -}}
+{{- $default := ternary .Release.Name (printf "%s-blumfeld" .Release.Name) (contains "blumfeld" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $default -}}
+{{- end }}
+
+{{- define "blumfeld.protocol" -}}
+{{ if .Values.auth.existingSecret }}SASL_{{ end }}{{ if .Values.tls.existingSecret }}SSL{{ else }}PLAINTEXT{{ end }}
+{{- end }}
+
+{{- define "blumfeld.isSecured" -}}
+{{ if or .Values.auth.existingSecret .Values.tls.existingSecret }}true{{ end }}
+{{- end }}
+
+{{/* The namespace comes from a variable, so that one rendering can be applied to any namespace. */}}
+{{- define "blumfeld.bootstrap" -}}
+{{ include "blumfeld.name" . }}.$(NAMESPACE).svc:9092
+{{- end }}
+
+{{/* Controllers with their own pods have ids above those of the brokers, and below those of blumfeld.brokers. */}}
+{{- define "blumfeld.firstController" -}}
+{{ ternary 900 0 .Values.controllers.dedicated }}
+{{- end }}
+
+{{- define "blumfeld.brokersPerPod" -}}
+{{ get .Values.settings "blumfeld.brokers" | default 1 | int }}
+{{- end }}
+
+{{/* A value as Kafka's text. Helm reads every number in a file as a float, and would print 1.073741824e+09. */}}
+{{- define "blumfeld.text" -}}
+{{- if and (kindIs "float64" .) (eq (floor .) .) -}}
+  {{- if or (gt . 9007199254740991.0) (lt . -9007199254740991.0) -}}
+    {{- fail (printf "Helm has rounded the number %v: put it in quotes" .) -}}
+  {{- end -}}
+  {{- int64 . -}}
+{{- else -}}
+  {{- . -}}
+{{- end -}}
+{{- end }}
+
+{{/* The fields that all pods share. The argument is the root. */}}
+{{- define "blumfeld.pod" -}}
+# A node could mistake the service link variables for settings.
+enableServiceLinks: false
+automountServiceAccountToken: false
+{{- with .Values.serviceAccountName }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- end }}
+
+{{/* Arguments: root, and the value of the label that selects the pod. */}}
+{{- define "blumfeld.podMetadata" -}}
+labels:
+  {{- merge (dict "app" .app) .root.Values.podLabels | toYaml | nindent 2 }}
+{{- with .root.Values.podAnnotations }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* Where pods may run. The argument is `brokers` or `controllers`. */}}
+{{- define "blumfeld.placement" -}}
+{{- range $key, $value := pick . "nodeSelector" "tolerations" }}
+{{- if $value }}
+{{ dict $key $value | toYaml }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "blumfeld.container" -}}
+image: {{ .Values.image.repository }}{{ with .Values.image.tag }}:{{ . }}{{ end }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+
+{{- define "blumfeld.namespaceVariable" -}}
+- name: NAMESPACE
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.namespace
+{{- end }}
+
+{{/* Arguments: root, isClient and needsKey. A client gets only the administrator's password and the CA. */}}
+{{- define "blumfeld.secretVolumes" -}}
+{{- with .root.Values.tls.existingSecret }}
+- name: tls
+  secret:
+    secretName: {{ quote . }}
+    {{- if and $.isClient (not $.needsKey) }}
+    items: [{key: ca.crt, path: ca.crt}]
+    {{- end }}
+{{- end }}
+{{- with .root.Values.auth.existingSecret }}
+- name: users
+  secret:
+    secretName: {{ quote . }}
+    {{- if $.isClient }}
+    items: [{key: admin, path: admin}]
+    {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "blumfeld.secretMounts" -}}
+{{- if .Values.tls.existingSecret }}
+- {name: tls, mountPath: /run/blumfeld/tls, readOnly: true}
+{{- end }}
+{{- if .Values.auth.existingSecret }}
+- {name: users, mountPath: /run/blumfeld/users, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{/* Shell commands that write the administrator's client settings. */}}
+{{- define "blumfeld.adminScript" -}}
+(
+  umask 077
+  exec >/dev/shm/admin.properties
+  echo "bootstrap.servers={{ include "blumfeld.name" . }}.$NAMESPACE.svc:9092"
+  echo security.protocol={{ include "blumfeld.protocol" . }}
+  {{- if .Values.tls.existingSecret }}
+  echo ssl.ca.location=/run/blumfeld/tls/ca.crt
+  {{- end }}
+  {{- if .Values.auth.existingSecret }}
+  echo sasl.mechanism=PLAIN
+  printf 'sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="%s";\n' \
+    "$(sed 's/[\\"]/\\&/g; s/\\/\\\\/g' /run/blumfeld/users/admin)"
+  {{- end }}
+)
+{{- end }}
+
+{{/* Refuses the combinations of values that a schema cannot describe. */}}
+{{- define "blumfeld.validate" -}}
+{{- $name := include "blumfeld.name" . -}}
+{{- $pods := int .Values.brokers.count -}}
+{{- if or (gt (len $name) 40) (not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $name)) -}}
+  {{- fail (printf "%s is not a DNS label of at most 40 characters that starts with a letter: set fullnameOverride" $name) -}}
+{{- end -}}
+{{- if and (not .Values.controllers.dedicated) (gt (int .Values.controllers.count) $pods) -}}
+  {{- fail "the controllers run in the brokers' pods: lower controllers.count, or raise brokers.count" -}}
+{{- end -}}
+{{- $own := list "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners" "listener.security.protocol.map"
+  "inter.broker.listener.name" "controller.listener.names" "controller.quorum.voters" "controller.quorum.bootstrap.servers"
+  "blumfeld.machine" "blumfeld.metrics.listener" -}}
+{{- range $own -}}
+  {{- if hasKey $.Values.settings . }}{{ fail (printf "settings: the chart sets %s for each pod; remove it" .) }}{{ end -}}
+{{- end -}}
+{{- $brokers := mul $pods (include "blumfeld.brokersPerPod" .) -}}
+{{- range .Values.topics -}}
+  {{- if gt (int .replicas) $brokers -}}
+    {{- fail (printf "topics: %s has more replicas than the %d brokers" .name $brokers) -}}
+  {{- end -}}
+{{- end -}}
+{{- with .Values.external -}}
+  {{- if and .enabled (ne .type "NodePort") (not .host) -}}
+    {{- fail "external.host must be the name by which clients reach the services, such as $(POD).example.com" -}}
+  {{- end -}}
+  {{- if and .enabled (gt $brokers $pods) (gt $pods 10) -}}
+    {{- fail "with blumfeld.brokers, the external ports of more than 10 pods would collide" -}}
+  {{- end -}}
+{{- end -}}
+{{- if and .Values.registry.enabled .Values.auth.existingSecret (not .Values.tls.existingSecret) -}}
+  {{- fail "the registry takes passwords only over HTTPS: set tls.existingSecret" -}}
+{{- end -}}
+{{- if and .Values.metrics.podMonitor.enabled (not .Values.metrics.enabled) -}}
+  {{- fail "metrics.podMonitor needs metrics.enabled" -}}
+{{- end -}}
+{{- end }}

@@ -1,0 +1,33 @@
+{{- $external := .Values.external -}}
+{{- if $external.enabled }}
+{{- range $index := until (int .Values.brokers.count) }}
+{{- $pod := printf "%s-%d" (include "blumfeld.name" $) $index }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $pod }}-external
+  labels:
+    app: {{ include "blumfeld.name" $ }}-external
+  {{- with $external.annotations }}
+  annotations:
+    {{- toYaml . | replace "$(POD)" $pod | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ $external.type }}
+  # A broker leads some partitions while it is still catching up on others.
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ $pod }}
+  ports:
+    {{- range until (int (include "blumfeld.brokersPerPod" $)) }}
+    {{- $port := add $external.port $index (mul . 10) }}
+    - name: kafka-{{ . }}
+      port: {{ $port }}
+      targetPort: {{ add 9094 (mul . 10) }}
+      {{- if eq $external.type "NodePort" }}
+      nodePort: {{ $port }}
+      {{- end }}
+    {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,234 @@
+"""The chart renders what Kubernetes accepts, and its pods start with the intended settings."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import kubernetes_validate
+import pytest
+import yaml
+
+from cluster.config.further_brokers import further_brokers
+from cluster.config.node import node_config
+from cluster.config.properties import BrokerProperties
+from node.container.settings import read_container
+from tests.helm.containers import environment, expand, pod_fields
+
+pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="run it with: make chart")
+
+DEPLOY = Path(__file__).parents[2] / "deploy"
+CHART = DEPLOY / "chart"
+TLS, AUTH = {"tls": {"existingSecret": "tls"}}, {"auth": {"existingSecret": "users"}}
+SECRETS = {
+    "tls": {"tls.key": "KEY", "tls.crt": "CERTIFICATE", "ca.crt": "CA"},
+    "users": {"node": 'a "b" \\ $(POD) c', "admin": "d, e; f\n", "first.last-name": "g"},
+    "store": {"key": "hidden"},
+}
+PLACEMENT = {
+    "nodeSelector": {"disk": "ssd"},
+    "tolerations": [{"key": "kafka", "operator": "Exists"}],
+    "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}],
+    "affinity": {"nodeAffinity": {}},
+    "priorityClassName": "high",
+}
+EVERYTHING = {
+    **TLS,
+    **AUTH,
+    "image": {"tag": "1", "pullSecrets": ["pull"]},
+    "brokers": {"count": 4, "storage": {"className": "fast"}, **PLACEMENT},
+    "controllers": {"dedicated": True},
+    "settings": {"blumfeld.brokers": 2},
+    "external": {"enabled": True, "annotations": {"name": "$(POD).example.com"}},
+    "topics": [{"name": "orders", "configs": {"retention.bytes": 1 << 30}}],
+    "registry": {"enabled": True},
+    "console": {"enabled": True, "existingSecret": "token", "readOnly": True, "hosts": ["console.example.com"]},
+    "metrics": {"enabled": True, "podMonitor": {"enabled": True}},
+    "extraEnv": [{"name": "STORE_KEY", "valueFrom": {"secretKeyRef": {"name": "store", "key": "key"}}}],
+    "extraEnvFrom": [{"secretRef": {"name": "store"}}],
+    "extraVolumes": [{"name": "more", "emptyDir": {}}],
+    "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
+    "podLabels": {"team": "events"},
+    "podAnnotations": {"note": "text"},
+    "serviceAccountName": "events",
+}
+
+
+def helm(values, *arguments):
+    arguments = arguments or ("template", "blumfeld", CHART)
+    command = ["helm", *arguments, "--kube-version=1.28.0", "-f", "-"]
+    return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)
+
+
+def objects(text):
+    return {(each["kind"], each["metadata"]["name"]): each for each in yaml.safe_load_all(text) if each}
+
+
+def render(values, *arguments):
+    done = helm(values, *arguments)
+    assert done.returncode == 0, done.stderr
+    return objects(done.stdout)
+
+
+@pytest.fixture
+def start(tmp_path):
+    """Run a pod's start script up to its `exec`, and return the node's settings."""
+    (tmp_path / "python").write_text(f"#!{sys.executable} -IS\nimport json, os\nprint(json.dumps(dict(os.environ)))")
+    (tmp_path / "python").chmod(0o755)
+    (tmp_path / "dev/shm").mkdir(parents=True)
+    for name, keys in SECRETS.items():
+        (directory := tmp_path / "run/blumfeld" / name).mkdir(parents=True)
+        for key, value in keys.items():
+            (directory / key).write_text(value)
+
+    def start(rendered, pod):
+        (container,) = rendered["StatefulSet", pod.rpartition("-")[0]]["spec"]["template"]["spec"]["containers"]
+        variables = environment(container, pod_fields(pod, "events", "worker", "fd00::1"), SECRETS)
+        *shell, script = container["command"]
+        for path in ("/dev/shm", "/run/blumfeld"):
+            script = script.replace(path, f"{tmp_path}{path}")
+        command, path = [*shell, expand(script, variables)], {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+        with subprocess.Popen(command, env=variables | path, stdout=subprocess.PIPE, start_new_session=True) as process:
+            variables = json.loads(process.stdout.read())
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+        settings = read_container(variables).node
+        assert not [each for each in settings.warnings if "unknown key" in each]
+        return settings.values
+
+    return start
+
+
+def config(settings):
+    return node_config(BrokerProperties.of(settings))
+
+
+def test_the_manifest_is_a_rendering_of_the_defaults():
+    """After a change of the chart, run `make manifest`."""
+    assert objects((DEPLOY / "kubernetes.yaml").read_text()) == render({}, "template", "blumfeld", CHART, "--no-hooks")
+
+
+@pytest.mark.parametrize("values", [{}, EVERYTHING, {"registry": {"enabled": True}, "console": {"enabled": True}}])
+def test_the_chart_passes_lint_and_the_kubernetes_schema_and_renders_the_same_twice(values):
+    assert (lint := helm(values, "lint", "--strict", CHART)).returncode == 0, lint.stdout
+    assert helm(values).stdout == helm(values).stdout
+    for (kind, _), each in render(values).items():
+        if kind != "PodMonitor":
+            kubernetes_validate.validate(each, "1.28", strict=True)
+
+
+@pytest.mark.parametrize(
+    ("values", "message"),
+    [
+        ({"replicaCount": 3}, "replicaCount"),
+        ({"brokers": {"replicas": 3}}, "replicas"),
+        ({"brokers": {"count": "three"}}, "count"),
+        ({"brokers": {"storage": {"size": "20GB"}}}, "size"),
+        ({"controllers": {"count": 2}}, "count"),
+        ({"tls": {"enabled": True}}, "enabled"),
+        ({"topics": [{"name": "a b"}]}, "name"),
+        ({"settings": {"log": {"retention": 1}}}, "log"),
+        ({"settings": {"listeners": "PLAINTEXT://:1"}}, "the chart sets listeners"),
+        ({"settings": {"log.retention.ms": 2**63 - 1}}, "put it in quotes"),
+        ({"brokers": {"count": 1}}, "lower controllers.count"),
+        ({"topics": [{"name": "a", "replicas": 4}]}, "more replicas than the 3 brokers"),
+        ({"external": {"enabled": True, "type": "LoadBalancer"}}, "external.host"),
+        ({"external": {"enabled": True}, "brokers": {"count": 11}, "settings": {"blumfeld.brokers": 2}}, "collide"),
+        ({**AUTH, "registry": {"enabled": True}}, "only over HTTPS"),
+        ({"metrics": {"podMonitor": {"enabled": True}}}, "needs metrics.enabled"),
+        ({"fullnameOverride": "a.b"}, "not a DNS label"),
+    ],
+)
+def test_wrong_values_are_refused(values, message):
+    done = helm(values)
+    assert done.returncode
+    assert message in done.stderr
+
+
+def test_the_schema_and_the_values_have_the_same_keys():
+    def compare(schema, values):
+        if "properties" in schema:
+            assert schema["properties"].keys() - {"global"} - {"enabled"} == values.keys() - {"enabled"}
+            for key, value in values.items():
+                compare(schema["properties"][key], value)
+
+    compare(json.loads((CHART / "values.schema.json").read_text()), yaml.safe_load((CHART / "values.yaml").read_text()))
+
+
+def test_more_brokers_change_no_pod_and_are_no_controllers(start):
+    three, five = render({}), render({"brokers": {"count": 5}})
+    assert len({json.dumps(each["StatefulSet", "blumfeld"]["spec"]["template"]) for each in (three, five)}) == 1
+    nodes = [config(start(five, f"blumfeld-{index}")) for index in (2, 3)]
+    assert [(each.node_id, each.is_controller, each.is_broker) for each in nodes] == [(2, True, True), (3, False, True)]
+
+
+@pytest.mark.parametrize(
+    ("values", "protocol"), [({}, "PLAINTEXT"), (TLS, "SSL"), (AUTH, "SASL_PLAINTEXT"), (TLS | AUTH, "SASL_SSL")]
+)
+def test_every_port_has_the_same_protection(start, values, protocol):
+    rendered = render({**values, "controllers": {"dedicated": True}, "external": {"enabled": True}})
+    broker, controller = (config(start(rendered, pod)) for pod in ("blumfeld-0", "blumfeld-controller-900"))
+    assert (broker.is_controller, controller.is_broker) == (False, False)
+    assert broker.voters == controller.voters
+    assert controller.controller_address.host == "blumfeld-controller-900.blumfeld-controller.events.svc"
+    assert [each.advertised.security_protocol for each in broker.listeners] == [protocol, protocol]
+    assert {broker.broker_link.protocol, broker.controller_link.protocol, controller.controller_link.protocol} == {
+        protocol
+    }
+    assert not (*broker.properties.warnings, *controller.properties.warnings)
+
+
+def test_passwords_and_settings_arrive_unchanged(start):
+    text = {
+        "sasl.oauthbearer.expected.issuer": r"a\w $(POD) $$ b",
+        "listener.name.sasl_ssl.ssl.client.auth": "none",
+    }
+    numbers = {"log.retention.bytes": 1 << 40, "log.cleaner.min.cleanable.ratio": 0.25, "log.retention.ms": -1}
+    rest = {"auto.create.topics.enable": False, "super.users": "User:ops"}
+    settings = start(render({**TLS, **AUTH, "settings": text | numbers | rest}), "blumfeld-0")
+    assert [settings[key] for key in (*text, *numbers, *rest)] == [
+        *text.values(),
+        *map(str, numbers.values()),
+        "false",
+        "User:admin;User:ops",
+    ]
+    users = config(settings).listeners[0].sasl.mechanisms["PLAIN"].users
+    assert users == {name: password.removesuffix("\n") for name, password in SECRETS["users"].items()}
+
+
+@pytest.mark.parametrize(
+    ("external", "host"), [({}, "fd00::1"), ({"type": "LoadBalancer", "host": "$(POD).test"}, "blumfeld-1.test")]
+)
+def test_each_broker_advertises_the_port_that_its_service_leads_to_it(start, external, host):
+    rendered = render({"external": {"enabled": True, **external}, "settings": {"blumfeld.brokers": 2}})
+    settings, service = start(rendered, "blumfeld-1"), rendered["Service", "blumfeld-1-external"]["spec"]
+    ((second, _),) = further_brokers(config(settings), settings)
+    listeners = [each.listeners[1] for each in (config(settings), second)]
+    assert service["selector"] == {"statefulset.kubernetes.io/pod-name": "blumfeld-1"}
+    assert [(each.advertised.host, each.advertised.port, each.bind.port) for each in listeners] == [
+        (host, port["port" if external else "nodePort"], port["targetPort"]) for port in service["ports"]
+    ]
+
+
+def test_placement_and_extra_variables_reach_the_brokers_and_only_nodes_have_their_label():
+    rendered = render(EVERYTHING)
+    pod = rendered["StatefulSet", "blumfeld"]["spec"]["template"]["spec"]
+    assert {key: pod[key] for key in PLACEMENT} == PLACEMENT
+    variables = environment(pod["containers"][0], pod_fields("blumfeld-0", "events", "worker", ""), SECRETS)
+    assert (variables["STORE_KEY"], variables["key"]) == ("hidden", "hidden")
+    templates = {name: each["spec"]["template"] for (_, name), each in rendered.items() if "template" in each["spec"]}
+    assert {name: each["metadata"]["labels"]["app"] for name, each in templates.items()} == {n: n for n in templates}
+
+
+def test_the_chart_works_as_a_subchart(tmp_path):
+    shutil.copytree(CHART, tmp_path / "charts" / "blumfeld")
+    dependency = {"name": "blumfeld", "version": "*", "condition": "blumfeld.enabled"}
+    parent = {"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": [dependency]}
+    (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
+    values = {"global": {"a": 1}, "blumfeld": {"enabled": True, "podSecurityContext": {"runAsUser": None}}}
+    pod = render(values, "template", "shop", tmp_path)["StatefulSet", "shop-blumfeld"]["spec"]["template"]["spec"]
+    assert "runAsUser" not in pod["securityContext"]

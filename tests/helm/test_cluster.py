@@ -1,0 +1,221 @@
+"""The chart in a real control plane, with real nodes as its pods. `make helm` runs this in its own namespaces."""
+
+import json
+import os
+import re
+import signal
+import socket
+import ssl
+import subprocess
+import urllib.request
+from base64 import b64encode
+from contextlib import contextmanager
+
+import pytest
+
+from tests.e2e.harness import wait_for
+from tests.e2e.test_upgrade import LAST_RELEASE
+from tests.helm.control_plane import control_plane
+from tests.helm.pods import ROOT, Pods, shell
+
+pytestmark = pytest.mark.skipif("HELM_TEST_NAMESPACES" not in os.environ, reason="run it with: make helm")
+
+PASSWORDS = {"node": 'a "node\'s" $(POD) \\ password', "admin": " an, admin's \\ $password", "alice": "tea at five\n"}
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory):
+    assert [name for _, name in socket.if_nameindex() if name.startswith(("e", "w"))] == [], "not an empty namespace"
+    shell("ip link set lo up")
+    with control_plane(tmp_path_factory.mktemp("plane")) as plane:
+        yield plane
+
+
+@pytest.fixture(scope="module")
+def pods(plane, tmp_path_factory):
+    pods = Pods(plane, tmp_path_factory.mktemp("pods"), ["worker-a", "worker-b", "worker-c"])
+    yield pods
+    pods.close()
+
+
+class Release:
+    """The release `blumfeld` in one namespace."""
+
+    def __init__(self, pods, namespace):
+        self.pods, self.namespace, self.values = pods, namespace, {}
+
+    def kubectl(self, *arguments, **options):
+        return self.pods.plane.run("kubectl", "-n", self.namespace, *arguments, **options)
+
+    def helm(self, *arguments, **options):
+        return self.pods.plane.run("helm", "-n", self.namespace, *arguments, **options)
+
+    def upgrade(self, *options, check=True, **values):
+        self.values |= values
+        arguments = ("upgrade", "--install", "blumfeld", ROOT / "deploy/chart", "-f", "-", "--wait", "--timeout=10m")
+        return self.helm(*arguments, *options, text=json.dumps(self.values), check=check)
+
+    def secret(self, name, keys):
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": keys}
+        self.kubectl("apply", "-f", "-", text=json.dumps(secret))
+
+    def command(self, line, *arguments):
+        """Return a command as the chart's notes give it."""
+        target = ("-F", "/dev/shm/admin.properties") if "auth" in self.values else ("-b", "localhost:9092")
+        return self.pods.last("blumfeld-0").command("blumfeld", *line.split(), *target, "--timeout=60s", *arguments)
+
+    def run(self, line, *arguments, text=None, check=True):
+        done = subprocess.run(self.command(line, *arguments), input=text, capture_output=True, text=True)
+        assert not check or done.returncode == 0, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def records(self, topic):
+        return subprocess.check_output(self.command(f"consume {topic} --from beginning -e"), text=True)
+
+    @contextmanager
+    def load(self, topic):
+        """Write from outside the pods, and check at the end that nothing was lost or duplicated."""
+        servers = ",".join(f"blumfeld-{index}.blumfeld.{self.namespace}.svc:9092" for index in range(3))
+        line = f"blumfeld verify -t {topic} --duration 1h --rate 50 --timeout 60s -b {servers}"
+        variables = {"PATH": self.pods.path}
+        with subprocess.Popen(line.split(), env=variables, stdout=subprocess.PIPE, text=True) as verify:
+            try:
+                wait_for(lambda: self.records(topic) or None, "records", 120)
+                yield
+            finally:
+                verify.send_signal(signal.SIGINT)
+            print(report := verify.communicate()[0])
+        assert verify.returncode == 130, report
+
+
+@pytest.fixture
+def release(pods):
+    namespace = f"test-{len(pods.started)}"
+    labels = {"pod-security.kubernetes.io/enforce": "restricted"}
+    pods.plane.call("/api/v1/namespaces", "POST", {"metadata": {"name": namespace, "labels": labels}})
+    release = Release(pods, namespace)
+    yield release
+    release.kubectl("delete", "statefulsets,deployments,jobs", "--all")
+    wait_for(lambda: not pods.running or None, "the pods have stopped", 120)
+    assert not [pod.directory for pod in pods.started if pod.namespace == namespace and "Traceback" in pod.log()]
+
+
+def test_a_cluster_is_upgraded_grown_and_shrunk_under_load(release, pods):
+    release.upgrade(topics=[{"name": "orders", "partitions": 6, "configs": {"retention.bytes": 1 << 30}}])
+    assert "1073741824" in release.run("topic describe orders --format json")
+    with release.load("orders"):
+        pods.most_unready.clear()
+        before = pods.last("blumfeld-0")
+        release.upgrade(settings={"num.partitions": 5})
+        assert pods.last("blumfeld-0") is not before
+        assert pods.most_unready["blumfeld"] == 1
+        assert re.search(r"num.partitions +all .* 5\n", release.run("cluster config num.partitions"))
+
+        before = pods.last("blumfeld-0")
+        release.upgrade(brokers={"count": 4})
+        assert pods.last("blumfeld-0") is before
+        release.run("cluster balance")
+        # Four pods run on three machines.
+        assert "share a machine" not in release.run("doctor", check=False)
+
+        assert release.helm("rollback", "blumfeld", "2", check=False).returncode
+        assert release.upgrade(brokers={"count": 3}, check=False).returncode
+        assert "first run: blumfeld cluster drain 3" in pods.last("blumfeld-check").log()
+        assert not pods.last("blumfeld-3").is_stopping
+        release.run("cluster drain 3")
+        release.upgrade()
+        assert "unregistered broker 3" in pods.last("blumfeld-finish").log()
+        release.run("cluster status --wait")
+
+
+def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release, pods, tmp_path):
+    domain = f"{release.namespace}.svc"
+    names = [f"{each}.{domain}" for each in ("blumfeld", "*.blumfeld", "*.blumfeld-controller", "blumfeld-registry")]
+    new_key = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90"
+    shell(f"cd {tmp_path}; {new_key} -subj /CN=ca -keyout ca.key -out ca.crt -addext keyUsage=keyCertSign")
+
+    def issue_certificate():
+        shell(
+            f"cd {tmp_path}; {new_key} -subj /CN=node -CA ca.crt -CAkey ca.key -keyout tls.key -out tls.crt"
+            f" -addext basicConstraints=CA:FALSE -addext 'subjectAltName=DNS:{',DNS:'.join(names)}'"
+        )
+        release.secret("tls", {name: (tmp_path / name).read_text() for name in ("ca.crt", "tls.crt", "tls.key")})
+        return (tmp_path / "tls.crt").read_text()
+
+    def get(url, authorization=""):
+        tls = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=tmp_path / "ca.crt"))
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), tls)
+        with opener.open(urllib.request.Request(url, headers={"Authorization": authorization}), timeout=60) as page:
+            return page.read().decode()
+
+    def login(user, password):
+        return "-X", "sasl.jaas.config=", "-X", f"sasl.username={user}", "-X", f"sasl.password={password}"
+
+    issue_certificate()
+    release.secret("users", PASSWORDS)
+    release.secret("console", {"token": "a-token-for-the-console"})
+    release.secret("more", {"KAFKA_NUM_PARTITIONS": "7"})
+    release.upgrade(
+        controllers={"dedicated": True},
+        tls={"existingSecret": "tls"},
+        auth={"existingSecret": "users"},
+        settings={"blumfeld.brokers": 2},
+        extraEnvFrom=[{"secretRef": {"name": "more"}}],
+        external={"enabled": True},
+        topics=[{"name": "orders"}],
+        registry={"enabled": True},
+        console={"enabled": True, "existingSecret": "console"},
+        metrics={"enabled": True},
+    )
+    assert "partitions=7" in release.run("topic describe orders")
+    assert "share a machine" not in release.run("doctor", check=False)
+    alice = login("alice", "tea at five")
+    assert "no topics" in release.run("topic list", *alice)
+    release.run("acl add --allow-principal alice --producer --topic orders")
+    release.run("produce orders", *alice, text="kept\n")
+    release.run("user create bob", text="bread")
+    assert "no topics" in release.run("topic list -X sasl.mechanism=SCRAM-SHA-512", *login("bob", "bread"))
+
+    basic = "Basic " + b64encode(b"alice:tea at five").decode()
+    assert get(f"https://blumfeld-registry.{domain}:8081/subjects", basic) == "[]"
+    console = f"http://{pods.last('blumfeld-console').address}:19080/api"
+    assert "orders" in get(f"{console}/topics", "Bearer a-token-for-the-console")
+    assert "subjects" in get(f"{console}/subjects", "Bearer a-token-for-the-console")
+    for pod in ("blumfeld-0", "blumfeld-controller-900"):
+        assert "blumfeld_node_ready 1" in get(f"http://{pods.last(pod).address}:9404/metrics")
+
+    renewed, broker = issue_certificate(), (pods.last("blumfeld-1").address, 9092)
+    wait_for(lambda: ssl.get_server_certificate(broker) == renewed or None, "the new certificate", 120)
+
+    assert release.upgrade(controllers={"dedicated": False}, check=False).returncode
+    assert "restore controllers.dedicated" in pods.last("blumfeld-check").log()
+    release.helm("uninstall", "blumfeld", "--wait")
+    release.upgrade(controllers={"dedicated": True}, registry={}, console={})
+    assert "kept" in release.records("orders")
+
+
+def test_one_node_grows_to_three_voters_and_an_upgrade_cures_a_wrong_setting(release, pods):
+    one = {"brokers": {"count": 1}, "controllers": {"count": 1}}
+    release.upgrade(**one)
+    release.upgrade("--no-hooks", "--wait=hookOnly", settings={"num.partitions": "many"})
+    wait_for(lambda: "cannot start" in pods.last("blumfeld-0").log() or None, "the node refuses the setting", 120)
+    release.upgrade(settings={})
+    assert "nothing was checked" in pods.last("blumfeld-check").log()
+    release.upgrade(brokers={"count": 3}, controllers={"count": 3})
+    assert "added controller 2" in pods.last("blumfeld-finish").log()
+    assert release.upgrade(**one, check=False).returncode
+    assert "first run: blumfeld quorum remove 2" in pods.last("blumfeld-check").log()
+
+
+def test_the_manifest_updates_that_of_the_last_release_under_load(release, pods):
+    def apply(text):
+        release.kubectl("apply", "-f", "-", text=text)
+        release.kubectl("rollout", "status", "statefulset/blumfeld", "--timeout=10m")
+
+    apply(subprocess.check_output(["git", "show", f"{LAST_RELEASE}:deploy/kubernetes.yaml"], cwd=ROOT, text=True))
+    release.run("topic create orders -p 3")
+    before = pods.last("blumfeld-0")
+    with release.load("orders"):
+        apply((ROOT / "deploy/kubernetes.yaml").read_text())
+    assert pods.last("blumfeld-0") is not before
+    release.run("cluster status --wait")
