@@ -24,7 +24,6 @@ from tests.helm.containers import environment, expand, pod_fields
 ROOT = Path(__file__).parents[2]
 _HOSTS_BYTES = 8192
 _ENTRY_POINT = ["python", "-P", "-m", "blumfeld.node.container"]
-_PROBE_INTERVAL_S = 2
 
 
 def shell(line):
@@ -40,7 +39,7 @@ class Pod:
         self.directory = pods.directory / f"{self.name}.{number}"
         self.directory.mkdir()
         self.is_ready = self.is_stopping = False
-        self.next_probe, self.reported = 0.0, None
+        self.next_probe, self.failures, self.reported = 0.0, 0, None
         (self.container,) = spec["spec"]["containers"]
         secrets = pods.secrets(self.namespace)
         fields = pod_fields(self.name, self.namespace, spec["spec"]["nodeName"], "10.0.0.1")
@@ -91,8 +90,7 @@ class Pod:
         variables = (f"{name}={value}" for name, value in self.variables.items())
         return ["nsenter", f"--target={self.process.pid}", "--net", "--mount", "env", "-i", *variables, *words]
 
-    def probe(self):
-        probe = self.container.get("readinessProbe", {})
+    def passes(self, probe):
         if "exec" in probe:
             return subprocess.run(self.command(*probe["exec"]["command"]), capture_output=True).returncode == 0
         with suppress(OSError):
@@ -104,7 +102,10 @@ class Pod:
     def status(self):
         code = self.process.poll()
         if code is None and time.monotonic() >= self.next_probe:
-            self.is_ready, self.next_probe = self.probe(), time.monotonic() + _PROBE_INTERVAL_S
+            probe = self.container.get("readinessProbe", {})
+            self.failures = 0 if self.passes(probe) else self.failures + 1
+            self.is_ready = not self.failures or (self.is_ready and self.failures < probe.get("failureThreshold", 3))
+            self.next_probe = time.monotonic() + probe.get("periodSeconds", 10)
         # A container that must always run is not restarted here, so its pod stays as it would be in a crash loop.
         is_final = code is not None and self.spec["spec"]["restartPolicy"] == "Never"
         phase = "Running" if not is_final else "Failed" if code else "Succeeded"
