@@ -18,7 +18,7 @@ RUN if [ "$BLUMFELD_COMPILE" != 0 ]; then \
     fi
 COPY . /usr/src/blumfeld
 RUN python -m pip install --no-cache-dir --disable-pip-version-check --root-user-action=ignore --root /installed \
-        -c /usr/src/blumfeld/constraints.txt '/usr/src/blumfeld[re2]'
+        -c /usr/src/blumfeld/constraints.txt '/usr/src/blumfeld[re2,s3]'
 
 # Keep the whole base image, so that OpenSSL finds the CA certificates and scanners find the package list.
 FROM ${BASE}

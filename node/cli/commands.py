@@ -149,6 +149,7 @@ def keys(words: tuple[str, ...]) -> None:
     is_flag=True,
     help="Like --tls, and clients log in over TLS. Creates a user and client config files.",
 )
+@click.option("--tiered", is_flag=True, help="Use DIR/store as the object store of tiered topics, from now on.")
 @click.option("--detach", is_flag=True, help="Return when the cluster is up, and leave it running.")
 @click.option(
     "--console-port", type=click.IntRange(0, 65535), help="Port of the console.  [default: 19080, or a free one]"
@@ -172,6 +173,7 @@ def up(
     assignments: tuple[str, ...],
     tls: bool,
     secure: bool,
+    tiered: bool,
     detach: bool,
     console_port: int | None,
     metrics_port: int | None,
@@ -205,6 +207,7 @@ def up(
                 console_port=console_port,
                 with_console=not no_console,
                 metrics_port=metrics_port,
+                tiered=tiered,
                 registry_port=registry_port,
                 with_registry=not no_registry,
             )

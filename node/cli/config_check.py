@@ -7,7 +7,10 @@ from cluster.config.keys import BROKER_KEYS
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.ports import describe_ports
 from cluster.config.properties import BrokerProperties
+from cluster.config.store import URL_KEY
 from cluster.config.values import ConfigError
+from cluster.host.stores import open_bucket
+from cluster.seams import StoreError
 from node.runtime.serving import Settings, check_distinct
 
 
@@ -28,6 +31,7 @@ def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
         check_distinct(config, further)
         for each in (config, *further):
             _check_certificates(each)
+        _check_store(config)
     except (ConfigError, OSError, ValueError) as error:
         return [f"error: {error}"], []
     return [], [
@@ -52,6 +56,15 @@ def _check_certificates(config: NodeConfig) -> None:
             ports(listener)
 
 
+def _check_store(config: NodeConfig) -> None:
+    """Load the store's library, without a request."""
+    if config.is_broker and config.store is not None:
+        try:
+            open_bucket(config.store, config.properties.integer("blumfeld.remote.storage.timeout.ms"))
+        except StoreError as error:
+            raise ConfigError(f"{URL_KEY}: {error}") from None
+
+
 def _description(config: NodeConfig) -> Iterator[str]:
     roles = [
         role for role, has_role in (("controller", config.is_controller), ("broker", config.is_broker)) if has_role
@@ -60,3 +73,5 @@ def _description(config: NodeConfig) -> Iterator[str]:
     yield from describe_ports(config)
     voters = ", ".join(f"{node_id} at {endpoint}" for node_id, endpoint in sorted(config.voters.items()))
     yield f"controllers: {voters or 'asked for at ' + ', '.join(map(str, config.bootstrap_servers))}"
+    if config.is_broker and config.store is not None:
+        yield f"object store: {config.store.url}, which was not contacted"

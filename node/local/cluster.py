@@ -4,6 +4,7 @@
     DIR/console/        the lock and the log of the console process
     DIR/registry/       the same for the schema registry
     DIR/ca.pem          the CA certificate, with --tls or --secure
+    DIR/store/          the object store, with --tiered
     DIR/node-N/         server.properties, node.log, data/, and with TLS node.pem (key and certificate)
 
 --secure adds client config files; see `secure_clients`.
@@ -21,6 +22,7 @@ from pathlib import Path
 
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties, parse_properties, render_properties
+from cluster.config.store import URL_KEY
 from cluster.config.text import decode_text
 from cluster.printable import printable
 from cluster.value_class import value_class
@@ -231,6 +233,14 @@ def secure(cluster: LocalCluster) -> None:
             "ssl.truststore.location": str(trust_store),
         }
         reconfigure_node(node, settings)
+
+
+def add_store(cluster: LocalCluster) -> None:
+    """Give the nodes a directory as their object store, unless one of them has a store."""
+    if not any(node.settings().get(URL_KEY) for node in cluster.nodes):
+        store = cluster.directory.absolute() / "store"
+        store.mkdir(mode=0o700, exist_ok=True)
+        reconfigure(cluster, {URL_KEY: store.as_uri()})
 
 
 def voter_list(cluster: LocalCluster) -> str:

@@ -26,6 +26,7 @@ from node.local.cluster import (
     ClusterError,
     LocalCluster,
     LocalNode,
+    add_store,
     create,
     discard,
     load,
@@ -76,6 +77,7 @@ def run_up(
     metrics_port: int | None = None,
     registry_port: int | None = None,
     with_registry: bool = False,
+    tiered: bool = False,
 ) -> int:
     """Run `blumfeld up` and return its exit code. Raises ClusterError and ConfigError."""
     started_at = time.monotonic()
@@ -107,6 +109,8 @@ def run_up(
                 discard(cluster)
             raise
         print_ignored_settings(cluster)
+        if tiered:
+            add_store(cluster)
         if tls:
             secure(cluster)
         if with_sasl and is_new:
@@ -132,6 +136,8 @@ def run_up(
             click.echo(f"bootstrap servers: {cluster.bootstrap_servers}")
         if cluster.schema_registry_url:
             click.echo(f"schema registry: {cluster.schema_registry_url}")
+        if (store := cluster.nodes[0].config().store) is not None:
+            click.echo(f"object store: {store.url}")
         if binds := [bind for node in cluster.nodes if (bind := node.config().metrics_bind)]:
             click.echo(f"metrics: {' '.join(f'http://{bind}/metrics' for bind in binds)}")
         if with_console:

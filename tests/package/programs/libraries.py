@@ -1,6 +1,8 @@
 """Uses the libraries that a cluster without security does not load."""
 
+import asyncio
 import json
+import socket
 
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -10,7 +12,10 @@ from blumfeld.client.schemas.records.avro_codec import AvroCodec
 from blumfeld.client.schemas.records.json_codec import JsonCodec
 from blumfeld.client.schemas.records.protobuf_codec import ProtobufCodec
 from blumfeld.cluster.config.sasl import TokenSettings
+from blumfeld.cluster.config.store import parse_store_url
+from blumfeld.cluster.host.cloud_store import CloudStore
 from blumfeld.cluster.records.compression import CompressionType, compress
+from blumfeld.cluster.seams import StoreError
 
 
 class Keys:
@@ -52,3 +57,17 @@ for codec, text in (
     (JsonCodec(json.dumps(DRAFT | {"pattern": r"^\p{L}+$", "multipleOf": 0.01}), {}), '["Zoë",19.99]'),
 ):
     assert codec.decode_json(codec.encode_json(text.encode())) == text
+
+
+async def call_a_closed_port(port):
+    """obstore takes the options and the arguments of each call, and fails only at the connection."""
+    store = CloudStore(parse_store_url(f"s3://logs/a?endpoint=http://127.0.0.1:{port}", ("id", "secret")), 5000)
+    calls = (store.put("a", b"a"), store.get("a", range(1)), store.children(""), store.delete(["a"]))
+    for error in await asyncio.gather(*calls, return_exceptions=True):
+        assert isinstance(error, StoreError), error
+        assert f"127.0.0.1:{port}" in str(error), error
+
+
+with socket.socket() as closed:
+    closed.bind(("127.0.0.1", 0))
+    asyncio.run(call_a_closed_port(closed.getsockname()[1]))

@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 from cluster.config.properties import parse_properties, render_properties
-from node.local.cluster import create, load, secure, stop_all
+from node.local.cluster import add_store, create, load, secure, stop_all
 
 #: A script that locks a node's data directory and ignores SIGTERM.
 STUBBORN = """
@@ -44,6 +44,19 @@ def test_a_moved_cluster_takes_its_data_with_it(tmp_path):
     config = load(tmp_path / "moved").node(1).config()
     assert config.log_dir == str(tmp_path / "moved/node-1/data")
     assert str(config.certificates.trust_store) == str(tmp_path / "moved/ca.pem")
+
+
+def test_a_moved_cluster_takes_its_store_with_it(tmp_path):
+    add_store(create(tmp_path / "lab", 2, 19092, CLUSTER_ID, {}))
+    moved = (tmp_path / "lab").rename(tmp_path / "moved #1, 100%")
+    assert {node.config().store.location for node in load(moved).nodes} == {str(moved / "store")}
+    assert (moved / "store").is_dir()
+
+
+def test_a_cluster_keeps_the_store_that_it_has(tmp_path):
+    cluster = create(tmp_path / "lab", 1, 19092, CLUSTER_ID, {"blumfeld.remote.storage.url": "file:///mnt/tiered"})
+    add_store(cluster)
+    assert cluster.node(1).config().store.url == "file:///mnt/tiered"
 
 
 def test_a_custom_log_dir_is_unchanged_by_a_move(tmp_path):

@@ -1,5 +1,6 @@
 """Tests for the sources of a node's config, and for checking the config without starting the node."""
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -37,6 +38,22 @@ def test_a_missing_file_is_named_in_the_error(tmp_path: Path) -> None:
 def test_every_invalid_value_is_reported(tmp_path: Path) -> None:
     errors, _ = check_settings(settings(tmp_path, "node.id=x\nnum.partitions=0\n"))
     assert [error.split("=")[0] for error in errors] == ["error: node.id", "error: num.partitions"]
+
+
+def test_the_missing_library_of_a_store_is_named_without_its_keys(tmp_path: Path, monkeypatch) -> None:
+    store = (
+        "blumfeld.remote.storage.url=s3://logs?endpoint=http://127.0.0.1:1",
+        "blumfeld.remote.storage.access.key.id=hidden-id",
+        "blumfeld.remote.storage.secret.access.key=hidden-secret",
+    )
+    errors, lines = check_settings(settings(tmp_path, FILE, *store))
+    assert not errors
+    assert "object store: s3://logs?endpoint=http://127.0.0.1:1, which was not contacted" in lines
+    assert "hidden" not in str(lines)
+    monkeypatch.setitem(sys.modules, "obstore", None)
+    monkeypatch.delitem(sys.modules, "cluster.host.cloud_store")
+    [error], _ = check_settings(settings(tmp_path, FILE, *store))
+    assert "s3:// needs the library obstore" in error
 
 
 def test_conflicting_keys_are_reported(tmp_path: Path) -> None:
