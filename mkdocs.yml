@@ -29,6 +29,7 @@ nav:
       - docs/monitoring.md
       - docs/operations.md
       - docs/backup.md
+      - docs/tiered-storage.md
       - docs/migrating.md
       - docs/upgrading.md
       - docs/performance.md

@@ -86,6 +86,7 @@ if TYPE_CHECKING:
     from client import ShareProgress as ShareProgress
     from client import ShareRecord as ShareRecord
     from client import SubscriptionPattern as SubscriptionPattern
+    from client import TieredLog as TieredLog
     from client import TimestampType as TimestampType
     from client import TopicMetadata as TopicMetadata
     from client import TopicPartition as TopicPartition

@@ -30,6 +30,7 @@ from broker.metadata.live_properties import LiveProperties
 from broker.metrics.cluster_metrics import cluster_metrics
 from broker.metrics.node_metrics import damage_metrics, network_metrics, replica_metrics
 from broker.metrics.offset_reports import OffsetReports
+from broker.metrics.tiering_metrics import tiering_metrics
 from broker.network.limits import ConnectionLimits
 from broker.network.listener import ClientListener, Connections, ListenerLimits, SecurePort
 from broker.network.sasl_setup import SaslSetup
@@ -274,6 +275,7 @@ class BrokerServer:
         """Yield the metrics of this broker."""
         if self._replicas is not None:
             yield from replica_metrics(self._replicas)
+            yield from tiering_metrics(self._replicas, self._tiering)
         if self._repair is not None and self._scrubber is not None:
             yield from damage_metrics(self._repair, self._scrubber)
         if self._latencies is not None:

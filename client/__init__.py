@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from client.admin.cluster import LogDir as LogDir
     from client.admin.cluster import Reassignment as Reassignment
     from client.admin.cluster import ReplicaSize as ReplicaSize
+    from client.admin.cluster import TieredLog as TieredLog
     from client.admin.features import FeatureDescription as FeatureDescription
     from client.admin.groups import GroupDescription as GroupDescription
     from client.admin.groups import GroupListing as GroupListing
@@ -114,7 +115,7 @@ _MODULES = {
         "NewTopic",
         "ResourceType",
     ),
-    "client.admin.cluster": ("DamagedOffsets", "ElectionType", "LogDir", "Reassignment", "ReplicaSize"),
+    "client.admin.cluster": ("DamagedOffsets", "ElectionType", "LogDir", "Reassignment", "ReplicaSize", "TieredLog"),
     "client.admin.features": ("FeatureDescription",),
     "client.admin.groups": ("GroupDescription", "GroupListing", "GroupMember", "PartitionLag", "RebalanceEvent"),
     "client.admin.history": ("Decision",),

@@ -11,3 +11,13 @@ def count(number: int, noun: str, plural: str = "") -> str:
 def join_ids(numbers: Iterable[int]) -> str:
     """Format numbers as `1,2,3`, or `-` if there are none."""
     return ",".join(map(str, numbers)) or "-"
+
+
+def format_size(size_bytes: int | None) -> str:
+    """Format a size such as `512 B`, `3.4 MiB` or `1,200.0 GiB`, or `?` if it is unknown."""
+    if size_bytes is None:
+        return "?"
+    for unit, scale in (("GiB", 2**30), ("MiB", 2**20), ("KiB", 2**10)):
+        if size_bytes >= scale:
+            return f"{size_bytes / scale:,.1f} {unit}"
+    return f"{size_bytes} B"

@@ -73,6 +73,23 @@ class DamagedOffsets:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class TieredLog:
+    """A tiered partition, as its leader reports it."""
+
+    log_start_offset: int
+    #: The first offset on the leader's disk.
+    local_start_offset: int
+    #: The first offset that is not uploaded.
+    remote_end_offset: int
+    remote_bytes: int
+    #: About the bytes that are not uploaded, and those among them whose upload is due.
+    pending_bytes: int
+    due_bytes: int
+    #: Why records cannot be read, uploaded or deleted.
+    problems: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class LogDir:
     """A broker's log directory. The disk sizes are -1 if the broker does not report them."""
 
@@ -89,6 +106,11 @@ class LogDir:
     leaderless: Mapping[TopicPartition, LogEnd] = field(default_factory=dict)
     #: Whether an operation on the disk has run for blumfeld.disk.timeout.ms, and still runs. Only Blumfeld reports it.
     is_hung: bool = False
+    #: The broker's object store, and why it cannot use it. Empty if there is none, and from Apache Kafka.
+    store_url: str = ""
+    store_problem: str = ""
+    #: The tiered partitions that the broker leads. Their sizes in `replicas` are those of the local logs.
+    tiered: Mapping[TopicPartition, TieredLog] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -321,6 +343,20 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int) -> list[LogDir]:
                     last_epoch=each.last_epoch, end_offset=each.end_offset
                 )
                 for each in result.leaderless
+            },
+            store_url=result.store_url,
+            store_problem=result.store_problem,
+            tiered={
+                TopicPartition(each.topic, each.partition_index): TieredLog(
+                    log_start_offset=each.log_start_offset,
+                    local_start_offset=each.local_start_offset,
+                    remote_end_offset=each.remote_end_offset,
+                    remote_bytes=each.remote_bytes,
+                    pending_bytes=each.pending_bytes,
+                    due_bytes=each.due_bytes,
+                    problems=tuple(each.problems),
+                )
+                for each in result.tiered
             },
         )
         for result in response.results

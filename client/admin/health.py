@@ -11,6 +11,7 @@ from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.admin.cluster import DamagedOffsets, LogDir
 from client.admin.quorum import QUORUM_SUBJECT, QuorumDescription, Voter
 from client.admin.quorum import is_outage as is_outage
+from client.admin.tiers import Tiers
 from client.errors import ClientError
 from client.former_names import add_former_names
 from client.network.metadata import ClusterDescription, PartitionMetadata, TopicMetadata
@@ -110,6 +111,10 @@ class Health:
         """The brokers that the metadata lists as in service, but that did not respond to some request."""
         errors = {node_id: dirs.code for node_id, dirs in self.log_dirs.items() if isinstance(dirs, KafkaError)}
         return self.unresponsive.union(node_id for node_id, code in errors.items() if code in NO_RESPONSE)
+
+    @cached_property
+    def tiers(self) -> Tiers:
+        return Tiers(self.topics, self.log_dirs)
 
     @property
     def stops_writes(self) -> bool:
@@ -232,6 +237,7 @@ class Health:
             *self._partition_problems(),
             *self._node_problems(),
             *self._disk_problems(),
+            *self.tiers.problems(),
         ]
 
     def advice(self) -> str | None:
@@ -261,16 +267,20 @@ class Health:
 
     def warnings(self) -> list[str]:
         """Return one sentence for each thing that is not a problem yet, but will become one."""
-        return [
-            f"controller {each.node_id} is not a voter: stop it, or run `blumfeld quorum add {each.node_id}`"
-            for each, _ in self.observers()
-        ] + [
-            f"the disk of broker {node_id} is nearly full: {each.usable_bytes >> 20:,} MiB are left"
-            for node_id, dirs in self.log_dirs.items()
-            if not isinstance(dirs, KafkaError)
-            for each in dirs
-            if each.usable_bytes >= FREE_BYTES_MIN and is_nearly_full(each.usable_bytes, each.total_bytes)
-        ]
+        return (
+            self.tiers.warnings()
+            + [
+                f"controller {each.node_id} is not a voter: stop it, or run `blumfeld quorum add {each.node_id}`"
+                for each, _ in self.observers()
+            ]
+            + [
+                f"the disk of broker {node_id} is nearly full: {each.usable_bytes >> 20:,} MiB are left"
+                for node_id, dirs in self.log_dirs.items()
+                if not isinstance(dirs, KafkaError)
+                for each in dirs
+                if each.usable_bytes >= FREE_BYTES_MIN and is_nearly_full(each.usable_bytes, each.total_bytes)
+            ]
+        )
 
     def unchecked(self) -> list[str]:
         """Return the checks that could not be made, each with the reason."""

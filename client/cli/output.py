@@ -6,6 +6,7 @@ from typing import Any
 
 from client.former_names import add_former_names
 from client.wording import count as count
+from client.wording import format_size as format_size
 from client.wording import join_ids as join_ids
 from cluster.printable import one_line
 
@@ -22,16 +23,6 @@ def table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 def as_json(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False, indent=2)
-
-
-def format_size(size_bytes: int | None) -> str:
-    """Format a size such as `512 B`, `3.4 MiB` or `1,200.0 GiB`, or `?` if it is unknown."""
-    if size_bytes is None:
-        return "?"
-    for unit, scale in (("GiB", 2**30), ("MiB", 2**20), ("KiB", 2**10)):
-        if size_bytes >= scale:
-            return f"{size_bytes / scale:,.1f} {unit}"
-    return f"{size_bytes} B"
 
 
 add_former_names(__name__)

@@ -11,6 +11,7 @@ from client.admin.quorum import QuorumDescription
 from client.network.metadata import Broker, ClusterDescription, TopicMetadata
 from client.reports.guarantee import Controllers, Durability
 from client.reports.machines import machines_of, most_shared
+from client.reports.tiers import TopicTiers
 from cluster.errors import KafkaError
 
 _NEVER: Final = (1 << 63) - 1
@@ -36,6 +37,8 @@ class TopicView:
     adding: Mapping[int, tuple[int, ...]] = field(default_factory=dict)
     #: The offsets that the leaders cannot serve.
     unreadable: tuple[DamagedOffsets, ...] = ()
+    #: None unless the topic is tiered, or asks for it.
+    tiers: TopicTiers | None = None
     #: False while no controller is active, so that the leaders and ISRs may be dead.
     is_current: bool = True
     #: False if the user may not read the topic's config, so `configs` has only the keys that the user set.

@@ -109,6 +109,27 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free. Add space or lower retention."
 
+      - alert: BlumfeldStoreUnusable
+        expr: blumfeld_store_unusable{job="blumfeld"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the object store, so its disk fills and old records may be unreadable. See: blumfeld doctor"
+
+      - alert: BlumfeldTieringProblem
+        expr: blumfeld_tiered_problem_partitions{job="blumfeld"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot upload, read or delete objects of {{ $value }} tiered partitions. See: blumfeld cluster status"
+
+      - alert: BlumfeldUploadBacklog
+        expr: blumfeld_tiered_due_bytes{job="blumfeld"} > blumfeld_disk_free_bytes{job="blumfeld"} / 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanize1024 }}B on {{ $labels.instance }} are due for upload, more than a tenth of its free space. See: blumfeld cluster status"
+
       - alert: BlumfeldConsumerLag
         expr: max by (consumergroup, topic) (kafka_consumergroup_lag_sum{job="blumfeld-cluster"}) > 1000
         for: 10m

@@ -37,7 +37,7 @@ async def status(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return the verdict that every page shows."""
     monitor = await session.current_monitor()
     view: dict[str, Any] = {"bootstrap_servers": session.bootstrap_servers, "problems": [], "unchecked": []}
-    view |= {"advice": None, "stops_writes": False, "is_current": False, "read_only": session.read_only}
+    view |= {"warnings": [], "advice": None, "stops_writes": False, "is_current": False, "read_only": session.read_only}
     if monitor.error is not None:
         return view | {"verdict": "unreachable", "problems": [session.format_error(monitor.error)]}
     if monitor.snapshot is None:
@@ -46,6 +46,7 @@ async def status(session: Session, arguments: Arguments) -> dict[str, Any]:
     return view | {
         "verdict": health.verdict(),
         "problems": health.problems(),
+        "warnings": health.warnings(),
         "unchecked": health.unchecked(),
         "advice": health.advice(),
         "stops_writes": health.stops_writes,

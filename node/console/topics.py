@@ -16,7 +16,9 @@ from client.admin.admin import (
 from client.admin.health import PartitionState
 from client.admin.topic_defaults import with_safe_min_isr
 from client.mirror.status import describe_mirrors
+from client.monitor.snapshot import Snapshot
 from client.offsets import EARLIEST
+from client.reports.tiers import topic_tiers
 from client.reports.topics import describe_topic_view
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -33,10 +35,11 @@ async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
     snapshot = monitor.snapshot
     if snapshot is None and monitor.error is not None:
         raise monitor.error
-    topics = []
+    topics, tiered = [], snapshot.health.tiers.logs if snapshot else {}
     for name, group in groupby(snapshot.partitions if snapshot else (), key=lambda row: row.topic):
         rows = list(group)
         sizes = [row.size_bytes for row in rows if row.size_bytes is not None]
+        logs = [log for row in rows if (log := tiered.get(TopicPartition(name, row.partition))) is not None]
         state = max((row.state for row in rows), key=list(PartitionState).index)
         topics.append(
             {
@@ -45,6 +48,9 @@ async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
                 "partitions": len(rows),
                 "replicas": max(len(row.replicas) for row in rows),
                 "size_bytes": sum(sizes) if len(sizes) == len(rows) else None,
+                "is_tiered": bool(logs),
+                "remote_bytes": sum(log.remote_bytes for log in logs) if len(logs) == len(rows) else None,
+                "has_tiering_problem": any(log.problems for log in logs),
                 "state": state if monitor.error is None else UNKNOWN,
             }
         )
@@ -65,13 +71,34 @@ async def partitions(session: Session, arguments: Arguments) -> dict[str, Any] |
         row["log_start_offset"] = starts.get(TopicPartition(name, row["partition"]))
     ends = snapshot.high_watermarks
     counts = [max(0, ends[key] - start) for key, start in starts.items() if key in ends]
-    return page | {"offsets": sum(counts) if counts else None, "is_partial": len(counts) < page["total"]}
+    return page | {
+        "offsets": sum(counts) if counts else None,
+        "is_partial": len(counts) < page["total"],
+        "tiers": None if monitor.error is not None else _tiers(snapshot, name, page["rows"]),
+    }
+
+
+def _tiers(snapshot: Snapshot, name: str, rows: list[dict[str, Any]]) -> dict[str, Any] | None:
+    """Describe the tiers of the partitions in `rows`, or return None if no leader reports the topic as tiered."""
+    health = snapshot.health
+    topic = next((each for each in health.topics if each.name == name), None)
+    if topic is None or (tiers := topic_tiers(topic, {}, {}, health.log_dirs)) is None:
+        return None
+    logs = {row["partition"]: tiers.logs.get(row["partition"]) for row in rows}
+    return {
+        "summary": tiers.summary,
+        "store_problems": tiers.store_problems,
+        "rows": [{"partition": number, **(asdict(log) if log else {})} for number, log in logs.items()],
+    }
 
 
 async def describe_topic(session: Session, arguments: Arguments) -> dict[str, Any]:
     view = await describe_topic_view(session.admin, arguments.text("name"))
     mirror = (await describe_mirrors(session.admin, [view])).get(view.topic.name)
+    snapshot = (await session.current_monitor()).snapshot
+    tiers = topic_tiers(view.topic, view.own_configs, view.brokers, snapshot.health.log_dirs if snapshot else {})
     return {
+        "tiers": None if tiers is None else tiers.summary,
         "partitions": len(view.topic.partitions),
         "replicas": view.replication_factor,
         "guarantee": view.guarantee,

@@ -19,7 +19,7 @@ def health_text(health: Health) -> str:
         one_line(f"{health.verdict()}  {', '.join(sizes)}  id={health.cluster.cluster_id}"),
         *(f"  {one_line(problem)}" for problem in problems),
         *([f"  -> {advice}"] if (advice := health.advice()) else []),
-        *(f"  warning: {warning}" for warning in health.warnings()),
+        *(f"  warning: {one_line(warning)}" for warning in health.warnings()),
         *(f"  not checked: {subject}" for subject in unchecked),
         table(("BROKER", "ADDRESS", "RACK", "LEADS", "HOLDS", "SIZE", "FREE"), _broker_rows(health)),
     ]

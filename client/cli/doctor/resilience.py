@@ -17,8 +17,11 @@ _TOPICS_LISTED_MAX: Final = 20
 
 def health_findings(health: Health) -> Iterator[Finding]:
     cure = health.advice() or "see blumfeld cluster status and blumfeld topic describe"
+    of_tiers = health.tiers.problems()
     for problem in health.problems():
-        yield Finding(Severity.PROBLEM, "cluster", problem, cure)
+        if problem not in of_tiers:
+            yield Finding(Severity.PROBLEM, "cluster", problem, cure)
+    yield from _tier_findings(health)
     for subject in health.unchecked():
         yield Finding(Severity.SKIPPED, "cluster", f"not checked: {subject}")
     if health.has_no_controller:
@@ -31,6 +34,17 @@ def health_findings(health: Health) -> Iterator[Finding]:
     yield from _controller_findings(health)
     yield from _topic_findings(health)
     yield from placement_findings(health)
+
+
+def _tier_findings(health: Health) -> Iterator[Finding]:
+    tiers, subject = health.tiers, "tiered storage"
+    cure = "check the store, and blumfeld.remote.storage.* of each broker; blumfeld topic describe shows the backlog"
+    findings = [Finding(Severity.PROBLEM, subject, text, cure) for text in tiers.problems()]
+    findings += [Finding(Severity.WARNING, subject, text) for text in tiers.warnings()]
+    yield from findings
+    if tiers.urls and not findings:
+        text = f"no broker reports a problem with {tiers.urls[0]}; {count(len(tiers.logs), 'partition')} tiered"
+        yield Finding(Severity.OK, subject, text)
 
 
 def _controller_findings(health: Health) -> Iterator[Finding]:

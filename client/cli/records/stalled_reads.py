@@ -7,11 +7,13 @@ from typing import Final
 from client.admin.admin import Admin
 from client.admin.cluster import DamagedOffsets
 from client.admin.health import unreadable_offsets
+from client.admin.tiers import Tiers
 from client.cli.terminal import echo
 from client.consumer.consumer import Consumer
 from client.network.client import Cluster
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
+from cluster.printable import one_line
 
 #: How long no record must have come before the brokers are asked, and the pause before they are asked again.
 STALLED_AFTER_MS = 3000
@@ -27,7 +29,7 @@ class StallCheck:
         self._consumer = consumer
         self._ends = ends
         self._quiet_since_ms = cluster.clock.now_ms()
-        self._reported: set[DamagedOffsets] = set()
+        self._reported: set[DamagedOffsets | TopicPartition] = set()
 
     async def check(self, *, has_records: bool) -> None:
         """Warn once of each range of offsets at which the consumer waits."""
@@ -52,3 +54,10 @@ class StallCheck:
                     self._reported.add(damage)
                     problem = f"waiting for {damage}, which are corrupt or missing on the leader"
                     echo(f"warning: {problem} -> blumfeld cluster status", err=True)
+            tiers = Tiers([topic], log_dirs)
+            for key, log in tiers.logs.items():
+                is_remote = log.log_start_offset <= behind.get(key, -1) < log.local_start_offset
+                if is_remote and key not in self._reported and (reasons := [*tiers.store_problems, *log.problems]):
+                    self._reported.add(key)
+                    problem = f"waiting for offset {behind[key]} of {name}/{key.partition} from the object store"
+                    echo(f"warning: {problem}: {one_line(reasons[0])} -> blumfeld cluster status", err=True)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
@@ -26,6 +27,7 @@ from client.admin.health import (
     unreadable_offsets,
     use_current_broker,
 )
+from client.admin.tiers import Tiers
 from client.admin.topic_defaults import with_safe_min_isr
 from client.cli.failures import fail_on_errors
 from client.cli.options import Target
@@ -39,10 +41,12 @@ from client.network.metadata import ClusterDescription, TopicMetadata
 from client.offset_search import offsets_at
 from client.offsets import EARLIEST, LATEST, OffsetAndTimestamp
 from client.positions import End, Position
+from client.reports.tiers import NO_STORE, lacks_store, topic_tiers
 from client.reports.topics import OPTIONAL_TIMEOUT_MS, TopicView, configs_of, view_of
 from client.reports.topics import describe_topic_view as describe_topic_view
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from cluster.metadata.remote_log import ENABLE, is_set
 
 _REPLICATION_FACTOR: Final = 3
 _NO_CONTROLLER: Final = "no active controller responds: leaders and ISRs may be out of date -> blumfeld cluster status"
@@ -81,6 +85,16 @@ async def create(
         else:
             note = "" if topic.configs == configs else " (from rf)"
             echo(topic_view.format_created(view, wide=style == "wide", note=note))
+        await _warn_without_store(admin, configs)
+
+
+async def _warn_without_store(admin: Admin, configs: Mapping[str, str]) -> None:
+    if is_set(configs, ENABLE):
+        # The change is made, so a failure of this check must not fail the command.
+        with suppress(KafkaError):
+            brokers = {each.node_id: each for each in (await admin.describe_cluster()).brokers}
+            if lacks_store(brokers, await admin.describe_log_dirs(brokers, timeout_ms=OPTIONAL_TIMEOUT_MS)):
+                echo(f"warning: {NO_STORE}", err=True)
 
 
 def _default_replication_factor(cluster: ClusterDescription) -> int:
@@ -102,7 +116,8 @@ async def list_topics(target: Target, internal: bool, style: str) -> None:
         for topic in topics:
             echo(topic.name)
     elif topics:
-        echo(topic_view.format_list(topics, *_broker_problems(log_dirs), unreadable_offsets(topics, log_dirs)))
+        held_up = [key for key, log in Tiers(topics, log_dirs).logs.items() if log.problems]
+        echo(topic_view.format_list(topics, *_broker_problems(log_dirs), unreadable_offsets(topics, log_dirs), held_up))
     else:
         echo("no topics yet -> create one: blumfeld topic create orders", err=True)
 
@@ -188,6 +203,7 @@ async def alter(target: Target, name: str, changes: Mapping[str, str], removals:
             await admin.alter_configs(ConfigResource(ResourceType.TOPIC, name), updates)
         except KafkaError as error:
             raise _with_spelling_hints(error, [*changes, *removals]) from None
+        await _warn_without_store(admin, changes)
     summary = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
     echo(f"altered {name}  {' '.join(summary)}")
 
@@ -355,7 +371,7 @@ async def _with_offsets(admin: Admin, views: Sequence[TopicView], timeout_ms: in
 
 
 def _with_logs(view: TopicView, log_dirs: Mapping[int, list[LogDir] | KafkaError]) -> TopicView:
-    """Add the sizes and the damage of the leaders' logs, and the least free space, as far as they are known."""
+    """Add the sizes, damage and tiers of the leaders' logs, and the least free space, as far as they are known."""
     sizes: dict[int, int] = {}
     free: set[tuple[int, int]] = set()
     for partition in view.topic.partitions.values():
@@ -368,7 +384,8 @@ def _with_logs(view: TopicView, log_dirs: Mapping[int, list[LogDir] | KafkaError
                 if replica is not None and node_id == partition.leader_id and not replica.is_future:
                     sizes[partition.partition] = replica.size_bytes
     unreadable = tuple(unreadable_offsets([view.topic], log_dirs))
-    return replace(view, sizes=sizes, least_free=min(free, default=None), unreadable=unreadable)
+    tiers = topic_tiers(view.topic, view.own_configs, view.brokers, log_dirs)
+    return replace(view, sizes=sizes, least_free=min(free, default=None), unreadable=unreadable, tiers=tiers)
 
 
 def _with_moves(view: TopicView, adding: Mapping[TopicPartition, tuple[int, ...]]) -> TopicView:

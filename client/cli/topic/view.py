@@ -5,21 +5,24 @@ The `kafka` format matches the output of Apache Kafka's kafka-topics tool, for s
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import asdict
 from typing import Any, Final
 
 from client.admin.admin import ConfigSource
-from client.admin.cluster import DamagedOffsets
+from client.admin.cluster import DamagedOffsets, TieredLog
 from client.admin.health import effective_min_isr
 from client.cli.output import as_json, format_size, join_ids, table
 from client.former_names import add_former_names
 from client.mirror.status import MirrorView
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from client.reports.topics import TopicView as TopicView
-from cluster.ids import format_uuid
+from cluster.ids import TopicPartition, format_uuid
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
+from cluster.printable import one_line
 
 #: The config keys that determine a topic's durability guarantee.
 DURABILITY_KEYS: Final = ("min.insync.replicas", "flush.messages", "flush.ms")
+_TIER_COLUMNS: Final = ("LOCAL", "UPLOADED", "REMOTE", "BACKLOG")
 
 
 def format_headline(view: TopicView, note: str = "") -> str:
@@ -55,6 +58,8 @@ def format_description(view: TopicView, *, wide: bool, mirror: MirrorView | None
             f"disk  {format_size(view.size_bytes)} per replica; the fullest disk with a replica, on {_node(node_id)}, "
             f"has {format_size(free_bytes)} free"
         )
+    if view.tiers is not None:
+        lines += [f"tiers  {one_line(line)}" for line in (view.tiers.summary, *view.tiers.store_problems)]
     lines.append(_partitions(view, wide=wide))
     return "\n".join(lines)
 
@@ -64,11 +69,13 @@ def format_list(
     full_disks: Collection[int] = (),
     unresponsive: Collection[int] = (),
     unreadable: Collection[DamagedOffsets] = (),
+    tiering_problems: Collection[TopicPartition] = (),
 ) -> str:
     """Format the topic list. `full_disks` and `unresponsive` are the ids of brokers with these problems."""
     broker_problems = dict.fromkeys(full_disks, "disk full on") | dict.fromkeys(unresponsive, "no response from")
     damaged = Counter(partition.topic for partition in {damage.partition for damage in unreadable})
-    rows = [_list_row(topic, broker_problems, damaged[topic.name]) for topic in topics]
+    held_up = Counter(partition.topic for partition in tiering_problems)
+    rows = [_list_row(topic, broker_problems, damaged[topic.name], held_up[topic.name]) for topic in topics]
     return table(("TOPIC", "PARTITIONS", "RF", "STATE"), rows)
 
 
@@ -92,6 +99,7 @@ def topic_json(view: TopicView, mirror: MirrorView | None = None) -> dict[str, A
         "guarantee": view.guarantee,
         "configs": view.own_configs,
         **({} if mirror is None else {"mirror": mirror._asdict()}),
+        **({} if view.tiers is None else {"tiers": [view.tiers.summary, *view.tiers.store_problems]}),
         "size_bytes": view.size_bytes,
         "free_bytes": None if view.least_free is None else view.least_free[0],
         "partitions": [
@@ -105,6 +113,7 @@ def topic_json(view: TopicView, mirror: MirrorView | None = None) -> dict[str, A
                 "start_offset": view.starts.get(partition.partition),
                 "end_offset": view.ends.get(partition.partition),
                 "size_bytes": view.sizes.get(partition.partition),
+                **({} if view.tiers is None else {"tiers": (log := _tiered(view, partition)) and asdict(log)}),
                 "state": _state(view, partition),
             }
             for partition in view.topic.partitions.values()
@@ -158,9 +167,23 @@ def _state(view: TopicView, partition: PartitionMetadata) -> str:
         for each in view.unreadable
         if each.partition.partition == partition.partition
     )
-    if not ranges:
-        return state
-    return f"{'' if state == 'ok' else f'{state}; '}offsets {ranges} cannot be read: see blumfeld cluster status"
+    problems = [] if state == "ok" else [state]
+    if ranges:
+        problems.append(f"offsets {ranges} cannot be read: see blumfeld cluster status")
+    if (log := _tiered(view, partition)) is not None:
+        problems += log.problems
+    return "; ".join(problems) or state
+
+
+def _tiered(view: TopicView, partition: PartitionMetadata) -> TieredLog | None:
+    return None if view.tiers is None else view.tiers.logs.get(partition.partition)
+
+
+def _tier_cells(log: TieredLog | None) -> list[str]:
+    if log is None:
+        return ["?"] * len(_TIER_COLUMNS)
+    offsets, sizes = (log.local_start_offset, log.remote_end_offset), (log.remote_bytes, log.due_bytes)
+    return [*map(str, offsets), *map(format_size, sizes)]
 
 
 def format_state(partition: PartitionMetadata, min_insync_replicas: int, adding: Collection[int] = ()) -> str:
@@ -212,6 +235,9 @@ def _replicas(view: TopicView, *, wide: bool) -> str:
 
 def _partitions(view: TopicView, *, wide: bool) -> str:
     columns = ["P", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END", "SIZE"]
+    is_tiered = view.tiers is not None and bool(view.tiers.logs)
+    if is_tiered:
+        columns += _TIER_COLUMNS
     if wide:
         columns += ["RECORDS", "OFFLINE", "ADDRESS"]
     columns.append("STATE")
@@ -228,6 +254,8 @@ def _partitions(view: TopicView, *, wide: bool) -> str:
             _offset(end),
             format_size(view.sizes.get(partition.partition)),
         ]
+        if is_tiered:
+            row += _tier_cells(_tiered(view, partition))
         if wide:
             row += [
                 "?" if start is None or end is None else f"<={end - start}",
@@ -260,10 +288,13 @@ def _leaderless(topic: TopicMetadata) -> int:
     return sum(partition.leader_id < 0 for partition in topic.partitions.values())
 
 
-def _list_row(topic: TopicMetadata, broker_problems: Mapping[int, str], unreadable: int) -> tuple[str, str, str, str]:
+def _list_row(
+    topic: TopicMetadata, broker_problems: Mapping[int, str], unreadable: int, held_up: int
+) -> tuple[str, str, str, str]:
     counts = {
         "without a leader": _leaderless(topic),
         "with unreadable offsets": unreadable,
+        "with a problem of tiered storage": held_up,
         "under-replicated": _under_replicated(topic),
     }
     problems = [f"{number} {label}" for label, number in counts.items() if number]

@@ -79,14 +79,15 @@ export function clusterPage({ show, showStatus, guard, signal }) {
   }
 
   function render() {
-    const { verdict, problems, unchecked } = view.status;
+    const { verdict, problems, warnings, unchecked } = view.status;
+    const remarks = [...problems, ...warnings, ...unchecked.map((each) => `not checked: ${each}`)];
     const isStale = verdict === "unreachable";
     const summary =
       outageNotice(view.status) ||
       h(
         "p.summary",
         { class: toneOf(verdict), role: "status" },
-        [...problems, ...unchecked.map((each) => `not checked: ${each}`)].map(format.sentence).join(" · ") ||
+        remarks.map(format.sentence).join(" · ") ||
           (verdict === "connecting" ? "Connecting…" : "All nodes respond, and every replica is in sync."),
       );
     show(

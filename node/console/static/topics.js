@@ -72,8 +72,13 @@ export function topicsPage({ show, guard, signal }) {
       [link("topics", topic.name), topic.name === SCHEMAS_TOPIC && [" ", pill("schema registry")]],
       format.number(topic.partitions),
       topic.replicas,
-      format.bytes(topic.size_bytes),
-      pill(topic.state),
+      [
+        format.bytes(topic.size_bytes),
+        topic.is_tiered && h("div.muted", `${format.bytes(topic.remote_bytes)} in the object store`),
+      ],
+      topic.has_tiering_problem
+        ? [topic.state !== "ok" && [pill(topic.state), " "], h("span.pill.bad", "tiering problem")]
+        : pill(topic.state),
     ];
     const rows = order
       .sorted(matches)
@@ -189,8 +194,29 @@ function partitionsTab({ show, guard, signal }, name) {
               ]
             : empty("No partitions", "The topic does not exist, or this user may not describe it."),
         ),
+        view?.tiers && tiersCard(view.tiers),
       );
     }),
+  );
+}
+
+function tiersCard({ summary, store_problems, rows }) {
+  const columns = ["Partition", "#On disk from", "#Uploaded below", "~#In the object store", "#Backlog", "Problems"];
+  const row = (log) => [
+    log.partition,
+    String(log.partition),
+    format.number(log.local_start_offset),
+    format.number(log.remote_end_offset),
+    format.bytes(log.remote_bytes),
+    format.bytes(log.due_bytes),
+    log.problems ? log.problems.join("; ") || "none" : "unknown",
+  ];
+  return card(
+    "Tiered storage",
+    null,
+    store_problems.length > 0 && notice("bad", ...store_problems),
+    h("p.muted", summary),
+    table(columns, rows.map(row)),
   );
 }
 
@@ -211,6 +237,7 @@ function configurationTab({ show, guard, signal }, name) {
           `${format.count(topic.partitions, "partition")}, ${format.count(topic.replicas, "replica")}`,
           h("p", topic.guarantee),
           ...topic.mirror.map((line) => h("p", `Mirror: ${line}`)),
+          topic.tiers && h("p", `Tiered storage: ${topic.tiers}`),
         ),
         card(
           "Configuration",
