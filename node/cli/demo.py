@@ -4,6 +4,7 @@ Each step is printed as it happens. The nodes are started with `blumfeld up`, an
 """
 
 import asyncio
+import signal
 import subprocess
 import sys
 import tempfile
@@ -40,6 +41,9 @@ def run_demo(port: int | None) -> int:
     # The clients would warn of the node that the demo kills.
     problem_log.silence()
     started_at = time.monotonic()
+    # The nodes are detached, so only the `finally` below stops them.
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda received, _: sys.exit(128 + received))
     with tempfile.TemporaryDirectory(prefix="blumfeld-demo-") as directory:
         _print_step(started_at, "starting three nodes, each a controller and a broker")
         blumfeld = [sys.executable, "-P", "-m", "blumfeld"]
@@ -55,10 +59,12 @@ def run_demo(port: int | None) -> int:
             "--detach",
             "--no-console",
         ]
-        started = subprocess.run(up, capture_output=True, text=True, check=False)
-        if started.returncode:
-            raise DemoFailed(started.stderr.strip() or started.stdout.strip())
         try:
+            # An interrupted `with` waits for the command, so that `down` finds every node.
+            with subprocess.Popen(up, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as starting:
+                _, problem = starting.communicate()
+            if starting.returncode:
+                raise DemoFailed(problem.strip() or f"`blumfeld up` has exited with code {starting.returncode}")
             cluster = load(Path(directory))
             _print_step(started_at, f"the nodes are up: {cluster.bootstrap_servers}")
             return asyncio.run(_Demo(cluster, started_at).run())
