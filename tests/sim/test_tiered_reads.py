@@ -1,6 +1,7 @@
 """Readers cannot tell where a record is. Each test removes the local copy before it reads."""
 
 import asyncio
+import itertools
 
 import pytest
 
@@ -160,6 +161,17 @@ async def test_one_fetch_reads_several_remote_partitions_within_its_limit(lab):
     for limit in (1, batch_bytes, 2 * batch_bytes + 10, 5 * batch_bytes):
         found = await lab.fetch(wanted, max_bytes=limit)
         assert sum(len(each.records or b"") for each in found) == max(limit // batch_bytes, 1) * batch_bytes
+
+
+@simulated()
+async def test_the_first_fetch_has_remote_records_whatever_it_waits_for(lab):
+    await lab.create()
+    await lab.write(range(4))
+    await lab.evicted()
+    for min_bytes, max_wait_ms in itertools.product((0, 1), (0, 1, 500)):
+        lab.replica().tiers._objects._cached.clear()
+        (data,) = await lab.fetch({0: 0}, min_bytes=min_bytes, max_wait_ms=max_wait_ms)
+        assert data.records, (min_bytes, max_wait_ms)
 
 
 @simulated()

@@ -287,7 +287,8 @@ class _Fetch(DeferredResponse[FetchResponse]):
         """Whether the response should be sent now."""
         if self._must_respond:
             return True
-        is_due = self._is_expired or self._size >= self._min_bytes or not any(part for _, part in self._topics)
+        min_bytes = max(self._min_bytes, 1) if self._loading else self._min_bytes
+        is_due = self._is_expired or self._size >= min_bytes or not any(part for _, part in self._topics)
         return is_due and not self.needs_the_disk
 
     @property
