@@ -2,12 +2,20 @@
 
 from typing import Final, NamedTuple
 
-from client.backup.manifest import BackupError, GroupOffsets, Manifest, PartitionCopy, only_topics, user_partitions
+from client.backup.manifest import (
+    BackupError,
+    GroupOffsets,
+    Manifest,
+    PartitionCopy,
+    only_topics,
+    user_partitions,
+    utc_text,
+)
 from client.backup.progress import Progress, work_through
 from client.offsets import OffsetAndMetadata
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
-from cluster.bucket.manifest import RemoteManifest
+from cluster.bucket.manifest import RemoteManifest, RemoteSegment
 from cluster.bucket.state import SavedGroup, parse_groups
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.image import MetadataImage
@@ -21,6 +29,7 @@ from cluster.topic_names import INTERNAL_TOPICS, SCHEMAS
 #: How often a manifest is looked up again, because a living cluster has replaced it.
 _ATTEMPTS: Final = 3
 _CLUSTERS_SHOWN: Final = 10
+_TOPICS_SHOWN: Final = 5
 
 
 class StoredLog(NamedTuple):
@@ -57,9 +66,21 @@ async def find_cluster(bucket: Bucket, wanted: str | None) -> str:
 
 
 async def _describe(bucket: Bucket, cluster: str) -> str:
+    """Describe a few partitions of a cluster, enough to tell it from a rehearsal of its restore."""
     metadata = await _read_metadata(bucket, cluster)
-    topics = [] if metadata is None else sorted(_tiered_topics(metadata))
-    return f"tiered topics: {', '.join(topics[:5]) or 'none'}{' and more' * (len(topics) > 5)}"
+    if metadata is None or not (topics := sorted(_tiered_topics(metadata))):
+        return "no tiered topics"
+    shown = topics[:_TOPICS_SHOWN]
+    segments: list[RemoteSegment] = []
+    for topic in shown:
+        found = await _read_log(bucket, cluster, TopicIdPartition(metadata.topic_ids[topic], 0))
+        segments += found.manifest.segments if found else ()
+    facts = [f"tiered topics: {', '.join(shown)}{' and more' * (topics != shown)}"]
+    if own_uploads_ms := [each.uploaded_ms for each in segments if each.directory.startswith(cluster)]:
+        facts.append(f"still uploading at {utc_text(max(own_uploads_ms))}")
+    if origins := sorted({each.directory.partition("/")[0] for each in segments} - {cluster[:-1]}):
+        facts.append(f"restored from {', '.join(origins)}")
+    return "; ".join(facts)
 
 
 async def read_contents(bucket: Bucket, cluster: str, progress: Progress) -> BucketContents:
@@ -73,7 +94,7 @@ async def read_contents(bucket: Bucket, cluster: str, progress: Progress) -> Buc
     progress.begin("reading the manifests", len(keys))
 
     async def read(key: TopicIdPartition) -> None:
-        if (found := await _read_log(bucket, names.partition_directory(cluster, key) + names.MANIFESTS)) is not None:
+        if (found := await _read_log(bucket, cluster, key)) is not None:
             logs[key] = found
         progress.advance(1, 0)
 
@@ -112,8 +133,9 @@ def _tiered_topics(metadata: MetadataImage) -> set[str]:
     }
 
 
-async def _read_log(bucket: Bucket, directory: str) -> StoredLog | None:
+async def _read_log(bucket: Bucket, cluster: str, key: TopicIdPartition) -> StoredLog | None:
     """Return the newest manifest that is known to be committed."""
+    directory = names.partition_directory(cluster, key) + names.MANIFESTS
     for attempt in range(1, _ATTEMPTS + 1):
         committed = [name for name in await bucket.children(directory) if name.endswith(names.COMMITTED_SUFFIX)]
         if not committed:

@@ -7,6 +7,7 @@ import base64
 import hashlib
 import json
 import re
+import time
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import asdict, dataclass, fields, replace
 from io import BufferedIOBase
@@ -228,3 +229,7 @@ def _typed(value: object, kind: type[T]) -> T:
     if type(value) is not kind or (isinstance(value, int) and abs(value) >= 2**63):
         raise TypeError(f"a value is not a valid {kind.__name__}")
     return value
+
+
+def utc_text(wall_ms: int) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(wall_ms // 1000))

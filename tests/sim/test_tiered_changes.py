@@ -474,3 +474,22 @@ def test_a_restore_into_a_cluster_with_another_store_is_refused_before_any_chang
         assert not lab.image.topics
 
     TieredCluster(seed=3).run(story)
+
+
+def test_after_a_rehearsal_the_operator_chooses_the_cluster_and_can_tell_them_apart():
+    objects = lost_cluster()
+    (old,) = {name.partition("/")[0] for name in objects}
+
+    async def story(lab):
+        await restore(lab)
+        await asyncio.sleep(3)
+        bucket = Bucket(lab.store, "s3://simulated", 1000)
+        with pytest.raises(BackupError, match="choose one with --cluster") as refusal:
+            await find_cluster(bucket, None)
+        lines = {line.split()[0] == old: line for line in str(refusal.value).splitlines()[1:]}
+        assert "still uploading at" in lines[True]
+        assert "restored from" not in lines[True]
+        assert lines[False].endswith(f"t; restored from {old}")
+        assert await find_cluster(bucket, old) == f"{old}/"
+
+    TieredCluster(seed=3, objects=objects).run(story)

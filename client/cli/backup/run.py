@@ -2,7 +2,6 @@
 
 import asyncio
 import sys
-import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -20,7 +19,7 @@ from client.backup.bucket_restore import BucketRestore
 from client.backup.calls import BackupAdmin
 from client.backup.folder import Folder
 from client.backup.foreign_metadata import ForeignMetadata
-from client.backup.manifest import BackupError, Manifest, user_partitions, user_topics
+from client.backup.manifest import BackupError, Manifest, user_partitions, user_topics, utc_text
 from client.backup.progress import Progress
 from client.backup.restore import ClusterRestore, Restore, RestoreOptions, some_of
 from client.backup.survey import survey_backup
@@ -127,7 +126,7 @@ async def restore_from_store(
     for key, name in user_partitions(manifest.metadata):
         end = f"{name.topic}/{name.partition} ends at offset {manifest.partitions[key].end_offset}"
         if key in contents.logs:
-            echo(f"{end}; it has every record from before {_utc(contents.logs[key].manifest.complete_ms)}")
+            echo(f"{end}; it has every record from before {utc_text(contents.logs[key].manifest.complete_ms)}")
         else:
             echo(end if manifest.partitions[key].end_offset else f"{end}: nothing of it was uploaded")
     if contents.omitted:
@@ -147,13 +146,9 @@ async def _carry_out(work: ClusterRestore, *, dry_run: bool) -> None:
         raise
 
 
-def _utc(wall_ms: int) -> str:
-    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(wall_ms // 1000))
-
-
 def _describe(manifest: Manifest) -> str:
     counts = _counts(manifest, manifest.size_bytes)
-    return f"cluster {manifest.metadata.cluster_id} as of {_utc(manifest.taken_ms)}: {counts}"
+    return f"cluster {manifest.metadata.cluster_id} as of {utc_text(manifest.taken_ms)}: {counts}"
 
 
 def _counts(manifest: Manifest, size_bytes: int) -> str:
