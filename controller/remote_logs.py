@@ -20,6 +20,11 @@ from controller.config_rules import TIERING_RULES
 from controller.decision import Context, Decision, current_broker, reject, with_cause
 
 
+def has_remote_logs(image: MetadataImage) -> bool:
+    """Return whether any partition is tiered, or was."""
+    return any(each.remote is not None for topic in image.topics.values() for each in topic.partitions)
+
+
 def decide_alter_remote_logs(context: Context, command: AlterRemoteLogs) -> Decision:
     if context.stamp.rules < TIERING_RULES:
         return reject(ErrorCode.UNSUPPORTED_VERSION, "tiered storage begins once every node is newer than 0.5.4")
