@@ -73,6 +73,7 @@ from controller.raft.voter import Voter
 from controller.raft.voter_set import VoterHistory, initial_set
 from tests.sim import balancing_mutants as balancing
 from tests.sim import storage_mutants as storage
+from tests.sim import tiering_mutants as tiering
 from tests.sim.disk import Inode, SimFile
 from tests.sim.run import run
 from tests.sim.scenario import (
@@ -585,6 +586,8 @@ def transactions_may_stay_open_for_ever(patch: Patch) -> None:
 
 
 _VOTERS: Final = "tests/unit/controller/raft/test_voter_changes.py"
+_TIERED_READS: Final = "tests/sim/test_tiered_reads.py"
+_TIERED_CHANGES: Final = "tests/sim/test_tiered_changes.py"
 _PARTITION: Final = "tests/unit/broker/replication/test_partition.py"
 
 
@@ -816,6 +819,29 @@ MUTANTS: Final = (
     Mutant(storage.an_unknown_index_of_aborted_transactions_counts_as_empty, ("F1", "F3"), draw=draw_with_file_faults),
     Mutant(storage.compaction_takes_aborted_records_for_committed, ("F1", "F3"), draw=draw_with_file_faults),
     Mutant(storage.giving_up_does_nothing, ("F2",), draw=draw_with_file_faults),
+    Mutant(
+        tiering.remote_reads_report_no_aborted_transactions,
+        test=f"{_TIERED_READS}::test_aborted_records_stay_hidden_wherever_their_marker_is",
+    ),
+    Mutant(
+        tiering.open_transactions_are_uploaded,
+        test=f"{_TIERED_READS}::test_an_open_transaction_holds_back_uploads_and_eviction",
+    ),
+    Mutant(
+        tiering.eviction_does_not_look_for_the_objects,
+        test=f"{_TIERED_CHANGES}::test_an_object_that_is_lost_before_the_eviction_is_uploaded_again",
+    ),
+    Mutant(tiering.the_objects_of_later_commits_count_as_garbage, test="tests/unit/broker/test_tiering_policy.py"),
+    Mutant(tiering.the_segments_of_a_manifest_count_as_garbage, ("R",), draw=draw_with_file_faults),
+    Mutant(tiering.a_deposed_leader_commits_its_upload, test="tests/unit/controller/test_remote_logs.py"),
+    Mutant(
+        tiering.a_new_leader_keeps_other_records_at_uploaded_offsets,
+        test=f"{_TIERED_CHANGES}::test_an_unclean_leader_drops_its_own_records_at_uploaded_offsets",
+    ),
+    Mutant(
+        tiering.all_replicas_are_assumed_to_have_the_same_store,
+        test=f"{_TIERED_CHANGES}::test_nothing_leaves_the_disks_while_a_replica_has_no_store_or_another",
+    ),
     Mutant(balancing.brokers_are_replaced_as_soon_as_they_stop, ("B2",), draw=draw_with_balancing),
     Mutant(balancing.balancing_ignores_the_list_of_drained_brokers, ("B4",), draw=draw_with_balancing),
     Mutant(balancing.running_moves_do_not_count_toward_the_limit, ("B3",), draw=draw_with_balancing),

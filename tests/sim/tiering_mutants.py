@@ -1,0 +1,59 @@
+"""Mutants of tiered storage. `mutants.py` lists what must detect each."""
+
+from dataclasses import replace
+
+from broker.log.remote.reader import RemoteReader
+from broker.replication.tiers import Tiers
+from broker.tiering import policy
+from broker.tiering.leader import TieredLeader
+from broker.tiering.store_watch import StoreWatch
+from controller import remote_logs
+
+
+def remote_reads_report_no_aborted_transactions(patch):
+    patch.setattr(RemoteReader, "aborted_transactions", lambda self, first_offset, end_offset: [])
+
+
+def open_transactions_are_uploaded(patch):
+    patch.setattr(TieredLeader, "_stable_offset", lambda self: self.partition.high_watermark)
+
+
+def eviction_does_not_look_for_the_objects(patch):
+    async def is_present(self, segment):
+        return True
+
+    patch.setattr(TieredLeader, "_is_present", is_present)
+
+
+def the_objects_of_later_commits_count_as_garbage(patch):
+    right = policy.garbage
+    patch.setattr(
+        policy, "garbage", lambda directory, listed, _, referenced: right(directory, listed, 2**62, referenced)
+    )
+
+
+def the_segments_of_a_manifest_count_as_garbage(patch):
+    right = policy.garbage
+
+    def garbage(directory, listed, sequence, referenced):
+        return right(directory, listed, sequence, {name for name in referenced if not name.endswith("/")})
+
+    patch.setattr(policy, "garbage", garbage)
+
+
+def a_deposed_leader_commits_its_upload(patch):
+    right = remote_logs._alter
+
+    def alter(image, leader, item):
+        state = image.partition(item.topic_id, item.partition)
+        return right(image, state.leader, replace(item, leader_epoch=state.leader_epoch))
+
+    patch.setattr(remote_logs, "_alter", alter)
+
+
+def a_new_leader_keeps_other_records_at_uploaded_offsets(patch):
+    patch.setattr(Tiers, "continues_remote", lambda self: self._log.log_end_offset >= self.remote.end_offset)
+
+
+def all_replicas_are_assumed_to_have_the_same_store(patch):
+    patch.setattr(StoreWatch, "absent", lambda self, brokers: [])
