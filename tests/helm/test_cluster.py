@@ -119,6 +119,9 @@ def test_a_cluster_is_upgraded_grown_and_shrunk_under_load(release, pods):
         assert "share a machine" not in release.run("doctor", check=False)
 
         assert release.helm("rollback", "blumfeld", "2", check=False).returncode
+        assert "first run: blumfeld cluster drain 3" in pods.last("blumfeld-check").log()
+        # Helm leaves a refused rollback pending.
+        release.helm("rollback", "blumfeld", "3")
         assert release.upgrade(brokers={"count": 3}, check=False).returncode
         assert "first run: blumfeld cluster drain 3" in pods.last("blumfeld-check").log()
         assert not pods.last("blumfeld-3").is_stopping
