@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Installs the clients of other languages, Kafka's own tools and the hosts of Python programs into .tools/.
+# Installs the clients of other languages, Kafka's own tools, the hosts of Python programs and SeaweedFS into .tools/.
 # Skips what is up to date.
-# Needs a JDK with Maven, Go and Node.js; kcat comes from apt when root runs this.
+# Needs a JDK with Maven, Go, Node.js and micromamba; kcat comes from apt when root runs this.
 # BLUMFELD_INTEROP_KAFKA=3.9.1 adds that version of Apache Kafka, which the tests then run as their nodes.
 set -euo pipefail
 cd "$(dirname "$0")"
 SOURCES=$PWD
 TOOLS=$(cd ../.. && pwd)/.tools
 PIP=$TOOLS/../.venv/bin/pip
+SEAWEEDFS=seaweedfs=4.18
 
 # install NAME COMMAND NEEDED_PROGRAM INPUT...: run COMMAND unless it succeeded before with the same INPUT files.
 # Returns 1 if the installation is impossible or fails.
@@ -45,6 +46,17 @@ other_kafka() {
     -DoutputDirectory="$TOOLS/kafka-$BLUMFELD_INTEROP_KAFKA"
 }
 
+# Kafka's only store for tiered topics is in a jar of its tests, which stays off the class path of the other tests.
+kafka_store() {
+  mvn -q -B -f "$SOURCES/java/pom.xml" dependency:copy -Dartifact=org.apache.kafka:kafka-storage:4.3.1:jar:test \
+    -DoutputDirectory="$TOOLS/kafka-tiered"
+}
+
+seaweedfs() {
+  rm -rf "$TOOLS/seaweedfs" &&
+    micromamba create --yes --quiet --prefix "$TOOLS/seaweedfs" --override-channels --channel conda-forge "$SEAWEEDFS"
+}
+
 go_clients() {
   cd "$SOURCES/go" && go build -o "$TOOLS/go/" ./franz ./sarama ./franzmember ./franzschemas ./franzshare ./saramamember
 }
@@ -75,7 +87,9 @@ if ! command -v kcat >/dev/null; then
 fi
 RUNNING=()
 install kcat kcat_package bash /dev/null & RUNNING+=($!)
-install kafka java_client mvn java/pom.xml java/*.java & RUNNING+=($!)
+{ install kafka java_client mvn java/pom.xml java/*.java && install kafka-tiered kafka_store mvn java/pom.xml; } &
+RUNNING+=($!)
+install seaweedfs seaweedfs micromamba <(echo "$SEAWEEDFS") & RUNNING+=($!)
 install go go_clients go go/go.mod go/go.sum go/*/*.go & RUNNING+=($!)
 install js js_client npm js/package.json js/package-lock.json & RUNNING+=($!)
 install hosts python_hosts "$PIP" hosts/requirements.txt & RUNNING+=($!)
