@@ -11,7 +11,7 @@ from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.admin.cluster import DamagedOffsets, LogDir
 from client.admin.quorum import QUORUM_SUBJECT, QuorumDescription, Voter
 from client.admin.quorum import is_outage as is_outage
-from client.admin.tiers import Tiers
+from client.admin.tiers import TierReports
 from client.errors import ClientError
 from client.former_names import add_former_names
 from client.network.metadata import ClusterDescription, PartitionMetadata, TopicMetadata
@@ -113,8 +113,8 @@ class Health:
         return self.unresponsive.union(node_id for node_id, code in errors.items() if code in NO_RESPONSE)
 
     @cached_property
-    def tiers(self) -> Tiers:
-        return Tiers(self.topics, self.log_dirs)
+    def tiers(self) -> TierReports:
+        return TierReports(self.topics, self.log_dirs)
 
     @property
     def stops_writes(self) -> bool:

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import Final, TypeVar
 
 from client.admin.cluster import LogDir, TieredLog
@@ -20,7 +21,7 @@ _PROBLEMS_LISTED_MAX: Final = 10
 _BACKLOG_SHARE: Final = 0.1
 
 
-class Tiers:
+class TierReports:
     """The state of the object store and of the tiered partitions of `topics`, as far as the brokers have responded."""
 
     def __init__(self, topics: Iterable[TopicMetadata], log_dirs: Mapping[int, list[LogDir] | KafkaError]) -> None:
@@ -35,8 +36,12 @@ class Tiers:
             for partition in topic.partitions.values():
                 key, leader = TopicPartition(topic.name, partition.partition), self._dirs.get(partition.leader_id)
                 if leader is not None and key in leader.tiered:
-                    self.logs[key] = leader.tiered[key]
-                    self._due_bytes.update(dict.fromkeys(partition.replicas, leader.tiered[key].due_bytes))
+                    log = leader.tiered[key]
+                    if leader.store_problem and not log.problems and log.log_start_offset < log.local_start_offset:
+                        # A leader with nothing to upload has no failure of its own, but its readers need the store.
+                        log = replace(log, problems=(leader.store_problem,))
+                    self.logs[key] = log
+                    self._due_bytes.update(dict.fromkeys(partition.replicas, log.due_bytes))
 
     @property
     def urls(self) -> list[str]:
@@ -51,6 +56,13 @@ class Tiers:
             for (url, problem), node_ids in _grouped(reports).items()
             if problem
         ]
+
+    def describe_wait(self, key: TopicPartition, offset: int) -> str | None:
+        """Return the likely reason why a reader gets no records at an offset that is only in the store."""
+        log = self.logs.get(key)
+        if log is None or not log.problems or not log.log_start_offset <= offset < log.local_start_offset:
+            return None
+        return f"waiting for offset {offset} of {key.topic}/{key.partition} from the object store: {log.problems[0]}"
 
     def problems(self) -> list[str]:
         """Return one sentence per problem, causes first."""
@@ -87,7 +99,7 @@ class Tiers:
         )
         for problem, names in list(by_problem.items())[:_PROBLEMS_LISTED_MAX]:
             others = f" and {count(len(names) - 1, 'other partition')}" if len(names) > 1 else ""
-            yield f"tiered storage of {names[0]}{others}: {problem}"
+            yield f"the tiered partition {names[0]}{others}: {problem}"
         if (omitted := len(by_problem) - _PROBLEMS_LISTED_MAX) > 0:
             yield f"tiered storage has {count(omitted, 'more problem')}: see blumfeld topic describe"
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from client.admin.cluster import LogDir, TieredLog
-from client.admin.tiers import Tiers
+from client.admin.tiers import TierReports
 from client.network.metadata import Broker, TopicMetadata
 from client.wording import count, format_size
 from cluster.config.store import URL_KEY
@@ -35,7 +35,7 @@ def topic_tiers(
     log_dirs: Mapping[int, list[LogDir] | KafkaError],
 ) -> TopicTiers | None:
     """Return None for a topic that is not tiered, and does not ask for it."""
-    tiers = Tiers([topic], log_dirs)
+    tiers = TierReports([topic], log_dirs)
     logs = {key.partition: log for key, log in tiers.logs.items()}
     if logs:
         summary = _summary(logs, len(topic.partitions), tiers.urls)

@@ -78,6 +78,7 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         stable = await consumer.end_offsets(keys) if has_gap else ends
     warnings = [_describe_offline(topic, offline)] if offline else []
     warnings += [describe_unconfirmed(unconfirmed)] if unconfirmed else []
+    warnings += await _waits_for_store(session, page)
     if page.undecoded:
         records = count(page.undecoded, "record")
         warnings.append(f"the filters saw only the stored bytes of {records}: {page.decoding_problem}")
@@ -97,6 +98,16 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         "topic_id": format_uuid(metadata.topic_id),
         "warning": "; ".join(warnings) or None,
     }
+
+
+async def _waits_for_store(session: Session, page: Page) -> list[str]:
+    """Explain the first partition of which the scan has read nothing because of the object store."""
+    stalled = {key: at for key, at in page.cursor.items() if at == page.starts[key] < page.ends[key]}
+    if not stalled or len(page.matches) == RESULTS_MAX:
+        return []
+    snapshot = (await session.current_monitor()).snapshot
+    reasons = (snapshot.health.tiers.describe_wait(key, at) for key, at in stalled.items() if snapshot is not None)
+    return list(filter(None, reasons))[:1]
 
 
 async def _read_page(

@@ -50,6 +50,8 @@ def salvage() -> None:
     No node has the metadata for some logs: reset the node, create the topics and write the records back.
       blumfeld salvage aside data
       blumfeld salvage records data
+
+    Only the records on this disk are salvaged. For those of tiered topics in the object store: blumfeld restore --help
     """
 
 

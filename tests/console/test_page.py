@@ -429,6 +429,26 @@ def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, pag
         cluster.start(leader)
 
 
+def test_a_tiered_topic_shows_both_tiers_and_a_missing_store(page, tmp_path):
+    options = ("-n", "1", "--tiered", "--no-registry", "--set=blumfeld.remote.upload.max.lag.ms=0")
+    with cluster_with_console(tmp_path, *options) as (cluster, console):
+        cluster.create_topic("old", replicas=1, remote_storage_enable="true", local_retention_ms="0")
+        console.post("records/send", topic="old", value="first")
+        page.goto(f"{console.url}#/topics/old/partitions")
+        tiers = page.get_by_role("region", name="Tiered storage")
+        cells = tiers.get_by_role("cell")
+        expect(cells).to_have_text(["0", "1", "1", re.compile(r"^\d\d B$"), "0 B", "none"])
+
+        (tmp_path / "store").rename(tmp_path / "unmounted")
+        console.post("records/send", topic="old", value="second")
+        expect(tiers.get_by_role("alert")).to_contain_text("cannot use the object store")
+        expect(cells.nth(4)).to_have_text(re.compile(r"^\d\d B$"))
+        found = console.post("records/search", topic="old", **{"from": "beginning"})
+        assert found["warning"].startswith("waiting for offset 0 of old/0 from the object store")
+        page.get_by_role("link", name="Topics", exact=True).first.click()
+        expect(page.get_by_role("row", name="old")).to_contain_text("tiering problem")
+
+
 def test_a_thousand_partitions_fit_a_phone_in_the_dark(lab, page):
     cluster, console = lab
     blumfeld("topic", "create", "wide", "-p", "1000", "-r", "1", "-b", cluster.bootstrap, "--timeout=60s")

@@ -126,7 +126,9 @@ async def restore_from_store(
     for key, name in user_partitions(manifest.metadata):
         end = f"{name.topic}/{name.partition} ends at offset {manifest.partitions[key].end_offset}"
         if key in contents.logs:
-            echo(f"{end}; it has every record from before {utc_text(contents.logs[key].manifest.complete_ms)}")
+            # An open transaction holds back the upload of all later records.
+            complete = utc_text(contents.logs[key].manifest.complete_ms)
+            echo(f"{end}; it has all that a read_committed consumer could read at {complete}")
         else:
             echo(end if manifest.partitions[key].end_offset else f"{end}: nothing of it was uploaded")
     if contents.omitted:

@@ -7,7 +7,7 @@ from typing import Final
 from client.admin.admin import Admin
 from client.admin.cluster import DamagedOffsets
 from client.admin.health import unreadable_offsets
-from client.admin.tiers import Tiers
+from client.admin.tiers import TierReports
 from client.cli.terminal import echo
 from client.consumer.consumer import Consumer
 from client.network.client import Cluster
@@ -54,10 +54,8 @@ class StallCheck:
                     self._reported.add(damage)
                     problem = f"waiting for {damage}, which are corrupt or missing on the leader"
                     echo(f"warning: {problem} -> blumfeld cluster status", err=True)
-            tiers = Tiers([topic], log_dirs)
-            for key, log in tiers.logs.items():
-                is_remote = log.log_start_offset <= behind.get(key, -1) < log.local_start_offset
-                if is_remote and key not in self._reported and (reasons := [*tiers.store_problems, *log.problems]):
+            tiers = TierReports([topic], log_dirs)
+            for key, offset in behind.items():
+                if key not in self._reported and (reason := tiers.describe_wait(key, offset)):
                     self._reported.add(key)
-                    problem = f"waiting for offset {behind[key]} of {name}/{key.partition} from the object store"
-                    echo(f"warning: {problem}: {one_line(reasons[0])} -> blumfeld cluster status", err=True)
+                    echo(f"warning: {one_line(reason)} -> blumfeld cluster status", err=True)

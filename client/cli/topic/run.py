@@ -27,7 +27,7 @@ from client.admin.health import (
     unreadable_offsets,
     use_current_broker,
 )
-from client.admin.tiers import Tiers
+from client.admin.tiers import TierReports
 from client.admin.topic_defaults import with_safe_min_isr
 from client.cli.failures import fail_on_errors
 from client.cli.options import Target
@@ -116,7 +116,7 @@ async def list_topics(target: Target, internal: bool, style: str) -> None:
         for topic in topics:
             echo(topic.name)
     elif topics:
-        held_up = [key for key, log in Tiers(topics, log_dirs).logs.items() if log.problems]
+        held_up = [key for key, log in TierReports(topics, log_dirs).logs.items() if log.problems]
         echo(topic_view.format_list(topics, *_broker_problems(log_dirs), unreadable_offsets(topics, log_dirs), held_up))
     else:
         echo("no topics yet -> create one: blumfeld topic create orders", err=True)

@@ -131,3 +131,8 @@ def test_consume_says_once_that_it_waits_for_the_store(orders, fake, run, monkey
     [warning] = run("consume", "orders", "-p", "0", "--from", "beginning", "-e").stderr.splitlines()
     assert warning.startswith("warning: waiting for offset 0 of orders/0 from the object store: ")
     assert "no bucket" in warning
+
+
+def test_an_idle_partition_is_not_ok_while_its_records_are_out_of_reach(orders, fake, run):
+    report(fake, store_problem="no bucket")
+    assert run("topic", "describe", "orders").stdout.endswith("  no bucket\n")
