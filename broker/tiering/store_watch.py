@@ -19,6 +19,8 @@ log = logging.getLogger(__name__)
 CHECK_MS: Final = 15_000
 #: The shortest pause between two checks.
 RETRY_MS: Final = 500
+#: A first check that takes longer counts as a problem before its timeout, because nothing is uploaded until it ends.
+FIRST_CHECK_MS: Final = 5000
 
 
 class StoreWatch:
@@ -30,16 +32,25 @@ class StoreWatch:
         self._listed: set[str] = set()
         self._wakeup = Wakeup()
         #: Why the last check has failed, or empty.
-        self.problem = ""
+        self._failure = ""
+        self._first_check_ms: int | None = None
+
+    @property
+    def problem(self) -> str:
+        """Why this broker cannot use the store, or empty."""
+        if self._failure or self._listed or self._first_check_ms is None:
+            return self._failure
+        is_overdue = self._clock.now_ms() - self._first_check_ms > FIRST_CHECK_MS
+        return "the object store has not responded to the broker's first check yet" if is_overdue else ""
 
     async def run(self) -> None:
         while True:
             if self._broker_id in self._controller.image.brokers:
                 await self._check()
             await self._clock.sleep_ms(RETRY_MS)
-            if self._listed and not self.problem:
+            if self._listed and not self._failure:
                 await self._wakeup.wait_at_most(self._clock, CHECK_MS)
-            elif self.problem:
+            elif self._failure:
                 await self._clock.sleep_ms(3 * RETRY_MS)
 
     def check_soon(self) -> None:
@@ -59,19 +70,21 @@ class StoreWatch:
     async def _check(self) -> None:
         bucket, own = self._bucket, self._name_of(self._broker_id)
         directory = names.cluster_directory(self._controller.image) + names.BROKERS
+        if self._first_check_ms is None:
+            self._first_check_ms = self._clock.now_ms()
         try:
             listed = await bucket.children(directory)
             if own not in listed:
                 await bucket.write(directory + own, b"")
             await bucket.delete(directory, [name for name in listed if _is_earlier(name, own)])
         except StoreError as error:
-            if not self.problem:
+            if not self._failure:
                 log.error("the object store %s cannot be used: %s", bucket.url, error)
-            self.problem = str(error)
+            self._failure = str(error)
             return
-        if self.problem or not self._listed:
+        if self._failure or not self._listed:
             log.info("tiered storage uses the object store %s", bucket.url)
-        self._listed, self.problem = {*listed, own}, ""
+        self._listed, self._failure = {*listed, own}, ""
 
 
 def _is_earlier(name: str, own: str) -> bool:

@@ -17,6 +17,9 @@ from cluster.seams import ObjectMissing, StoreError
 
 _MESSAGE_CHARS_MAX: Final = 300
 _ERROR_CODE: Final = re.compile(r"<Code>(\w+)</Code>")
+#: The request and its duration, which would make the same failure look different in each report.
+_REQUEST: Final = re.compile(r"Error performing \w+ request[^:]*: |Error performing [A-Z]+ \S+ in .*? - ")
+_OS_ERROR: Final = re.compile(r'Os {[^}]*message: "([^"]*)"')
 _REFUSED: Final = "the object store refuses the keys, or they lack the rights to get, put, list and delete"
 
 
@@ -72,7 +75,7 @@ class CloudStore:
         try:
             yield
         except (exceptions.BaseError, OSError, ValueError) as error:
-            text = str(error).partition("\n\nDebug source")[0]
+            text, _, source = str(error).partition("\n\nDebug source")
             code = match[1] if (match := _ERROR_CODE.search(text)) else ""
             if code == "NoSuchBucket":
                 raise StoreError(f"the bucket of {self._settings.location} does not exist: create it") from None
@@ -82,5 +85,7 @@ class CloudStore:
             if is_denied or "403 Forbidden" in text:
                 raise StoreError(f"{_REFUSED} ({code or 'access denied'})") from None
             # The body of a response may repeat the keys.
-            summary = " ".join(text.partition("<")[0].split())[:_MESSAGE_CHARS_MAX]
+            summary = _REQUEST.sub("", " ".join(text.partition("<")[0].split()))[:_MESSAGE_CHARS_MAX]
+            if not code and (match := _OS_ERROR.search(source)):
+                code = f"({match[1]})"
             raise StoreError(f"the object store has failed: {summary} {code}".rstrip()) from None

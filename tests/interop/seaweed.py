@@ -1,7 +1,7 @@
 """Runs SeaweedFS, a real S3 server, on the loopback interface.
 
-Without keys obstore asks the cloud's metadata service for some. So tests get their stores only from here, always with
-keys and an endpoint.
+Without keys obstore asks the cloud's metadata service for some. So a test always gives keys, and an endpoint on the
+loopback interface.
 """
 
 import asyncio

@@ -8,9 +8,11 @@ from functools import wraps
 import pytest
 
 from blumfeld.sync import Admin
+from cluster.config.store import parse_store_url
+from cluster.host.cloud_store import CloudStore
 from cluster.host.directory_store import DirectoryStore
 from cluster.seams import ObjectMissing, StoreError
-from tests.e2e.harness import BLUMFELD, Load, blumfeld, read_all, running_cluster, wait_for
+from tests.e2e.harness import BLUMFELD, Load, blumfeld, free_ports, read_all, running_cluster, wait_for
 from tests.interop.seaweed import KEY_ID, SECRET, running_seaweed
 from tests.sim.store import SimStore
 
@@ -110,6 +112,13 @@ async def test_a_missing_bucket_or_directory_is_not_taken_for_an_empty_one(seawe
     messages = await failures(seaweed.store("absent"), only_reads=True)
     for message in (*messages, *await failures(DirectoryStore(str(tmp_path / "absent")))):
         assert "absent does not exist" in message
+
+
+@in_a_loop
+async def test_a_stopped_store_is_named_alike_by_all_calls():
+    url = f"s3://logs?endpoint=http://127.0.0.1:{free_ports(1)}"
+    [message] = set(await failures(CloudStore(parse_store_url(url, (KEY_ID, SECRET)), 30_000)))
+    assert message.endswith("(Connection refused)")
 
 
 def status_with(cluster, words):

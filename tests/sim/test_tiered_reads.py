@@ -340,3 +340,16 @@ def test_many_readers_share_a_small_cache(monkeypatch):
         assert lab.replica().tiers._objects.size_bytes <= 20_000
 
     TieredCluster().run(story)
+
+
+@simulated(blumfeld_remote_storage_timeout_ms="60000")
+async def test_a_store_that_is_silent_from_the_start_is_named_before_its_timeout(lab):
+    await lab.create(replicas=1)
+    leader = lab.state().leader
+    lab.store.weather = StoreWeather(hangs=1.0)
+    await lab.world.stop_role(lab.world.machines[leader], "broker")
+    lab.kill(leader)
+    lab.start(leader)
+    await lab.write(range(20))
+    await asyncio.sleep(15)
+    assert "has not responded" in (await lab.log_dir()).store_problem

@@ -65,7 +65,7 @@ async def call_a_closed_port(port):
     calls = (store.put("a", b"a"), store.get("a", range(1)), store.children(""), store.delete(["a"]))
     for error in await asyncio.gather(*calls, return_exceptions=True):
         assert isinstance(error, StoreError), error
-        assert f"127.0.0.1:{port}" in str(error), error
+        assert "Connection refused" in str(error), error
 
 
 with socket.socket() as closed:
