@@ -25,7 +25,7 @@ NEEDS_MICROMAMBA = command -v micromamba >/dev/null || { echo "install micromamb
 LONG     := long or hypothesis
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test test-long console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-smoke profile proto docs site coverage lock format clean
+.PHONY: help demo check test test-long console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-smoke bench-tiered profile proto docs site coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -169,6 +169,11 @@ bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## compare with Apac
 
 bench-smoke: $(VENV)/development $(MEASURED)/ready ## a quick throughput measurement; COMPILED=1
 	@$(MEASURE) bench/smoke.py
+
+bench-tiered: $(VENV)/development $(MEASURED)/ready ## tiered storage; PICK='write --duration 60 replay distant recover' COMPILED=1
+	@tests/interop/install.sh
+	@$(MEASURED)/bin/pip install --quiet --disable-pip-version-check obstore
+	@PYTHONPATH=. $(MEASURE) bench/tiered.py $(or $(PICK),write replay distant recover)
 
 profile: $(VENV)/development $(COMPILED_BUILD)/ready ## CPU profile of the compiled build (needs perf and root); PICK=app-2
 	@BENCH_COMMAND=$(abspath $(COMPILED_BUILD))/bin/blumfeld $(BIN)/python bench/profiles.py $(if $(PICK),--pick $(PICK))
