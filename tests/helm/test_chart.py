@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -28,6 +29,8 @@ SECRETS = {
     "tls": {"tls.key": "KEY", "tls.crt": "CERTIFICATE", "ca.crt": "CA"},
     "users": {"node": 'a "b" \\ $(POD) c', "admin": "d, e; f\n", "first.last-name": "g"},
     "store": {"key": "hidden"},
+    "more-settings": {"KAFKA_NUM_PARTITIONS": "7"},
+    "s3-keys": {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "key"},
 }
 PLACEMENT = {
     "nodeSelector": {"disk": "ssd"},
@@ -141,12 +144,56 @@ def test_the_chart_passes_lint_and_the_kubernetes_schema_and_renders_the_same_tw
         ({**AUTH, "registry": {"enabled": True}}, "only over HTTPS"),
         ({"metrics": {"podMonitor": {"enabled": True}}}, "needs metrics.enabled"),
         ({"fullnameOverride": "a.b"}, "not a DNS label"),
+        ({"brokers": {"count": None}, "controllers": {"dedicated": True}}, "count"),
+        ({"controllers": {"count": None}}, "count"),
+        ({"external": {"enabled": True, "port": None}}, "port"),
+        ({"tls": None}, "specifications of the schema"),
+        ({"settings": {"blumfeld.brokers": "two"}}, "blumfeld.brokers"),
+        ({"settings": {"blumfeld.brokers": 0}}, "blumfeld.brokers"),
+        ({"extraEnv": [{"name": "KAFKA_BLUMFELD_BROKERS", "value": "2"}]}, "set blumfeld.brokers in settings"),
+        ({"extraEnv": [{"name": "KAFKA_MIN_INSYNC_REPLICAS", "value": "1"}]}, "already sets KAFKA_MIN_INSYNC_REPLICAS"),
+        ({"extraEnv": [{"name": "KAFKA_NODE_ID", "value": "1"}]}, "already sets KAFKA_NODE_ID"),
+        ({"external": {"enabled": True, "host": "kafka.example.com:9094"}}, "external.host"),
+        ({"external": {"enabled": True, "host": "${POD}.example.com"}}, "external.host"),
+        ({"external": {"enabled": True, "host": ".example.com"}}, "external.host"),
+        ({"external": {"enabled": True, "port": 65535}}, "external.port"),
+        ({"topics": [{"name": "a"}, {"name": "a", "partitions": 2}]}, "a is listed twice"),
+        ({"podLabels": {"app": "events"}}, "podLabels"),
     ],
 )
 def test_wrong_values_are_refused(values, message):
     done = helm(values)
     assert done.returncode
     assert message in done.stderr
+
+
+def test_a_list_or_map_that_is_left_blank_is_empty():
+    """In a file of values, a key whose entries are all commented out is null, and Helm then removes its default."""
+    names = ("settings", "topics", "extraEnv", "extraEnvFrom", "extraVolumes", "extraVolumeMounts", "podLabels")
+    values = {"metrics": {"enabled": True, "podMonitor": {"enabled": True}}}
+    blank = {"metrics": {"enabled": True, "podMonitor": {"enabled": True, "labels": None}}, **dict.fromkeys(names)}
+    assert render(blank) == render(values)
+
+
+@pytest.mark.parametrize("host", ["192.0.2.1", "fd00::2", "localhost", "$(POD).$(NAMESPACE).example.com"])
+def test_the_external_host_may_be_an_address_or_a_name(host):
+    assert render({"external": {"enabled": True, "host": host}})
+
+
+@pytest.mark.parametrize("user", ["node", "admin"])
+def test_a_node_names_the_user_that_the_secret_lacks(start, tmp_path, capfd, user):
+    (tmp_path / "run/blumfeld/users" / user).unlink()
+    with pytest.raises(json.JSONDecodeError):
+        start(render(AUTH), "blumfeld-0")
+    assert f"needs the key {user}" in capfd.readouterr().err
+
+
+def test_the_examples_in_the_manual_give_valid_settings(start):
+    general, tiered = re.findall(r"```yaml\n(.*?)```", (DEPLOY.parent / "docs/kubernetes.md").read_text(), re.DOTALL)
+    assert config(start(render(yaml.safe_load(general)), "blumfeld-4")).is_broker
+    settings = start(render(yaml.safe_load(tiered)), "blumfeld-0")
+    assert config(settings).is_broker
+    assert settings["blumfeld.remote.storage.url"].endswith("&region=us-east-1")
 
 
 def test_the_schema_and_the_values_have_the_same_keys():

@@ -1,6 +1,8 @@
 # Writes the users of the secret as a JAAS file.
 quoted() { printf '"%s"' "$(sed 's/[\\"]/\\&/g' "$1")"; }
-[ -s /run/blumfeld/users/node ] || { echo "the secret in auth.existingSecret needs the key node" >&2; exit 1; }
+for user in node admin; do
+  [ -s /run/blumfeld/users/$user ] || { echo "the secret in auth.existingSecret needs the key $user" >&2; exit 1; }
+done
 (
   umask 077
   exec >/dev/shm/users.jaas

@@ -22,7 +22,7 @@
 {{- end }}
 
 {{- define "blumfeld.brokersPerPod" -}}
-{{ get .Values.settings "blumfeld.brokers" | default 1 | int }}
+{{ get (.Values.settings | default dict) "blumfeld.brokers" | default 1 | int }}
 {{- end }}
 
 {{/* A value as Kafka's text. Helm reads every number in a file as a float, and would print 1.073741824e+09. */}}
@@ -58,7 +58,7 @@ securityContext:
 {{/* Arguments: root, and the value of the label that selects the pod. */}}
 {{- define "blumfeld.podMetadata" -}}
 labels:
-  {{- merge (dict "app" .app) .root.Values.podLabels | toYaml | nindent 2 }}
+  {{- merge (dict "app" .app) (.root.Values.podLabels | default dict) | toYaml | nindent 2 }}
 {{- with .root.Values.podAnnotations }}
 annotations:
   {{- toYaml . | nindent 2 }}
@@ -142,6 +142,7 @@ securityContext:
 {{- define "blumfeld.validate" -}}
 {{- $name := include "blumfeld.name" . -}}
 {{- $pods := int .Values.brokers.count -}}
+{{- $settings := .Values.settings | default dict -}}
 {{- if or (gt (len $name) 40) (not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $name)) -}}
   {{- fail (printf "%s is not a DNS label of at most 40 characters that starts with a letter: set fullnameOverride" $name) -}}
 {{- end -}}
@@ -152,10 +153,26 @@ securityContext:
   "inter.broker.listener.name" "controller.listener.names" "controller.quorum.voters" "controller.quorum.bootstrap.servers"
   "blumfeld.machine" "blumfeld.metrics.listener" -}}
 {{- range $own -}}
-  {{- if hasKey $.Values.settings . }}{{ fail (printf "settings: the chart sets %s for each pod; remove it" .) }}{{ end -}}
+  {{- if hasKey $settings . }}{{ fail (printf "settings: the chart sets %s for each pod; remove it" .) }}{{ end -}}
 {{- end -}}
-{{- $brokers := mul $pods (include "blumfeld.brokersPerPod" .) -}}
+{{- /* The jobs remove the brokers that the values do not ask for, so the chart must know their number. */ -}}
+{{- if not (regexMatch "^[1-9][0-9]?$" (toString (dig "blumfeld.brokers" 1 $settings))) -}}
+  {{- fail "settings: blumfeld.brokers must be the number of brokers in each pod" -}}
+{{- end -}}
+{{- range .Values.extraEnv -}}
+  {{- if has .name (list "KAFKA_BLUMFELD_BROKERS" "KAFKA_CFG_BLUMFELD_BROKERS") -}}
+    {{- fail "extraEnv: set blumfeld.brokers in settings, from which the services and the jobs take it" -}}
+  {{- end -}}
+{{- end -}}
+{{- if hasKey (.Values.podLabels | default dict) "app" -}}
+  {{- fail "podLabels: the services select pods by the label app; choose another name" -}}
+{{- end -}}
+{{- $brokersPerPod := include "blumfeld.brokersPerPod" . -}}
+{{- $brokers := mul $pods $brokersPerPod -}}
+{{- $topics := dict -}}
 {{- range .Values.topics -}}
+  {{- if hasKey $topics .name }}{{ fail (printf "topics: %s is listed twice" .name) }}{{ end -}}
+  {{- $_ := set $topics .name true -}}
   {{- if gt (int .replicas) $brokers -}}
     {{- fail (printf "topics: %s has more replicas than the %d brokers" .name $brokers) -}}
   {{- end -}}
@@ -163,6 +180,13 @@ securityContext:
 {{- with .Values.external -}}
   {{- if and .enabled (ne .type "NodePort") (not .host) -}}
     {{- fail "external.host must be the name by which clients reach the services, such as $(POD).example.com" -}}
+  {{- end -}}
+  {{- $host := .host | default "any" | replace "$(POD)" "pod" | replace "$(NAMESPACE)" "namespace" -}}
+  {{- if and .enabled (not (regexMatch `^([\w-]+(\.[\w-]+)*\.?|([0-9A-Fa-f]*:){2,7}[0-9A-Fa-f.]*)$` $host)) -}}
+    {{- fail (printf "external.host: %s is not an address or a name without a port, such as $(POD).example.com" .host) -}}
+  {{- end -}}
+  {{- if and .enabled (gt (add .port (sub $pods 1) (mul 10 (sub $brokersPerPod 1))) 65535) -}}
+    {{- fail "external.port: the port of the last broker would exceed 65535" -}}
   {{- end -}}
   {{- if and .enabled (gt $brokers $pods) (gt $pods 10) -}}
     {{- fail "with blumfeld.brokers, the external ports of more than 10 pods would collide" -}}

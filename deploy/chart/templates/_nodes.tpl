@@ -45,15 +45,23 @@
   {{- /* Kubernetes expands $(NAME) in a variable, and the node reads backslashes as escapes. */ -}}
   {{- $_ := set $keys $key (include "blumfeld.text" $value | replace "\\" "\\\\" | replace "$" "$$") -}}
 {{- end -}}
-{{- if and $values.auth.existingSecret (hasKey $values.settings "super.users") -}}
+{{- if and $values.auth.existingSecret (hasKey ($values.settings | default dict) "super.users") -}}
   {{- $_ := set $keys "super.users" (printf "User:admin;%s" (get $keys "super.users")) -}}
 {{- end -}}
 {{- if not .hasBrokers -}}
   {{- $keys = omit $keys "blumfeld.brokers" "log.dirs" "blumfeld.registry.listener" -}}
 {{- end -}}
+{{- $variables := list "POD" "NAMESPACE" "KAFKA_NODE_ID" "KAFKA_BLUMFELD_MACHINE" "EXTERNAL_HOST" -}}
 {{- range $key, $value := $keys }}
-- name: KAFKA_{{ $key | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
+{{- $variable := printf "KAFKA_%s" ($key | replace "_" "__" | replace "-" "___" | replace "." "_" | upper) }}
+{{- $variables = append $variables $variable }}
+- name: {{ $variable }}
   value: {{ quote $value }}
+{{- end }}
+{{- range $values.extraEnv }}
+  {{- if has .name $variables }}
+    {{- fail (printf "extraEnv: the chart already sets %s; remove it, or change its key in settings" .name) }}
+  {{- end }}
 {{- end }}
 {{- end }}
 
@@ -244,7 +252,7 @@ spec:
             {{- with $values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-      {{- with concat (include "blumfeld.secretVolumes" (dict "root" .root) | fromYamlArray) $values.extraVolumes }}
+      {{- with concat (include "blumfeld.secretVolumes" (dict "root" .root) | fromYamlArray) ($values.extraVolumes | default list) }}
       volumes:
         {{- toYaml . | nindent 8 }}
       {{- end }}

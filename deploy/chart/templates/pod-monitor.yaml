@@ -5,7 +5,7 @@ kind: PodMonitor
 metadata:
   name: {{ $name }}
   labels:
-    {{- merge (dict "app" $name) .Values.metrics.podMonitor.labels | toYaml | nindent 4 }}
+    {{- merge (dict "app" $name) (.Values.metrics.podMonitor.labels | default dict) | toYaml | nindent 4 }}
 spec:
   selector:
     matchExpressions:
