@@ -42,8 +42,9 @@ def run_demo(port: int | None) -> int:
     problem_log.silence()
     started_at = time.monotonic()
     # The nodes are detached, so only the `finally` below stops them.
+    signals: list[int] = []
     for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda received, _: sys.exit(128 + received))
+        signal.signal(number, lambda received, _: signals.append(received))
     with tempfile.TemporaryDirectory(prefix="blumfeld-demo-") as directory:
         _print_step(started_at, "starting three nodes, each a controller and a broker")
         blumfeld = [sys.executable, "-P", "-m", "blumfeld"]
@@ -60,16 +61,35 @@ def run_demo(port: int | None) -> int:
             "--no-console",
         ]
         try:
-            # An interrupted `with` waits for the command, so that `down` finds every node.
-            with subprocess.Popen(up, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as starting:
-                _, problem = starting.communicate()
-            if starting.returncode:
-                raise DemoFailed(problem.strip() or f"`blumfeld up` has exited with code {starting.returncode}")
+            started = subprocess.run(up, capture_output=True, text=True, check=False)
+            if started.returncode:
+                raise DemoFailed(started.stderr.strip() or started.stdout.strip())
             cluster = load(Path(directory))
             _print_step(started_at, f"the nodes are up: {cluster.bootstrap_servers}")
-            return asyncio.run(_Demo(cluster, started_at).run())
+            return asyncio.run(_run_until_signal(_Demo(cluster, started_at), signals))
         finally:
             subprocess.run([*blumfeld, "down", "--dir", directory], capture_output=True, check=False)
+
+
+async def _run_until_signal(demo: "_Demo", signals: list[int]) -> int:
+    """Cancel only this task at a signal: the clients need their own tasks to close."""
+    task = asyncio.current_task()
+    assert task is not None
+
+    async def watch() -> None:
+        while not signals:  # noqa: ASYNC110
+            await asyncio.sleep(_POLL_S)
+        task.cancel()
+
+    watcher = asyncio.create_task(watch())
+    try:
+        return await demo.run()
+    except asyncio.CancelledError:
+        if not signals:
+            raise
+        return 128 + signals[0]
+    finally:
+        watcher.cancel()
 
 
 def _free_ports() -> int:
