@@ -4,7 +4,11 @@ obstore starts threads at its first request, after which a forked child hangs. S
 may make a request.
 """
 
+import atexit
 import re
+import sys
+import threading
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import timedelta
@@ -21,6 +25,20 @@ _ERROR_CODE: Final = re.compile(r"<Code>(\w+)</Code>")
 _REQUEST: Final = re.compile(r"Error performing \w+ request[^:]*: |Error performing [A-Z]+ \S+ in .*? - ")
 _OS_ERROR: Final = re.compile(r'Os {[^}]*message: "([^"]*)"')
 _REFUSED: Final = "the object store refuses the keys, or they lack the rights to get, put, list and delete"
+_EXIT_PAUSE_S: Final = 0.05
+_EXIT_PAUSES_MAX: Final = 40
+
+
+@atexit.register
+def _wait_for_callbacks() -> None:
+    """Let obstore's threads leave the interpreter. One that asks for the GIL during finalization aborts the process.
+
+    A thread has released the GIL to wake the event loop, and may still be there when the loop has ended.
+    """
+    for _ in range(_EXIT_PAUSES_MAX):
+        time.sleep(_EXIT_PAUSE_S)
+        if sys._current_frames().keys() <= {thread.ident for thread in threading.enumerate()}:
+            return
 
 
 class CloudStore:
