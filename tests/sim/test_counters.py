@@ -5,7 +5,7 @@ from pathlib import Path
 
 from tests.sim import counters
 from tests.sim.run import run
-from tests.sim.scenario import draw_with_copiers, draw_with_groups, draw_with_share_group
+from tests.sim.scenario import draw_with_copiers, draw_with_file_faults, draw_with_groups, draw_with_share_group
 
 ROOT = Path(__file__).parents[2]
 #: These belong to one request, or count down to zero and stop, so they cannot drift.
@@ -47,7 +47,8 @@ def test_the_rules_find_their_objects(monkeypatch):
         return parts
 
     monkeypatch.setattr(counters, "parts_of", watched)
-    for scenario in (draw_with_groups(1, 6), draw_with_copiers(1, 6), draw_with_share_group(3, 3)):
+    tiered = draw_with_file_faults(1, 4)
+    for scenario in (draw_with_groups(1, 6), draw_with_copiers(1, 6), draw_with_share_group(3, 3), tiered):
         assert run(scenario).violation is None
     # Most client connections are closed by then.
     assert counters.LEAKS.keys() - found <= {"ResponseQueue"}
