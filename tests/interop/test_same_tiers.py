@@ -150,6 +150,9 @@ def offsets(recorder):
     log = Log(recorder, "offsets", ON)
     log.look("empty")
     log.append(2)
+    # Both begin to tier a new topic in the background.
+    log.wait_for(FIRST_PENDING, 0)
+    log.wait_for(FIRST_MS, 0)
     log.look("nothing uploaded")
     log.append(3)
     log.wait_for(LAST_UPLOADED, 7)
@@ -187,6 +190,7 @@ def switching(recorder):
     log.look("past retention")
 
 
+@pytest.mark.long
 def test_every_difference_from_apache_kafka_has_a_reason(tmp_path):
     if missing := missing_folder(STORE_JARS):
         pytest.skip(missing)
