@@ -141,7 +141,7 @@ def _decide(
             _check_balancing(context.image, kind, name, old, new)
             if kind is ResourceType.TOPIC and (topic := context.image.topic(name)) is not None:
                 check_mirror_change(topic, old, new)
-                records += records_for_config(topic, new)
+                records += records_for_config(topic, old, new)
             records += _config_records(kind, name, old, new)
         except KafkaError as error:
             result = AlteredConfigs(

@@ -81,15 +81,15 @@ def _altered(state: PartitionImage, item: RemoteLogAlteration) -> RemoteLog:
     return new
 
 
-def records_for_config(topic: TopicImage, config: Mapping[str, str]) -> list[CausedRecord]:
+def records_for_config(topic: TopicImage, old: Mapping[str, str], config: Mapping[str, str]) -> list[CausedRecord]:
     """Return the records with which a topic's new config switches tiering off. Raises KafkaError if it is refused."""
+    if not is_set(old, ENABLE) or (is_set(config, ENABLE) and not _is_compacted(config)):
+        return []
     tiered = [(number, each.remote) for number, each in enumerate(topic.partitions) if each.is_tiered and each.remote]
     if not tiered:
         return []
     if is_set(config, ENABLE):
-        if _is_compacted(config):
-            raise KafkaError(ErrorCode.INVALID_CONFIG, f"a topic with {ENABLE}=true cannot be compacted")
-        return []
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"a topic with {ENABLE}=true cannot be compacted")
     if not is_set(config, DELETE_ON_DISABLE):
         raise KafkaError(
             ErrorCode.INVALID_CONFIG,
