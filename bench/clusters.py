@@ -337,6 +337,15 @@ def segment_files(cluster: Cluster, topic: str) -> Iterator[Path]:
             yield from directory.glob("*.log")
 
 
+def size_mb(cluster: Cluster, topic: str) -> float:
+    """Return the mean size of the topic's records on a node."""
+    size_bytes = 0
+    for path in segment_files(cluster, topic):
+        with suppress(FileNotFoundError):
+            size_bytes += path.stat().st_size
+    return size_bytes / 1e6 / len(NODES)
+
+
 def _folders_of(directory: Path, topic: str) -> Iterator[Path]:
     yield from directory.glob(f"node-*/{topic}-*")
     yield from directory.glob(f"node-*/data/{topic}-*")

@@ -4,7 +4,7 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 
@@ -52,7 +52,7 @@ class Sustained:
             ):
                 used = CpuUsage(cluster)
                 replayed = beside.submit(replay)
-                figures = {**write(), "table_mb": _size_mb(cluster, table), COMPILING: used.compiling_share()}
+                figures = {**write(), "table_mb": clusters.size_mb(cluster, table), COMPILING: used.compiling_share()}
                 return {**figures, **replayed.result()}
 
 
@@ -109,12 +109,3 @@ def _evict(cluster: Cluster, topic: str, *, sync: bool) -> None:
             if sync:
                 os.fdatasync(file)
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-
-
-def _size_mb(cluster: Cluster, topic: str) -> float:
-    """Return the mean size of the topic's records on a node."""
-    size_bytes = 0
-    for path in clusters.segment_files(cluster, topic):
-        with suppress(FileNotFoundError):
-            size_bytes += path.stat().st_size
-    return size_bytes / 1e6 / len(clusters.NODES)

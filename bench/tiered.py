@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
@@ -47,15 +47,6 @@ def records_of(gigabytes: float) -> load.Records:
     return load.Records(int(gigabytes * 1e9 / RECORD_BYTES), RECORD_BYTES)
 
 
-def local_mb(cluster: Cluster, topic: str) -> float:
-    """Return the mean size of the topic on a node."""
-    size = 0
-    for file in clusters.segment_files(cluster, topic):
-        with suppress(FileNotFoundError):
-            size += file.stat().st_size
-    return size / 1e6 / len(clusters.NODES)
-
-
 def memory_mb(cluster: Cluster) -> float:
     """Return the memory of the largest node."""
     return max(usage.memory_mb(usage.processes_of([group])) for group in cluster.process_groups().values())
@@ -63,7 +54,7 @@ def memory_mb(cluster: Cluster) -> float:
 
 def wait_until_evicted(cluster: Cluster, topic: str) -> None:
     deadline = time.monotonic() + 300
-    while local_mb(cluster, topic) >= 1:
+    while clusters.size_mb(cluster, topic) >= 1:
         if time.monotonic() > deadline:
             raise RuntimeError(f"{cluster.name}: {topic} still has local records")
         time.sleep(0.2)
@@ -99,7 +90,7 @@ def write_steadily(cluster: Cluster, topic: str, duration_s: float) -> str:
             producer.produce(topic, value)
             sent += 1
         if elapsed_s > len(samples):
-            samples.append((local_mb(cluster, topic), memory_mb(cluster)))
+            samples.append((clusters.size_mb(cluster, topic), memory_mb(cluster)))
         producer.poll(0.005)
     if producer.flush(60) or failed:
         raise RuntimeError(f"records have failed, such as: {failed[:1]}")
