@@ -13,7 +13,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import AlterRemoteLogs, RemoteLogAlteration
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import CausedRecord, PartitionChangeRecord, RemoteLogRecord
-from cluster.metadata.remote_log import DELETE_ON_DISABLE, ENABLE, RemoteLog, is_set
+from cluster.metadata.remote_log import DELETE_ON_DISABLE, ENABLE, RemoteLog, is_compacted, is_set
 from cluster.metadata.request_limits import PARTITIONS_MAX
 from cluster.metadata.results import Outcome, Outcomes
 from controller.config_rules import TIERING_RULES
@@ -53,7 +53,7 @@ def _alter(image: MetadataImage, leader: int, item: RemoteLogAlteration) -> list
     if (state.leader, state.leader_epoch) != (leader, item.leader_epoch):
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"broker {leader} no longer leads the partition")
     config = image.topic_config(image.topics[item.topic_id].name)
-    if not is_set(config, ENABLE) or _is_compacted(config):
+    if not is_set(config, ENABLE) or is_compacted(config):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"the topic is compacted, or does not have {ENABLE}=true")
     new = _altered(state, item)
     record = RemoteLogRecord(topic_id=item.topic_id, partition=item.partition, remote=new)
@@ -83,7 +83,7 @@ def _altered(state: PartitionImage, item: RemoteLogAlteration) -> RemoteLog:
 
 def records_for_config(topic: TopicImage, old: Mapping[str, str], config: Mapping[str, str]) -> list[CausedRecord]:
     """Return the records with which a topic's new config switches tiering off. Raises KafkaError if it is refused."""
-    if not is_set(old, ENABLE) or (is_set(config, ENABLE) and not _is_compacted(config)):
+    if not is_set(old, ENABLE) or (is_set(config, ENABLE) and not is_compacted(config)):
         return []
     tiered = [(number, each.remote) for number, each in enumerate(topic.partitions) if each.is_tiered and each.remote]
     if not tiered:
@@ -107,7 +107,3 @@ def records_for_config(topic: TopicImage, old: Mapping[str, str], config: Mappin
         )
         for number, remote in tiered
     ]
-
-
-def _is_compacted(config: Mapping[str, str]) -> bool:
-    return "compact" in config.get("cleanup.policy", "")

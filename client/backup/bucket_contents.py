@@ -19,7 +19,7 @@ from cluster.bucket.manifest import RemoteManifest, RemoteSegment
 from cluster.bucket.state import SavedGroup, parse_groups
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.remote_log import ENABLE, is_set
+from cluster.metadata.remote_log import ENABLE, is_compacted, is_set
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import MetadataSnapshot, image_of
 from cluster.records.batch import iterate_batches
@@ -126,11 +126,7 @@ async def _read_metadata(bucket: Bucket, cluster: str) -> MetadataImage | None:
 
 def _tiered_topics(metadata: MetadataImage) -> set[str]:
     configs = {name: metadata.topic_config(name) for name in metadata.topic_ids if name not in INTERNAL_TOPICS}
-    return {
-        name
-        for name, each in configs.items()
-        if is_set(each, ENABLE) and "compact" not in each.get("cleanup.policy", "")
-    }
+    return {name for name, each in configs.items() if is_set(each, ENABLE) and not is_compacted(each)}
 
 
 async def _read_log(bucket: Bucket, cluster: str, key: TopicIdPartition) -> StoredLog | None:

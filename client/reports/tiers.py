@@ -9,7 +9,7 @@ from client.network.metadata import Broker, TopicMetadata
 from client.wording import count, format_size
 from cluster.config.store import URL_KEY
 from cluster.errors import KafkaError
-from cluster.metadata.remote_log import ENABLE, is_set
+from cluster.metadata.remote_log import ENABLE, is_compacted, is_set
 
 NO_STORE: Final = f"{ENABLE} has no effect, because the brokers have no object store -> set {URL_KEY} on all of them"
 
@@ -45,7 +45,7 @@ def topic_tiers(
         summary = NO_STORE
     elif not tiers.urls:
         summary = "unknown: the brokers do not report it" + " to this user, or do not respond" * _is_blumfeld(brokers)
-    elif "compact" in configs.get("cleanup.policy", ""):
+    elif is_compacted(configs):
         summary = f"{ENABLE} has no effect on a compacted topic"
     else:
         summary = "unknown: no leader reports its partition as tiered yet"

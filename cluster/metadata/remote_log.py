@@ -61,3 +61,8 @@ class RemoteLog:
 def is_set(config: Mapping[str, str], key: str) -> bool:
     """Return whether a topic sets one of the three switches, none of which has a default on the broker."""
     return config.get(key, "").strip().lower() == "true"
+
+
+def is_compacted(config: Mapping[str, str]) -> bool:
+    """Return whether a topic's cleanup.policy rules out tiering."""
+    return "compact" in config.get("cleanup.policy", "")
