@@ -22,6 +22,7 @@ from broker.coordinator.groups.group import GroupConfig, GroupContext
 from broker.coordinator.groups.share.config import share_config
 from broker.coordinator.groups.streams.config import streams_config
 from broker.coordinator.internal_topics import InternalTopic, offsets_topic, share_state_topic, transactions_topic
+from broker.coordinator.runtime import CoordinatorLogs
 from broker.coordinator.transactions.coordinator import transaction_coordinator
 from broker.coordinator.transactions.markers import MarkerSender
 from broker.coordinator.transactions.shard import TransactionConfig, TransactionContext
@@ -38,7 +39,7 @@ from cluster.seams import Clock, Net, Rng, Spawner
 from cluster.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 if TYPE_CHECKING:
-    from broker.api.share.setup import Replicas, ShareGroups
+    from broker.api.share.setup import ShareGroups
 
 
 class BrokerCoordinators:
@@ -51,7 +52,7 @@ class BrokerCoordinators:
         self,
         *,
         config: NodeConfig,
-        replicas: "Replicas",
+        replicas: CoordinatorLogs,
         controller: Controller,
         net: Net,
         clock: Clock,

@@ -7,25 +7,18 @@ It ends when the member closes it or its connection breaks, which releases the m
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Final, Protocol
+from typing import Final
 
+from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import Partition
 from broker.requests.responses import CloseCallbacks
 from broker.share.partition import SharePartition, ShareServices
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import TopicIdPartition, Uuid
+from cluster.ids import TopicIdPartition
 from cluster.wire.messages.share_fetch import CLOSE_EPOCH, OPEN_EPOCH, next_session_epoch
 
 #: Maximum number of unknown partitions per session. Some are allowed because this broker's metadata may lag.
 _UNKNOWN_PARTITIONS_MAX: Final = 256
-
-
-class Replicas(Protocol):
-    """What share partitions need from the replicas of this broker."""
-
-    def partition_by_id(self, topic_id: Uuid, number: int) -> Partition:
-        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
-        ...
 
 
 @dataclass(slots=True)
@@ -52,7 +45,7 @@ class ShareSession:
 class ShareSessions:
     """The methods raise KafkaError with the error code for the member."""
 
-    def __init__(self, *, replicas: Replicas, services: ShareServices, sessions_max: int) -> None:
+    def __init__(self, *, replicas: ReplicaLookup, services: ShareServices, sessions_max: int) -> None:
         self._replicas = replicas
         self._services = services
         self._sessions_max = sessions_max

@@ -10,11 +10,9 @@ Differs from Kafka: the response does not wait for the followers. A new leader t
 still serve the deleted records, which a client cannot distinguish from a late response.
 """
 
-from typing import Protocol
-
 from broker.log.config import CleanupPolicy
 from broker.maintenance.repair.loop import LogRepair
-from broker.replication.partition import Partition
+from broker.replication.lookup import ReplicaLookup
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from broker.tiering.commits import Commits, alteration
@@ -36,16 +34,8 @@ from cluster.wire.messages.topics import (
 _Due = list[tuple[RemoteLogAlteration, DeleteRecordsPartitionResult]]
 
 
-class Replicas(Protocol):
-    """The part of the replica manager that DeleteRecords uses."""
-
-    def partition(self, topic: str, number: int) -> Partition:
-        """Return the local replica. Raises KafkaError if it is unknown, on another broker, or offline."""
-        ...
-
-
 class DeleteRecordsApi:
-    def __init__(self, *, replicas: Replicas, repair: LogRepair | None, commits: Commits) -> None:
+    def __init__(self, *, replicas: ReplicaLookup, repair: LogRepair | None, commits: Commits) -> None:
         self._commits = commits
         self._repair = repair
         self._replicas = replicas

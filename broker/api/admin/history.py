@@ -19,14 +19,14 @@ from cluster.wire.messages.history import DescribedDecision, DescribedHistory, H
 _QUERIES_MAX: Final = 5
 
 
-class Controllers(Protocol):
+class HistorySource(Protocol):
     async def query_history(self, query: HistoryQuery) -> HistoryPage:
         """Return the result of `query` from any controller. Raises KafkaError."""
         ...
 
 
 class HistoryReader:
-    def __init__(self, controllers: Controllers, access: AccessControl | None) -> None:
+    def __init__(self, controllers: HistorySource, access: AccessControl | None) -> None:
         self._controllers = controllers
         self._access = access
 

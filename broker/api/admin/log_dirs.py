@@ -18,6 +18,7 @@ from typing import Protocol
 
 from broker.maintenance.repair.loop import LogRepair
 from broker.replication.leaderless import LeaderlessLogs
+from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
@@ -46,7 +47,7 @@ from cluster.wire.messages.log_dirs import (
 )
 
 
-class Replicas(Protocol):
+class ReplicaInventory(ReplicaLookup, Protocol):
     """The part of the replica manager that these APIs use."""
 
     is_disk_full: bool
@@ -55,15 +56,9 @@ class Replicas(Protocol):
     @property
     def image(self) -> MetadataImage: ...
 
-    def partition(self, topic: str, number: int) -> Partition:
-        """Return the local replica. Raises KafkaError if it is unknown, on another broker, or offline."""
-        ...
-
     def partitions(self) -> Iterable[Partition]: ...
 
     def strays(self) -> list[str]: ...
-
-    def on_storage_error(self, error: OSError) -> None: ...
 
 
 class DiskSpace(Protocol):
@@ -83,7 +78,7 @@ class LogDirsApi:
         self,
         *,
         log_dir: str,
-        replicas: Replicas,
+        replicas: ReplicaInventory,
         disk: DiskSpace,
         repair: LogRepair | None,
         is_disk_hung: Callable[[], bool],

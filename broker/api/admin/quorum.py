@@ -45,7 +45,7 @@ STATUS_TIMEOUT_MS: Final = 5000
 CHANGE_TIMEOUT_MS: Final = 20_000
 
 
-class Controllers(Protocol):
+class QuorumControl(Protocol):
     """The part of the controller link that these APIs use."""
 
     @property
@@ -66,7 +66,7 @@ class Controllers(Protocol):
 
 
 class QuorumApi:
-    def __init__(self, *, controllers: Controllers) -> None:
+    def __init__(self, *, controllers: QuorumControl) -> None:
         self._controllers = controllers
 
     @serves(DESCRIBE_QUORUM, "0-2")

@@ -6,23 +6,19 @@ The response waits for the ISR, as with acks=all. The log start offset is then r
 from typing import Protocol
 
 from broker.metadata.commands import TIMEOUT_MS_MAX
+from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext, await_response
 from broker.tiering.commits import Commits, alteration
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import Uuid
 from cluster.seams import Clock
 from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.backup import RESTORE_BATCHES, RestoreBatchesRequest, RestoreBatchesResponse
 
 
-class Replicas(Protocol):
+class RestoreTarget(ReplicaLookup, Protocol):
     """The part of the replica manager that RestoreBatches uses."""
-
-    def partition_by_id(self, topic_id: Uuid, number: int) -> Partition:
-        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
-        ...
 
     def append_restored(
         self, partition: Partition, batches: bytearray, previous_end_offset: int, log_start_offset: int
@@ -36,7 +32,7 @@ class Replicas(Protocol):
 
 
 class RestoreBatchesApi:
-    def __init__(self, *, replicas: Replicas, clock: Clock, commits: Commits) -> None:
+    def __init__(self, *, replicas: RestoreTarget, clock: Clock, commits: Commits) -> None:
         self._commits = commits
         self._replicas = replicas
         self._clock = clock

@@ -1,6 +1,6 @@
 """RestoreRemoteLog (21004): an empty partition continues one that another cluster has left in the object store."""
 
-from broker.api.backup.batches import Replicas
+from broker.replication.lookup import ReplicaLookup
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from broker.tiering.service import Tiering
@@ -13,7 +13,7 @@ from cluster.wire.messages.backup import RESTORE_REMOTE_LOG, RestoreRemoteLogReq
 class RestoreRemoteLogApi:
     """`tiering` is None on a broker without a store."""
 
-    def __init__(self, *, replicas: Replicas, tiering: Tiering | None) -> None:
+    def __init__(self, *, replicas: ReplicaLookup, tiering: Tiering | None) -> None:
         self._replicas = replicas
         self._tiering = tiering
 

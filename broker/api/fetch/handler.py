@@ -22,7 +22,7 @@ Versions 4-18.
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import Final, Protocol, cast
+from typing import Final, cast
 
 from broker.api.fetch.replica_selector import nearest_replica
 from broker.api.log_access import read_or_fail
@@ -31,11 +31,11 @@ from broker.log.file_records import records_to_send
 from broker.log.read.reader import RecordsToSend
 from broker.log.remote.reader import RemoteReader, WaitsForStore
 from broker.metadata.cluster_view import Address, Images, leader_hint
+from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import LeaderRole, Partition
 from broker.requests.registry import serves
 from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import Uuid
 from cluster.records.compression import CompressionType
 from cluster.seams import Buffer, Clock, Payload, Timer, WouldBlock
 from cluster.wire.messages.fetch import (
@@ -66,20 +66,6 @@ _FIRST_VERSION_WITH_LEADER_HINTS: Final = 16
 _ERRORS_WITH_HINTS: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 
-class Replicas(Protocol):
-    """What Fetch needs from the replicas of this broker."""
-
-    def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
-        ...
-
-    def partition_by_id(self, topic_id: Uuid, number: int) -> Partition:
-        """Like `partition`. Raises UNKNOWN_TOPIC_ID if no topic has the id."""
-        ...
-
-    def on_storage_error(self, error: OSError) -> None: ...
-
-
 class FetchApi:
     """Handles Fetch. `max_bytes` is fetch.max.bytes, which limits a response whatever the client requests.
 
@@ -91,7 +77,7 @@ class FetchApi:
         self,
         *,
         broker_id: int,
-        replicas: Replicas,
+        replicas: ReplicaLookup,
         images: Images,
         clock: Clock,
         max_bytes: int,

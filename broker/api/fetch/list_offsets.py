@@ -19,10 +19,11 @@ from collections import Counter
 from collections.abc import Iterator
 from functools import partial
 from itertools import chain
-from typing import Final, Protocol
+from typing import Final
 
 from broker.api.log_access import read_or_fail
 from broker.log.read.lookup import TimestampOffset
+from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
@@ -64,27 +65,16 @@ _FIRST_VERSION_WITH_NOT_AVAILABLE: Final = 5
 _NOT_FOUND: Final = TimestampOffset(-1)
 
 
-class Replicas(Protocol):
-    """What offset lookups need from the replicas of this broker."""
-
-    def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
-        ...
-
-    def on_storage_error(self, error: OSError) -> None: ...
-
-
 class OffsetsApi:
-    def __init__(self, *, replicas: Replicas) -> None:
+    def __init__(self, *, replicas: ReplicaLookup) -> None:
         self._replicas = replicas
 
     @serves(LIST_OFFSETS, "1-11")
     def list_offsets(self, request: ListOffsetsRequest, context: RequestContext) -> HandlerResult[ListOffsetsResponse]:
         response = ListOffsetsResponse(topics=[ListOffsetsTopicResponse(name=topic.name) for topic in request.topics])
         steps = self._fill(request, context.api_version, response)
-        for job in steps:
-            return _wait_for_all(job, steps, response)
-        return response
+        first_job = next(steps, None)
+        return response if first_job is None else _wait_for_all(first_job, steps, response)
 
     def _fill(self, request: ListOffsetsRequest, version: int, response: ListOffsetsResponse) -> Iterator[Job[None]]:
         """Add the result for each partition to `response`. Yield the jobs to wait for in between."""

@@ -18,12 +18,12 @@ Heartbeats succeed while the coordinator is loading its groups, so that loading 
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Final, Protocol
+from typing import Final
 
 from broker.api.groups.group_description import describe_each, with_requested_fields
 from broker.api.pending_response import PartCollector, PendingResponse, caller_of, list_shards
 from broker.coordinator.effects import Effects, Now, Waiter
-from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
+from broker.coordinator.groups.coordinator import GroupCoordinator, GroupEvent
 from broker.coordinator.groups.shard import GroupShard
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
@@ -65,23 +65,12 @@ _FIRST_DESCRIBE_VERSION_WITH_NOT_FOUND: Final = 6
 ListedPart = ErrorCode | Sequence[ListedGroup]
 
 
-class Groups(Protocol):
-    """The group coordinator."""
-
-    @property
-    def partitions(self) -> tuple[int, ...]: ...
-
-    def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
-
-    def query(self, key: str, query: GroupQuery, waiter: Waiter) -> None: ...
-
-    def query_partition(self, partition: int, query: GroupQuery, waiter: Waiter) -> None: ...
-
-
 class GroupsApi:
     """`delete_share_group` deletes a group that has state in the share coordinator, and responds to the waiter."""
 
-    def __init__(self, *, groups: Groups, delete_share_group: Callable[[str, Waiter], None] | None = None) -> None:
+    def __init__(
+        self, *, groups: GroupCoordinator, delete_share_group: Callable[[str, Waiter], None] | None = None
+    ) -> None:
         self._groups = groups
         self._delete_share_group = delete_share_group
 

@@ -13,11 +13,11 @@ A response is sent only when the records that it depends on are replicated.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Final, Protocol
+from typing import Final
 
 from broker.api.pending_response import PartCollector, PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
-from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
+from broker.coordinator.groups.coordinator import GroupCoordinator
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
@@ -45,16 +45,8 @@ _FIRST_VERSION_WITH_ERROR: Final = 2
 _FIRST_FETCH_VERSION_BY_ID: Final = 10
 
 
-class Groups(Protocol):
-    """What the offset APIs need from the group coordinator."""
-
-    def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
-
-    def query(self, key: str, query: GroupQuery, waiter: Waiter, *, linearizable: bool = False) -> None: ...
-
-
 class CommittedOffsetsApi:
-    def __init__(self, *, groups: Groups) -> None:
+    def __init__(self, *, groups: GroupCoordinator) -> None:
         self._groups = groups
 
     @serves(OFFSET_COMMIT, "1-10")

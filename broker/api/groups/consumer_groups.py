@@ -12,10 +12,10 @@ An invalid request is rejected before its group is looked up, as in Kafka and wi
 from collections.abc import Sequence
 from typing import Final
 
-from broker.api.groups.classic_groups import Groups
 from broker.api.groups.group_description import describe_each, with_requested_fields
 from broker.api.pending_response import PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
+from broker.coordinator.groups.coordinator import GroupCoordinator
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -40,7 +40,7 @@ _NAME_BYTES_MAX: Final = 8192
 
 
 class ConsumerGroupsApi:
-    def __init__(self, *, groups: Groups, assignors: Sequence[str]) -> None:
+    def __init__(self, *, groups: GroupCoordinator, assignors: Sequence[str]) -> None:
         self._groups = groups
         self._assignors = assignors
 

@@ -9,10 +9,10 @@ An invalid request is rejected before its group is looked up, with Kafka's messa
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from broker.api.groups.classic_groups import Groups
 from broker.api.groups.group_description import describe_each, with_requested_fields
 from broker.api.pending_response import PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
+from broker.coordinator.groups.coordinator import GroupCoordinator
 from broker.coordinator.groups.streams.group import WAITING_INTERVAL_MS, HeartbeatResult
 from broker.coordinator.groups.streams.topology import check_topology
 from broker.metadata.cluster_view import Images
@@ -49,7 +49,7 @@ _DISABLED: Final = f"Streams groups are disabled: raise the feature {STREAMS_VER
 class StreamsGroupsApi:
     """`table` returns this broker's APIs, with their access checks."""
 
-    def __init__(self, *, groups: Groups, images: Images, table: Callable[[], ApiTable]) -> None:
+    def __init__(self, *, groups: GroupCoordinator, images: Images, table: Callable[[], ApiTable]) -> None:
         self._groups = groups
         self._images = images
         self._table = table

@@ -8,13 +8,13 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from broker.api.groups.classic_groups import Groups
 from broker.api.groups.group_description import describe_each
 from broker.api.operations import GROUP_OPERATIONS
 from broker.api.pending_response import caller_of
 from broker.api.share.feature import check_enabled
 from broker.api.share.state_sync import ShareStateSync
 from broker.coordinator.effects import Waiter
+from broker.coordinator.groups.coordinator import GroupCoordinator
 from broker.coordinator.groups.member_epochs import JOIN_EPOCH, LEAVE_EPOCH
 from broker.coordinator.groups.share.requests import HeartbeatResult
 from broker.metadata.cluster_view import Images
@@ -37,7 +37,7 @@ NAME_BYTES_MAX: Final = 8192
 
 
 class ShareGroupsApi:
-    def __init__(self, *, groups: Groups, sync: ShareStateSync, images: Images, spawner: Spawner) -> None:
+    def __init__(self, *, groups: GroupCoordinator, sync: ShareStateSync, images: Images, spawner: Spawner) -> None:
         self._groups = groups
         self._sync = sync
         self._images = images

@@ -2,17 +2,17 @@
 
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Protocol
 
-from broker.api.groups.classic_groups import Groups
 from broker.api.guards.access import AccessControl
-from broker.api.log_access import StorageErrors, read_or_fail
+from broker.api.log_access import read_or_fail
 from broker.api.share.fetch import ShareFetchApi
 from broker.api.share.groups import ShareGroupsApi
 from broker.api.share.offsets import ShareOffsetsApi
 from broker.api.share.state import SharePartitionsApi, ShareStateApi
 from broker.api.share.state_sync import ShareStateSync
 from broker.coordinator import runtime
+from broker.coordinator.groups.coordinator import GroupCoordinator
+from broker.coordinator.runtime import CoordinatorLogs
 from broker.coordinator.share_state.client import ShareStateClient
 from broker.coordinator.share_state.shard import ShareStateContext, ShareStateShard
 from broker.metadata.commands import Controller
@@ -28,10 +28,6 @@ from cluster.seams import Clock, Spawner
 from cluster.topic_names import SHARE_GROUP_STATE
 
 
-class Replicas(runtime.Replicas, sessions.Replicas, StorageErrors, Protocol):
-    """Everything that coordinators and share partitions need from the replicas of this broker."""
-
-
 class ShareGroups:
     """The parts of a broker that serve share groups, wired together.
 
@@ -43,8 +39,8 @@ class ShareGroups:
         *,
         broker_id: int,
         properties: BrokerProperties,
-        groups: Groups,
-        replicas: Replicas,
+        groups: GroupCoordinator,
+        replicas: CoordinatorLogs,
         controller: Controller,
         peers: Peers,
         clock: Clock,

@@ -9,8 +9,8 @@ from contextlib import asynccontextmanager
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
-from broker.api.groups.classic_groups import Groups
 from broker.coordinator.effects import Effects, Now, Waiter
+from broker.coordinator.groups.coordinator import GroupCoordinator
 from broker.coordinator.groups.shard import GroupShard
 from broker.coordinator.groups.share.requests import TopicsChange, TopicsSnapshot
 from broker.coordinator.groups.share.topics import GroupTopics, partitions_of
@@ -48,7 +48,7 @@ class _FutureWaiter:
 class ShareStateSync:
     """The methods raise KafkaError if the group coordinator rejects them."""
 
-    def __init__(self, *, groups: Groups, state: ShareStateClient, images: Images, clock: Clock) -> None:
+    def __init__(self, *, groups: GroupCoordinator, state: ShareStateClient, images: Images, clock: Clock) -> None:
         self._groups = groups
         self._state = state
         self._images = images

@@ -3,9 +3,7 @@
 Version 0. Every replica responds from its own log, so that replicas can be compared.
 """
 
-from typing import Protocol
-
-from broker.replication.partition import Partition
+from broker.replication.lookup import ReplicaLookup
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -20,16 +18,8 @@ from cluster.wire.messages.transactions import (
 )
 
 
-class Replicas(Protocol):
-    """What DescribeProducers needs from the replicas of this broker."""
-
-    def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
-        ...
-
-
 class ProducersApi:
-    def __init__(self, *, replicas: Replicas) -> None:
+    def __init__(self, *, replicas: ReplicaLookup) -> None:
         self._replicas = replicas
 
     @serves(DESCRIBE_PRODUCERS, "0")

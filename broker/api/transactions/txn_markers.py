@@ -12,10 +12,10 @@ All markers of a request for the same partition are appended together.
 import logging
 from collections.abc import Collection, Iterable
 from functools import partial
-from typing import Final, Protocol
+from typing import Final
 
 from broker.api.pending_response import PendingResponse
-from broker.log.partition_log import AppendInfo
+from broker.coordinator.runtime import CoordinatorLogs
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
@@ -38,20 +38,8 @@ log = logging.getLogger(__name__)
 _TIMEOUT_MS: Final = 30_000
 
 
-class Replicas(Protocol):
-    """What WriteTxnMarkers needs from the replicas of this broker."""
-
-    def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
-        ...
-
-    def append_as_coordinator(self, partition: Partition, batches: bytearray | memoryview, wall_ms: int) -> AppendInfo:
-        """Raises KafkaError."""
-        ...
-
-
 class TxnMarkersApi:
-    def __init__(self, *, replicas: Replicas, clock: Clock) -> None:
+    def __init__(self, *, replicas: CoordinatorLogs, clock: Clock) -> None:
         self._replicas = replicas
         self._clock = clock
 

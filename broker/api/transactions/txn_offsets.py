@@ -10,12 +10,11 @@ The offsets take effect when a marker commits the transaction; see `coordinator.
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final, Protocol
+from typing import Final
 
 from broker.api.pending_response import PendingResponse, caller_of
 from broker.api.produce.verification_queue import VerificationParams, VerificationQueue
-from broker.coordinator.effects import Waiter
-from broker.coordinator.groups.coordinator import GroupEvent
+from broker.coordinator.groups.coordinator import GroupCoordinator
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
@@ -34,16 +33,8 @@ _FIRST_VERSION_WITH_ABORTABLE: Final = 4
 _FIRST_VERSION_THAT_ADDS_PARTITIONS: Final = 5
 
 
-class Groups(Protocol):
-    """What TxnOffsetCommit needs from the group coordinator."""
-
-    def partition_of_key(self, key: str) -> Partition: ...
-
-    def submit(self, key: str, event: GroupEvent, waiter: Waiter) -> None: ...
-
-
 class TxnOffsetsApi:
-    def __init__(self, *, groups: Groups, txn_verifier: TxnVerifier) -> None:
+    def __init__(self, *, groups: GroupCoordinator, txn_verifier: TxnVerifier) -> None:
         self._groups = groups
         self._verification = VerificationQueue(txn_verifier)
 

@@ -2,7 +2,7 @@
 
 from broker.coordinator.groups.group import GroupContext
 from broker.coordinator.groups.shard import GroupShard
-from broker.coordinator.runtime import Coordinator, Replicas
+from broker.coordinator.runtime import Coordinator, CoordinatorLogs
 from broker.coordinator.shard import Event, Query
 from cluster.seams import Clock, Spawner
 
@@ -15,7 +15,7 @@ GroupQuery = Query[GroupShard]
 def group_coordinator(
     *,
     topic: str,
-    replicas: Replicas,
+    replicas: CoordinatorLogs,
     clock: Clock,
     spawner: Spawner,
     context: GroupContext,

@@ -1,6 +1,6 @@
 """The transaction coordinator: a `runtime.Coordinator` with transaction shards, on `__transaction_state`."""
 
-from broker.coordinator.runtime import Coordinator, Replicas
+from broker.coordinator.runtime import Coordinator, CoordinatorLogs
 from broker.coordinator.shard import Event, Query
 from broker.coordinator.transactions.shard import TransactionContext, TransactionShard
 from cluster.seams import Clock, Spawner
@@ -16,7 +16,7 @@ _COMMIT_TIMEOUT_MS = 5000
 
 
 def transaction_coordinator(
-    *, replicas: Replicas, clock: Clock, spawner: Spawner, context: TransactionContext
+    *, replicas: CoordinatorLogs, clock: Clock, spawner: Spawner, context: TransactionContext
 ) -> TransactionCoordinator:
     return Coordinator(
         topic=TRANSACTION_STATE,
