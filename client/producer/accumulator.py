@@ -175,6 +175,8 @@ class Accumulator:
     def __init__(self, settings: AccumulatorSettings) -> None:
         self._settings = settings
         self._partitions: dict[TopicPartition, _Partition] = {}
+        #: The partitions that have a batch. The sender's passes look only at these.
+        self._pending: dict[TopicPartition, _Partition] = {}
         self._producer: ProducerId | None = None
         self._used_bytes = 0
         self._next_number = 0
@@ -187,6 +189,10 @@ class Accumulator:
     def partitions(self) -> Collection[TopicPartition]:
         """The partitions to which records have been appended."""
         return self._partitions.keys()
+
+    @property
+    def pending_partition_count(self) -> int:
+        return len(self._pending)
 
     @property
     def used_bytes(self) -> int:
@@ -224,6 +230,7 @@ class Accumulator:
             )
             self._next_number += 1
             state.queue.append(batch)
+            self._pending[partition] = state
         assert batch is not None
         record_index = batch.append(record, size_bytes)
         self._used_bytes += size_bytes
@@ -245,7 +252,7 @@ class Accumulator:
     def ready(self, now_ms: int) -> list[TopicPartition]:
         """Return the partitions that have a batch ready to send, oldest batch first."""
         sendable = []
-        for partition, state in self._partitions.items():
+        for partition, state in self._pending.items():
             batch = self._sendable(state, now_ms)
             if batch is not None:
                 sendable.append((batch.number, partition))
@@ -254,7 +261,7 @@ class Accumulator:
     def next_event_ms(self, now_ms: int) -> int | None:
         """Return the next time after `now_ms` at which a batch becomes ready or expires, or None if there is none."""
         events: list[int] = []
-        for state in self._partitions.values():
+        for state in self._pending.values():
             if state.queue:
                 head = state.queue[0]
                 events += (head.created_ms + self._settings.linger_ms, self._deadline_ms(head))
@@ -321,7 +328,7 @@ class Accumulator:
         timeout.
         """
         expired = []
-        for state in self._partitions.values():
+        for state in self._pending.values():
             for batch in (*state.unacked, *state.queue):
                 if now_ms < self._deadline_ms(batch):
                     break
@@ -345,14 +352,15 @@ class Accumulator:
 
     def drop_all(self) -> list[Batch]:
         """Drop and return all batches, including those in flight, oldest first."""
-        batches = [batch for state in self._partitions.values() for batch in (*state.unacked, *state.queue)]
+        batches = [batch for state in self._pending.values() for batch in (*state.unacked, *state.queue)]
         self._partitions.clear()
+        self._pending.clear()
         self._used_bytes = 0
         return sorted(batches, key=lambda batch: batch.number)
 
     def drop_unsent(self) -> list[Batch]:
         """Drop and return the batches that were never sent, oldest first."""
-        batches = [batch for state in self._partitions.values() for batch in state.queue]
+        batches = [batch for state in self._pending.values() for batch in state.queue]
         for batch in batches:
             self._drop(batch)
         return sorted(batches, key=lambda batch: batch.number)
@@ -446,6 +454,8 @@ class Accumulator:
             return
         batches.remove(batch)
         self._used_bytes -= batch.size_bytes
+        if not state.queue and not state.unacked:
+            del self._pending[batch.partition]
         if state.has_gap and not state.unacked and not self._settings.transactional:
             self._renumber_later(state)
 

@@ -125,10 +125,10 @@ class Producer(Generic[SentKeyT, SentValueT]):
         target = intake.route(topic, partition, record.key, size_bytes) or await intake.wait_for_route(
             topic, partition, record.key, size_bytes, transaction
         )
-        delivery, is_batch_boundary = intake.append(target, record, size_bytes, transaction)
+        delivery, should_yield = intake.append(target, record, size_bytes, transaction)
         if on_delivery is not None:
             delivery.add_done_callback(on_delivery)
-        if is_batch_boundary:
+        if should_yield:
             # Yield, so that a tight loop of sends does not starve the sender task.
             await asyncio.sleep(0)
         return delivery

@@ -48,6 +48,9 @@ EXIT_FLUSH_MS: Final = 5000
 _VERSION_WITH_NAMES: Final = 12
 #: The last version of Produce that does not add partitions to transactions (KIP-890).
 _VERSION_WITHOUT_IMPLICIT_ADD: Final = 11
+#: A pass of the sender looks at every pending partition. A loop of sends yields to the sender once it has started a
+#: batch for every this many of them, so that the cost for a batch does not grow with the partitions.
+_PARTITIONS_PER_NEW_BATCH: Final = 8
 #: The process that started each sender. A forked child must not send its parent's records.
 _process_ids: Final[WeakKeyDictionary["Sender", int]] = WeakKeyDictionary()
 
@@ -74,6 +77,7 @@ class Sender:
         self._not_before_ms: dict[int, int] = {}
         self._producer_id_task: asyncio.Task[None] | None = None
         self._wake = asyncio.Event()
+        self._batches_since_pass = 0
         self._task: asyncio.Task[None] | None = None
         self._is_stopped = False
         self._last_error: KafkaError | None = None
@@ -86,18 +90,22 @@ class Sender:
         return None if self._accumulator.is_empty else self._last_error
 
     def append(self, partition: TopicPartition, record: NewRecord, size_bytes: int) -> tuple[Delivery, bool]:
-        """Queue a record for which there is room. Also return whether it has started or filled a batch."""
+        """Queue a record for which there is room. Also return whether the caller should yield to the sender."""
         batch = self._accumulator.append_quietly(partition, record, size_bytes)
-        is_boundary = batch is None
+        should_yield = False
         if batch is None:
             self._cluster.check_loop()
-            batch, _, is_new, _ = self._accumulator.append(partition, record, self._clock.now_ms(), size_bytes)
+            batch, _, is_new, is_full = self._accumulator.append(partition, record, self._clock.now_ms(), size_bytes)
             if is_new:
                 self._outcomes[batch.number] = asyncio.get_running_loop().create_future()
+                self._batches_since_pass += 1
+            pending = self._accumulator.pending_partition_count
+            should_yield = is_full or self._batches_since_pass * _PARTITIONS_PER_NEW_BATCH >= pending
             self._start()
             self._wake.set()
         self.counters.pending += 1
-        return Delivery(self._outcomes[batch.number], partition, batch.record_count - 1, record.timestamp), is_boundary
+        delivery = Delivery(self._outcomes[batch.number], partition, batch.record_count - 1, record.timestamp)
+        return delivery, should_yield
 
     async def flush(self, timeout_ms: int | None) -> None:
         """Wait until the records queued so far are acknowledged or have failed. Raises REQUEST_TIMED_OUT."""
@@ -252,6 +260,7 @@ class Sender:
     async def _send_until(self, is_done: Callable[[], bool]) -> None:
         while True:
             self._wake.clear()
+            self._batches_since_pass = 0
             now_ms = self._clock.now_ms()
             for batch in self._accumulator.expire(now_ms):
                 self._fail_and_report(batch, self._expiry_error(batch))

@@ -8,6 +8,7 @@ import pytest
 from client.config import Setting, producer_config
 from client.errors import ClientError
 from client.network.client import Cluster
+from client.producer.accumulator import Accumulator
 from client.producer.partitioner import partition_for_key
 from client.producer.producer import Producer, RecordMetadata
 from cluster.errors import ErrorCode
@@ -400,5 +401,23 @@ def test_a_partition_that_was_just_added_takes_records_in_order() -> None:
         topic.logs.append(FakeLog(1))
         sent = await asyncio.gather(*(producer.send_and_wait("orders", b"v", partition=1) for _ in range(3)))
         assert [(each.partition, each.offset) for each in sent] == [(1, 0), (1, 1), (1, 2)]
+
+    run(scenario)
+
+
+def test_the_work_for_a_record_does_not_grow_with_the_partitions(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With keys and many partitions, almost every record starts a batch."""
+    partitions, sendable, checks = 500, Accumulator._sendable, []
+    monkeypatch.setattr(Accumulator, "_sendable", lambda *arguments: checks.append(1) or sendable(*arguments))
+
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        fake.add_topic("orders", partitions)
+        for number in range(partitions):
+            await producer.send("orders", b"x", partition=number)
+        assert len(checks) < 50 * partitions
+        await producer.flush()
+        checks.clear()
+        await producer.send_and_wait("orders", b"x", partition=0)
+        assert len(checks) < 50
 
     run(scenario)
