@@ -20,6 +20,7 @@ from client.verify.workload import NOTABLE_STALL_S, Stall, Workload, WorkloadSet
 from cluster.errors import KafkaError
 
 _PROGRESS_INTERVAL_S: Final = 2.0
+_START_CHECK_INTERVAL_S: Final = 0.01
 
 
 async def verify(
@@ -47,6 +48,7 @@ async def verify(
             log(f"writing {count(settings.records_per_second, 'record')} a second to {settings.topic}")
             interrupted = asyncio.Event()
             asyncio.get_running_loop().add_signal_handler(signal.SIGINT, interrupted.set)
+            await _wait_for_first_write(workload, interrupted, target.timeout_ms)
             end_s = time.monotonic() + duration_ms / 1000
             while workload.is_writing and not interrupted.is_set() and (left_s := end_s - time.monotonic()) > 0:
                 with suppress(TimeoutError):
@@ -69,6 +71,15 @@ async def verify(
         raise CommandFailed(f"no verdict, because no record was written: {reason}")
     if interrupted.is_set():
         raise CommandFailed("interrupted: the verdict covers only the records written until then", EXIT_INTERRUPTED)
+
+
+async def _wait_for_first_write(workload: Workload, interrupted: asyncio.Event, timeout_ms: int) -> None:
+    """Connecting and warming up can take longer than a short run, so the duration counts from the first record."""
+    give_up_s = time.monotonic() + timeout_ms / 1000
+    while time.monotonic() < give_up_s:
+        if workload.writes or not workload.is_writing or interrupted.is_set():
+            return
+        await asyncio.sleep(_START_CHECK_INTERVAL_S)
 
 
 def _progress(workload: Workload) -> str:

@@ -22,6 +22,7 @@ from client.cli.records.produce import produce
 from client.cli.topic.command import topic
 from client.cli.transaction.command import transaction
 from client.cli.user.command import user
+from client.cli.verify.command import verify
 from tests.unit.client.fake_cluster import FakeCluster
 
 COMMANDS: dict[str, click.Command] = {
@@ -38,6 +39,7 @@ COMMANDS: dict[str, click.Command] = {
     "quota": quota,
     "explain": explain,
     "doctor": doctor,
+    "verify": verify,
 }
 
 Run = Callable[..., Result]
