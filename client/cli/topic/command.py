@@ -33,7 +33,13 @@ def topic() -> None:
 
 @topic.command()
 @click.argument("name")
-@click.option("-p", "--partitions", type=click.IntRange(min=1), metavar="N", default=3, show_default=True)
+@click.option(
+    "-p",
+    "--partitions",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="[default: 3, or the cluster's num.partitions if that is more]",
+)
 @click.option(
     "-r",
     "--replication-factor",
@@ -47,7 +53,7 @@ def topic() -> None:
 @target_options
 def create(
     name: str,
-    partitions: int,
+    partitions: int | None,
     replication_factor: int | None,
     configs: tuple[tuple[str, str], ...],
     if_not_exists: bool,

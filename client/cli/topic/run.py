@@ -48,6 +48,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.remote_log import ENABLE, is_set
 
+_DEFAULT_PARTITIONS_MIN: Final = 3
 _REPLICATION_FACTOR: Final = 3
 _NO_CONTROLLER: Final = "no active controller responds: leaders and ISRs may be out of date -> blumfeld cluster status"
 
@@ -55,7 +56,7 @@ _NO_CONTROLLER: Final = "no active controller responds: leaders and ISRs may be 
 async def create(
     target: Target,
     name: str,
-    partitions: int,
+    partitions: int | None,
     replication_factor: int | None,
     configs: dict[str, str],
     if_not_exists: bool,
@@ -65,6 +66,7 @@ async def create(
         await admin.open(target.timeout_ms)
         cluster = await admin.describe_cluster()
         replica_count = replication_factor or _default_replication_factor(cluster)
+        partitions = partitions or await _default_partitions(admin, name, replica_count)
         topic = NewTopic(name=name, partitions=partitions, replication_factor=replica_count, configs=configs)
         try:
             topic = await with_safe_min_isr(admin, topic)
@@ -95,6 +97,18 @@ async def _warn_without_store(admin: Admin, configs: Mapping[str, str]) -> None:
             brokers = {each.node_id: each for each in (await admin.describe_cluster()).brokers}
             if lacks_store(brokers, await admin.describe_log_dirs(brokers, timeout_ms=OPTIONAL_TIMEOUT_MS)):
                 echo(f"warning: {NO_STORE}", err=True)
+
+
+async def _default_partitions(admin: Admin, name: str, replica_count: int) -> int:
+    """Return the cluster's num.partitions, but at least 3. A validation tells it without rights on the cluster."""
+    try:
+        planned = await admin.create_topic(NewTopic(name=name, replication_factor=replica_count), validate_only=True)
+    except KafkaError as error:
+        if error.code.retriable:
+            raise
+        # Kafka before 2.4 has no defaults (KIP-464). The creation itself reports any other refusal.
+        return _DEFAULT_PARTITIONS_MIN
+    return max(planned.partitions, _DEFAULT_PARTITIONS_MIN)
 
 
 def _default_replication_factor(cluster: ClusterDescription) -> int:
@@ -318,7 +332,8 @@ async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean
         if error is None:
             echo(f"{partition.topic}/{partition.partition} has a new leader")
         elif error.code is ErrorCode.ELECTION_NOT_NEEDED:
-            echo(f"{partition.topic}/{partition.partition} needs no election")
+            reason = "it has a leader" if unclean else "its preferred replica already leads"
+            echo(f"{partition.topic}/{partition.partition} needs no election: {reason}")
         else:
             errors.append(error)
     fail_on_errors(errors)

@@ -198,6 +198,7 @@ class FakeCluster:
         #: Transaction state. Broker 1 is also the transaction coordinator.
         self.transactions = FakeTransactions()
         self.auto_create = False
+        self.num_partitions = 1
         #: The configs that CreateTopics reports for a topic that does not set them.
         self.topic_defaults = {"min.insync.replicas": "1"}
         #: Brokers that DescribeCluster reports as fenced. Metadata still lists them, as in a real cluster.
@@ -592,7 +593,7 @@ def answer_create_topics(broker: FakeBroker, request: topics.CreateTopicsRequest
             result.error_code = ErrorCode.INVALID_REPLICATION_FACTOR
             result.error_message = f"Replication factor {rf} is larger than the {len(cluster.brokers)} brokers."
         else:
-            count = 1 if requested.num_partitions < 0 else requested.num_partitions
+            count = cluster.num_partitions if requested.num_partitions < 0 else requested.num_partitions
             given = {config.name: config.value or "" for config in requested.configs}
             if not request.validate_only:
                 topic = cluster.add_topic(requested.name, count, rf=rf)

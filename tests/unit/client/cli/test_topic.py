@@ -286,3 +286,11 @@ def test_describe_reads_many_topics_in_few_and_bounded_requests(fake, run):
     sizes = [len(request.resources) for request in fake.requests_of(DESCRIBE_CONFIGS)]
     assert sizes == [200, 200, 50] * 2, "first the configs, then the state of mirrors"
     assert len(fake.requests) < 50
+
+
+@pytest.mark.parametrize(("configured", "arguments", "expected"), [(6, [], 6), (2, [], 3), (6, ["-p", "2"], 2)])
+def test_create_uses_the_num_partitions_of_the_cluster_if_that_is_above_three(
+    fake: FakeCluster, run: Run, configured: int, arguments: list[str], expected: int
+) -> None:
+    fake.num_partitions = configured
+    assert f" partitions={expected} " in run("topic", "create", "orders", *arguments).stdout
