@@ -18,6 +18,7 @@ from typing import Final
 
 from client.admin.admin import Admin, NewTopic
 from client.cli.cluster import moves
+from client.cli.connection import open_admin
 from client.cli.failures import CommandFailed
 from client.cli.options import read_client_file
 from client.target import Target
@@ -68,8 +69,7 @@ def objections(
 async def check(target: Target, wanted: Wanted, namespace: str) -> list[str]:
     """Return the reasons against the upgrade."""
     try:
-        async with Admin(target.config()) as admin:
-            await admin.open(target.timeout_ms)
+        async with open_admin(target) as admin:
             topics, quorum = await admin.list_topics(internal=True), await admin.describe_quorum()
             replicas = [partition.replicas for topic in topics for partition in topic.partitions.values()]
             return list(objections(wanted, await _hosts(admin), replicas, [each.node_id for each in quorum.voters]))
@@ -86,8 +86,7 @@ async def finish(target: Target, wanted: Wanted) -> list[str]:
     """Complete the upgrade and return what has failed for good. The job's deadline limits the retries."""
     while True:
         try:
-            async with Admin(target.config()) as admin:
-                await admin.open(target.timeout_ms)
+            async with open_admin(target) as admin:
                 # Topics that are created earlier would have their replicas on the first pods only.
                 missing = wanted.brokers - {each.node_id for each in (await admin.describe_cluster()).brokers}
                 if not missing:

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 
-from client.admin.admin import Admin
 from client.cli.acl.rules import Rules, group_resources, parse_operation
+from client.cli.connection import open_admin
 from client.cli.failures import EXIT_NOT_FOUND, CommandFailed, fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json, count, table
@@ -49,8 +49,7 @@ def rules(
 
 
 async def add(target: Target, entries: Sequence[Acl], style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         results = await admin.create_acls(entries)
     errors = [error for error in results.values() if error is not None]
     _print([acl for acl, error in results.items() if error is None], style, "added")
@@ -58,8 +57,7 @@ async def add(target: Target, entries: Sequence[Acl], style: str) -> None:
 
 
 async def list_entries(target: Target, filters: Sequence[AclFilter], style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         matches = {acl for each in filters for acl in await admin.describe_acls(each)}
     _print(sorted(matches), style)
     if not matches and style == "table":
@@ -67,8 +65,7 @@ async def list_entries(target: Target, filters: Sequence[AclFilter], style: str)
 
 
 async def remove(target: Target, filters: Sequence[AclFilter], style: str, *, dry_run: bool) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         matches: set[Acl] = set()
         errors = []
         if dry_run:

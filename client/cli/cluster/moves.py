@@ -21,6 +21,7 @@ from client.cli.cluster.mover import (
     read_drained,
     replica_sizes,
 )
+from client.cli.connection import open_admin
 from client.cli.failures import EXIT_NOT_FOUND, CommandFailed
 from client.cli.options import Target
 from client.cli.output import count, format_size, join_ids, table
@@ -108,8 +109,7 @@ async def remove(
     async def empty() -> None:
         await _empty_broker(target, broker, plan, throttle)
 
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         state = await _read_state(admin)
         is_known = broker in state.racks or broker in state.down
         if not is_known and retire is None:
@@ -158,8 +158,7 @@ async def _plan_and_move(
     target: Target, plan: _Planner, throttle: int, *, dry_run: bool, undrain: bool = False
 ) -> None:
     """With `undrain`, the brokers in service are taken off the list of drained brokers."""
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         state = await _read_state(admin)
         moves = _checked_plan(plan, state)
         echo(_format_plan(state, moves))
@@ -173,8 +172,7 @@ async def _plan_and_move(
 
 async def _empty_broker(target: Target, broker: int, plan: _Planner, throttle: int) -> None:
     """Plan and move until a new plan has no moves. Other drains and new topics may add replicas meanwhile."""
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         state = await _read_state(admin)
         # A plan that is impossible must not leave the broker on the list.
         _checked_plan(plan, state)

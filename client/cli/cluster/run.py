@@ -16,6 +16,7 @@ from client.admin.admin import (
 from client.admin.health import check_health as check_health
 from client.admin.health import try_describe_quorum as try_describe_quorum
 from client.cli.cluster.health_view import health_json, health_text
+from client.cli.connection import open_admin
 from client.cli.failures import EXIT_UNHEALTHY, CommandFailed, fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json, count, join_ids, table
@@ -52,8 +53,7 @@ async def status(target: Target, *, wait: bool, style: str) -> None:
 
 
 async def unregister(target: Target, node_id: int, *, force: bool) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         if any(broker.node_id == node_id for broker in (await admin.describe_cluster()).brokers):
             raise CommandFailed(f"broker {node_id} is running and would register again -> stop it first")
         assigned_topics = [
@@ -71,8 +71,7 @@ async def unregister(target: Target, node_id: int, *, force: bool) -> None:
 
 
 async def show(target: Target, broker: int | None, words: Collection[str], *, everything: bool) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         ids = [each.node_id for each in (await admin.describe_cluster()).brokers] if broker is None else [broker]
         configs_by_broker = dict(
             zip(ids, await asyncio.gather(*(_broker_configs(admin, node_id) for node_id in ids)), strict=True)
@@ -119,8 +118,7 @@ _SOURCES: Final = {
 async def alter(target: Target, broker: int | None, changes: Mapping[str, str], removals: Collection[str]) -> None:
     updates = [ConfigChange(key, value) for key, value in changes.items()]
     updates += [ConfigChange(key, None, AlterOperation.DELETE) for key in removals]
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         await admin.alter_configs(ConfigResource(ResourceType.BROKER, "" if broker is None else str(broker)), updates)
     summary = [f"{key}={value}" for key, value in changes.items()] + [f"{key} unset" for key in removals]
     echo(f"altered {'all brokers' if broker is None else f'broker {broker}'}  {' '.join(summary)}")

@@ -4,6 +4,7 @@ from dataclasses import asdict
 from typing import Any
 
 from client.admin.admin import Admin
+from client.cli.connection import open_admin
 from client.cli.explain.arguments import Subject
 from client.cli.explain.leaders import Leaders, leaders_after, leaders_before
 from client.cli.explain.view import format_decisions, format_leaders, format_rebalances
@@ -17,8 +18,7 @@ from cluster.metadata.history import EVENTS_PER_QUERY_MAX
 
 
 async def explain(target: Target, subject: Subject, at_ms: int | None, limit: int, style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         if subject.group_id is None:
             await _explain_decisions(admin, subject, at_ms, limit, style)
         else:

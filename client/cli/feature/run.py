@@ -2,15 +2,14 @@
 
 from dataclasses import asdict
 
-from client.admin.admin import Admin
+from client.cli.connection import open_admin
 from client.cli.options import Target
 from client.cli.output import as_json, table
 from client.cli.terminal import echo
 
 
 async def list_features(target: Target, style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         features = await admin.describe_features()
     if style == "json":
         echo(as_json([asdict(each) for each in features]))
@@ -24,7 +23,6 @@ def _range(lowest: int, highest: int) -> str:
 
 
 async def update(target: Target, name: str, level: int, *, downgrade: bool, dry_run: bool) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         await admin.update_features({name: level}, downgrade=downgrade, validate_only=dry_run)
     echo(f"{name} {'could be' if dry_run else 'is'} at level {level}")

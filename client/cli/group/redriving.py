@@ -8,7 +8,8 @@ import sys
 from collections.abc import AsyncIterator
 from typing import Final, NamedTuple
 
-from client.admin.admin import Admin, ConfigResource, ResourceType
+from client.admin.admin import ConfigResource, ResourceType
+from client.cli.connection import open_admin
 from client.cli.failures import CommandFailed
 from client.cli.group.dead_letters import TOPIC_KEY
 from client.cli.options import Target
@@ -100,8 +101,7 @@ async def redrive(target: Target, group_id: str, *, dry_run: bool) -> None:
 
 async def _dead_letter_topic(target: Target, group_id: str) -> str:
     resource = ConfigResource(ResourceType.GROUP, group_id)
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         entries = (await admin.describe_configs([resource], names=(TOPIC_KEY,)))[resource]
     if isinstance(entries, KafkaError):
         raise entries

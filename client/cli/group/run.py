@@ -6,6 +6,7 @@ from client.admin.admin import Admin, AlterOperation, ConfigChange, ConfigResour
 from client.admin.group_offsets import group_offsets, set_group_offsets
 from client.admin.groups import GroupDescription, PartitionLag
 from client.admin.health import offline_coordinators_warning, use_current_broker
+from client.cli.connection import open_admin
 from client.cli.failures import CommandFailed, exit_code_of, fail_on_errors
 from client.cli.group import view as group_view
 from client.cli.group.dead_letters import TOPIC_KEY, dead_letter_obstacle
@@ -29,8 +30,7 @@ _AGE_LOOKUP_TIMEOUT_MS: int = 2000
 
 
 async def list_groups(target: Target, states: Collection[str], style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         await use_current_broker(admin, min(target.timeout_ms, OPTIONAL_TIMEOUT_MS))
         groups = await admin.list_groups(states=states)
         warning = await offline_coordinators_warning(admin, CONSUMER_OFFSETS)
@@ -48,8 +48,7 @@ async def list_groups(target: Target, states: Collection[str], style: str) -> No
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         await use_current_broker(admin, min(target.timeout_ms, OPTIONAL_TIMEOUT_MS))
         descriptions, errors = await _describe_all(admin, names)
         views = [await _description_view(admin, each, style) for each in descriptions]
@@ -69,8 +68,7 @@ async def _description_view(admin: Admin, group: GroupDescription, style: str) -
 
 
 async def lag(target: Target, names: Sequence[str], style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         await use_current_broker(admin, min(target.timeout_ms, OPTIONAL_TIMEOUT_MS))
         descriptions, errors = await _describe_all(admin, names)
         views = [await _lag_view(target, admin, each, style) for each in descriptions]
@@ -104,8 +102,7 @@ def _echo_views(views: Sequence[object], style: str) -> None:
 async def config(target: Target, name: str, changes: Mapping[str, str], resets: Sequence[str]) -> None:
     """Apply the changes. Without any, print all settings of the group."""
     resource = ConfigResource(ResourceType.GROUP, name)
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         if changes or resets:
             alterations = [ConfigChange(key, value) for key, value in changes.items()]
             alterations += [ConfigChange(key, None, AlterOperation.DELETE) for key in resets]
@@ -163,8 +160,7 @@ async def seek(
 
 
 async def delete(target: Target, names: Sequence[str]) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         results = await admin.delete_groups(names)
     for name, error in results.items():
         if error is None:

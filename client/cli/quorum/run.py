@@ -1,8 +1,8 @@
 """Implements the `quorum` commands. Imported only when one of them runs."""
 
-from client.admin.admin import Admin
 from client.admin.health import controller_state
 from client.admin.quorum import QuorumDescription, Voter
+from client.cli.connection import open_admin
 from client.cli.options import Target
 from client.cli.output import as_json, count, table
 from client.cli.terminal import echo
@@ -10,8 +10,7 @@ from cluster.outage import majority
 
 
 async def status(target: Target, style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         quorum = await admin.describe_quorum()
     if style == "json":
         voters, observers = ([_as_dict(each, quorum) for each in group] for group in (quorum.voters, quorum.observers))
@@ -27,8 +26,7 @@ async def status(target: Target, style: str) -> None:
 
 
 async def add(target: Target, controller: int, listener: str | None) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         quorum = await admin.describe_quorum()
         if all(each.node_id != controller for each in (*quorum.voters, *quorum.observers)):
             echo(f"waiting for controller {controller} to connect", err=True)
@@ -37,8 +35,7 @@ async def add(target: Target, controller: int, listener: str | None) -> None:
 
 
 async def remove(target: Target, controller: int) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         await admin.remove_voter(controller, timeout_ms=target.timeout_ms)
         echo(f"removed controller {controller}: {describe_size(await admin.describe_quorum())}")
 

@@ -6,7 +6,7 @@ from typing import Final
 
 import click
 
-from client.admin.admin import Admin
+from client.cli.connection import open_admin
 from client.cli.options import Target
 from client.cli.output import as_json, table
 from client.cli.terminal import echo
@@ -65,16 +65,14 @@ def _number(name: str, text: str) -> float:
 async def set_quota(
     target: Target, entity: Mapping[str, str | None], limits: Mapping[str, float | None], *, dry_run: bool
 ) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         await admin.alter_client_quotas(entity, limits, validate_only=dry_run)
     summary = ", ".join(f"{name} unset" if value is None else f"{name}={value:.15g}" for name, value in limits.items())
     echo(f"{_entity_text(entity)}  {'could get' if dry_run else 'has'}  {summary}")
 
 
 async def list_quotas(target: Target, entity: Mapping[str, str | None], style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         quotas = await admin.describe_client_quotas(entity)
     if style == "json":
         echo(as_json([{"entity": dict(each.entity), "quotas": dict(each.limits)} for each in quotas]))

@@ -4,8 +4,8 @@ import json
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from client.admin.admin import Admin
 from client.admin.cluster import ClusterDescription
+from client.cli.connection import open_admin
 from client.cli.options import Target
 from client.cli.output import join_ids
 from client.cli.terminal import echo
@@ -15,8 +15,7 @@ from cluster.ids import TopicPartition
 
 
 async def list_metadata(target: Target, topic: str | None, *, as_json: bool) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         cluster = await admin.describe_cluster()
         if topic is None:
             topics = await admin.list_topics(internal=True)
@@ -35,8 +34,7 @@ async def list_metadata(target: Target, topic: str | None, *, as_json: bool) -> 
 async def query_offsets(target: Target, questions: Sequence[tuple[str, int, int]]) -> None:
     """Print an offset for each (topic, partition, timestamp in ms). Timestamp -1 is the end, -2 the beginning."""
     timestamps = {TopicPartition(topic, number): time for topic, number, time in questions}
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         response = await admin.list_offsets(timestamps)
     for partition, result in response.items():
         if isinstance(result, KafkaError):

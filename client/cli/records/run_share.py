@@ -4,6 +4,7 @@ import sys
 from typing import Final
 
 from client.admin.admin import Admin
+from client.cli.connection import open_admin
 from client.cli.options import Target
 from client.cli.records.record_format import Render
 from client.cli.terminal import echo
@@ -17,8 +18,7 @@ _POLL_MS: Final = 500
 async def consume(
     target: Target, topic: str, group: str, render: Render, *, limit: int | None, exit_at_end: bool, quiet: bool
 ) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         described = (await admin.describe_topics([topic]))[topic]
         if isinstance(described, KafkaError):
             raise described

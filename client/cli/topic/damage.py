@@ -6,6 +6,7 @@ from typing import Final
 
 from client.admin.admin import Admin
 from client.admin.cluster import DamagedOffsets
+from client.cli.connection import open_admin
 from client.cli.failures import CommandFailed
 from client.cli.options import Target
 from client.cli.terminal import echo
@@ -18,8 +19,7 @@ _CHECK_INTERVAL_MS: Final = 200
 
 
 async def give_up(target: Target, name: str, partitions: Sequence[int], *, force: bool, dry_run: bool) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         await require_topic(admin, name, partitions)
         found = await _damage(admin, name, partitions)
         if not found:

@@ -29,6 +29,7 @@ from client.admin.health import (
 )
 from client.admin.tiers import TierReports
 from client.admin.topic_defaults import with_safe_min_isr
+from client.cli.connection import open_admin
 from client.cli.failures import fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json, count, join_ids, table
@@ -62,8 +63,7 @@ async def create(
     if_not_exists: bool,
     style: str,
 ) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         cluster = await admin.describe_cluster()
         replica_count = replication_factor or _default_replication_factor(cluster)
         partitions = partitions or await _default_partitions(admin, name, replica_count)
@@ -118,8 +118,7 @@ def _default_replication_factor(cluster: ClusterDescription) -> int:
 
 
 async def list_topics(target: Target, internal: bool, style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         if is_outage(await use_current_broker(admin, OPTIONAL_TIMEOUT_MS)):
             echo(_NO_CONTROLLER, err=True)
         topics = await admin.list_topics(internal=internal)
@@ -159,8 +158,7 @@ async def full_disks(admin: Admin) -> list[int]:
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         quorum = await use_current_broker(admin, OPTIONAL_TIMEOUT_MS)
         cluster = await admin.describe_cluster()
         errors: list[KafkaError] = []
@@ -211,8 +209,7 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
 async def alter(target: Target, name: str, changes: Mapping[str, str], removals: Collection[str]) -> None:
     updates = [ConfigChange(key, value) for key, value in changes.items()]
     updates += [ConfigChange(key, None, AlterOperation.DELETE) for key in removals]
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         try:
             await admin.alter_configs(ConfigResource(ResourceType.TOPIC, name), updates)
         except KafkaError as error:
@@ -223,15 +220,13 @@ async def alter(target: Target, name: str, changes: Mapping[str, str], removals:
 
 
 async def add_partitions(target: Target, name: str, total: int) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         await admin.create_partitions(name, total)
     echo(f"{name} has {count(total, 'partition')} now; keys may map to different partitions than before")
 
 
 async def delete_records(target: Target, name: str, partitions: Sequence[int], position: Position) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         topic = await require_topic(admin, name, partitions)
         topic_partitions = [TopicPartition(name, number) for number in partitions or topic.partitions]
         if isinstance(position, End):
@@ -294,8 +289,7 @@ async def require_topic(admin: Admin, name: str, partitions: Sequence[int]) -> T
 
 async def reassign(target: Target, name: str, partitions: Sequence[int], replicas: Sequence[int] | None) -> None:
     """Move partitions to `replicas`, or cancel their reassignment if `replicas` is None."""
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         topic = await require_topic(admin, name, partitions)
         selected = {TopicPartition(name, number): replicas for number in partitions or topic.partitions}
         in_progress = await admin.list_partition_reassignments(selected)
@@ -313,8 +307,7 @@ async def reassign(target: Target, name: str, partitions: Sequence[int], replica
 
 async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean: bool, dry_run: bool = False) -> None:
     """Elect the preferred leaders or, with `unclean`, a live replica of each leaderless partition."""
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         topic = await require_topic(admin, name, partitions)
         selected = [TopicPartition(name, number) for number in partitions or topic.partitions]
         if unclean:
@@ -340,8 +333,7 @@ async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean
 
 
 async def reassignments(target: Target) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         in_progress = await admin.list_partition_reassignments()
     if not in_progress:
         echo("no reassignment is in progress", err=True)
@@ -354,8 +346,7 @@ async def reassignments(target: Target) -> None:
 
 
 async def delete(target: Target, names: Sequence[str]) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         results = await admin.delete_topics(list(dict.fromkeys(names)))
     for name, error in results.items():
         if error is None:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from client.admin.admin import Admin
 from client.admin.health import offline_coordinators_warning
 from client.admin.transactions import OPEN_STATES, TransactionDescription
+from client.cli.connection import open_admin
 from client.cli.failures import EXIT_UNHEALTHY, fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json
@@ -21,8 +22,7 @@ from cluster.topic_names import TRANSACTION_STATE
 async def list_transactions(
     target: Target, states: Sequence[str], open_ms: int | None, pattern: str | None, style: str
 ) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         transactions = await admin.list_transactions(states=states, min_duration_ms=open_ms, pattern=pattern)
         warning = await offline_coordinators_warning(admin, TRANSACTION_STATE)
     if warning:
@@ -43,8 +43,7 @@ async def list_transactions(
 
 
 async def describe(target: Target, names: Sequence[str], style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         transactions, errors = await _describe_all(admin, names)
     if style == "json":
         echo(as_json([view.transaction_json(each) for each in transactions]))
@@ -55,8 +54,7 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
 
 
 async def abort(target: Target, names: Sequence[str]) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         # Describe first, because fencing an unknown id would create it.
         transactions, errors = await _describe_all(admin, names)
         open_ids = [each.transactional_id for each in transactions if each.state in OPEN_STATES]
@@ -75,15 +73,13 @@ async def abort(target: Target, names: Sequence[str]) -> None:
 
 
 async def abort_hanging(target: Target, topic: str, partition: int, start_offset: int) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         await admin.abort_transaction(TopicPartition(topic, partition), start_offset)
     echo(f"aborted in {topic}/{partition}")
 
 
 async def hanging(target: Target, topics: Sequence[str], silent_ms: int, style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         transactions = await admin.find_hanging_transactions(topics or None, min_duration_ms=silent_ms)
     wall_ms = SystemClock().wall_ms()
     if style == "json":

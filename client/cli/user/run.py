@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 from client.admin.admin import Admin
 from client.admin.users import NewScramCredential
+from client.cli.connection import open_admin
 from client.cli.failures import fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json, table
@@ -17,8 +18,7 @@ from cluster.security.scram import ScramMechanism
 
 
 async def create(target: Target, name: str, password: str, mechanisms: Sequence[str], iterations: int) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         before = (await admin.describe_user_scram_credentials([name]))[name]
         if isinstance(before, KafkaError) and before.code is not ErrorCode.RESOURCE_NOT_FOUND:
             raise before
@@ -38,8 +38,7 @@ async def create(target: Target, name: str, password: str, mechanisms: Sequence[
 
 
 async def list_users(target: Target, style: str) -> None:
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         credentials = {
             name: infos
             for name, infos in (await admin.describe_user_scram_credentials()).items()
@@ -70,8 +69,7 @@ async def list_users(target: Target, style: str) -> None:
 
 async def delete(target: Target, names: Sequence[str]) -> None:
     errors = []
-    async with Admin(target.config()) as admin:
-        await admin.open(target.timeout_ms)
+    async with open_admin(target) as admin:
         for name, infos in (await admin.describe_user_scram_credentials(names)).items():
             if isinstance(infos, KafkaError):
                 errors.append(infos)
