@@ -165,11 +165,12 @@ _MODULES = {
     "cluster.security.scram": ("ScramMechanism",),
 }
 _EXPORTS = {name: module for module, names in _MODULES.items() for name in names}
-__all__ = sorted(_EXPORTS)
 
 former_names.install()
 
-if not TYPE_CHECKING:  # otherwise a type checker would accept any attribute name
+# A type checker cannot evaluate `__all__`, and with `__getattr__` it would accept any attribute name.
+if not TYPE_CHECKING:
+    __all__ = sorted(_EXPORTS)
 
     def __getattr__(name):
         if name not in _EXPORTS:

@@ -1,9 +1,11 @@
 """Whatever a public method takes or returns can be imported from `blumfeld`."""
 
 import inspect
+import re
 import typing
 
 import blumfeld
+import client
 from blumfeld import sync
 
 #: The connection pool, which only the simulation passes to a constructor.
@@ -49,3 +51,8 @@ def test_the_blocking_classes_have_every_public_method():
     for name in ("Producer", "Consumer", "ShareConsumer", "Admin"):
         public = {each for each in dir(getattr(blumfeld, name)) if not each.startswith("_")}
         assert public - set(dir(getattr(sync, name))) == set()
+
+
+def test_type_checkers_see_the_names_that_programs_get():
+    typed = re.findall(r"from (\S+) import (\w+) as \2", inspect.getsource(client))
+    assert {name: module for module, name in typed} == client._EXPORTS
