@@ -67,9 +67,9 @@ from cluster.wire.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
-from controller.config_rules import RULES
 from controller.machine import ControllerMachine
 from controller.metadata_log import MetadataLog
+from controller.rule_versions import RULES
 from node.local import cluster as nodes
 from node.runtime.roles import GC_THRESHOLDS
 

@@ -22,30 +22,15 @@ from cluster.metadata.mirroring import (
     SWITCH_FORMAT,
 )
 from cluster.metadata.records import ResourceType
+from controller.rule_versions import (
+    MACHINE_RULES,
+    MIRROR_RULES,
+    MIRROR_STATE_RULES,
+    RETRY_DELAY_RULES,
+    SHARE_RULES,
+    TIERING_RULES,
+)
 
-#: The current version of the validation rules. Increment it whenever the set of accepted commands changes, and keep
-#: applying the old rules to commands that were written under them (`Stamp.rules`).
-#:
-#: - 1: Kafka's validation and error codes; Kafka's dynamic broker keys and unknown broker keys are accepted.
-#: - 2: the feature `transaction.version`.
-#: - 3: users, ACLs and quotas.
-#: - 4: the features `share.version` and `streams.version`, the keys of their groups, of monitoring, repair and
-#:   balancing.
-#: - 5: the feature `kraft.version`.
-#: - 6: the retry delay of share groups.
-#: - 7: the last known leader is elected only after its log was compared with the others; mirrored topics.
-#: - 8: a change of configs keeps the state of a mirror; a copy gets no more partitions than its source has;
-#:   replicas are spread over machines; tiered storage.
-RULES: Final = 8
-SECURITY_RULES: Final = 3
-RESTORE_RULES: Final = 4
-CRASH_ELECTION_RULES: Final = 7
-MIRROR_STATE_RULES: Final = 8
-MACHINE_RULES: Final = 8
-TIERING_RULES: Final = 8
-_MIRROR_RULES: Final = 7
-_SHARE_RULES: Final = 4
-_RETRY_DELAY_RULES: Final = 6
 #: Broker keys that were not dynamic under rules version 0.
 _STATIC_UNDER_RULES_0: Final = frozenset(
     (
@@ -131,15 +116,15 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     """
     table = KEYS_BY_RESOURCE_TYPE[resource_type]
     key = table.get(name)
-    if key is not None and rules < _SHARE_RULES:
+    if key is not None and rules < SHARE_RULES:
         key = _key_before_rules_4(key)
     if rules < MACHINE_RULES and name in ("blumfeld.machine", "blumfeld.brokers"):
         key = None
     if rules < TIERING_RULES and resource_type is ResourceType.BROKER and name.startswith(_TIERING_PREFIXES):
         key = None
-    if key is not None and rules < _RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):
+    if key is not None and rules < RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every broker is newer than 0.3.0")
-    if key is not None and rules < _MIRROR_RULES and name.startswith(MIRROR_KEY_PREFIX):
+    if key is not None and rules < MIRROR_RULES and name.startswith(MIRROR_KEY_PREFIX):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.4.0")
     if key is not None and rules < MIRROR_STATE_RULES and name == MIRROR_PARTITIONS:
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.5.4")

@@ -23,7 +23,7 @@ from cluster.metadata.features import BALANCING_MIN_LEVEL
 from cluster.metadata.image import ConfigKey, MetadataImage, TopicImage
 from cluster.metadata.records import CausedRecord, ConfigRecord, ResourceType
 from cluster.metadata.results import AlteredConfigs, ConfigsAltered
-from controller.config_rules import MIRROR_STATE_RULES, check_consistency, key_definition, list_elements, validate
+from controller.config_rules import check_consistency, key_definition, list_elements, validate
 from controller.decision import (
     MIN_INSYNC_REPLICAS,
     UNCLEAN_ELECTION,
@@ -36,6 +36,7 @@ from controller.decision import (
 from controller.elections import PartitionChanges, eligibility_of
 from controller.mirrors import check_mirror_change
 from controller.remote_logs import records_for_config
+from controller.rule_versions import MIRROR_STATE_RULES
 
 RESOURCES_MAX = 10_000
 CHANGES_MAX = 1000

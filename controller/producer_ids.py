@@ -4,9 +4,9 @@ from cluster.errors import ErrorCode
 from cluster.metadata.commands import AllocateProducerIds, ReserveProducerIds
 from cluster.metadata.records import ProducerIdsRecord
 from cluster.metadata.results import ProducerIdBlock
-from controller.config_rules import RESTORE_RULES
 from controller.decision import Context, Decision, current_broker, reject, with_cause
 from controller.mirrors import has_mirrors
+from controller.rule_versions import RESTORE_RULES
 
 BLOCK_SIZE = 1000
 PRODUCER_ID_MAX = 2**63 - 1

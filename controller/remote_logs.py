@@ -16,8 +16,8 @@ from cluster.metadata.records import CausedRecord, PartitionChangeRecord, Remote
 from cluster.metadata.remote_log import DELETE_ON_DISABLE, ENABLE, RemoteLog, is_compacted, is_set
 from cluster.metadata.request_limits import PARTITIONS_MAX
 from cluster.metadata.results import Outcome, Outcomes
-from controller.config_rules import TIERING_RULES
 from controller.decision import Context, Decision, current_broker, reject, with_cause
+from controller.rule_versions import TIERING_RULES
 
 
 def has_remote_logs(image: MetadataImage) -> bool:

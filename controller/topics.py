@@ -41,7 +41,7 @@ from cluster.metadata.results import (
     TopicsDeleted,
 )
 from cluster.topic_names import CLUSTER_METADATA, check_topic_name
-from controller.config_rules import MACHINE_RULES, check_consistency, validate
+from controller.config_rules import check_consistency, validate
 from controller.decision import (
     DEFAULT_REPLICATION_FACTOR,
     NUM_PARTITIONS,
@@ -53,6 +53,7 @@ from controller.decision import (
 )
 from controller.mirrors import check_new_mirror, check_partition_count
 from controller.placement import Candidate, place
+from controller.rule_versions import MACHINE_RULES
 
 REPLICAS_MAX = 32_767
 #: For a name with more dot- or underscore-separated parts than this, collisions are found by scanning all topics.

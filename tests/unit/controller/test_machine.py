@@ -23,10 +23,10 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.results import AppliedCommand, CommandFailed, Done, ProducerIdBlock, TopicsCreated
 from cluster.metadata.serde import codec
 from controller.clients import CLIENTS_MAX, ClientTable
-from controller.config_rules import RULES
 from controller.decision import Context
 from controller.machine import ControllerMachine, decide
 from controller.producer_ids import PRODUCER_ID_MAX
+from controller.rule_versions import RULES
 from tests.unit.cluster.metadata.values import values
 from tests.unit.controller.world import Recorder, World, registration
 

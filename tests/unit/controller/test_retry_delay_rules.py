@@ -4,7 +4,8 @@ import pytest
 
 from cluster.errors import KafkaError
 from cluster.metadata.records import ResourceType
-from controller.config_rules import RULES, validate
+from controller.config_rules import validate
+from controller.rule_versions import RULES
 
 
 @pytest.mark.parametrize("name", ["blumfeld.share.retry.delay.ms", "blumfeld.share.retry.delay.max.ms"])

@@ -10,7 +10,7 @@ from cluster.metadata.commands import ElectionType, ElectLeaders
 from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.log_ends import BrokerLogs, LogEnd, LogReport
 from cluster.metadata.records import NO_LEADER
-from controller.config_rules import RULES
+from controller.rule_versions import RULES
 from tests.unit.controller.world import World, registration
 
 

@@ -23,8 +23,8 @@ from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import CausedRecord, Listener, MetadataEntry, PartitionChangeRecord
 from cluster.metadata.results import AppliedCommand, CommandFailed, CommandResult
 from cluster.metadata.serde import codec
-from controller.config_rules import RULES
 from controller.machine import ControllerMachine
+from controller.rule_versions import RULES
 from tests.unit.controller.invariants import check_image, check_step
 
 CLUSTER_ID = "wMBf8xL2QJ-q1lqGPcNkVA"

@@ -24,9 +24,9 @@ from cluster.security.scram import ScramCredential, ScramMechanism
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.topics import CreatableTopicResult
 from cluster.wire.schema import ArrayOf, Fixed, Struct, Variable, columns
-from controller.config_rules import RULES
 from controller.decision import Context
 from controller.machine import decide
+from controller.rule_versions import RULES
 from tests.fakes.work import longest_turn
 from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
 from tests.unit.broker.api.guards.requests import TOPIC, sample_requests

@@ -20,7 +20,7 @@ from cluster.metadata.commands import (
 from cluster.metadata.features import BALANCING_MIN_LEVEL
 from cluster.metadata.records import ResourceType
 from controller.balancing.move_policy import BrokerTimes, next_step
-from controller.config_rules import RULES
+from controller.rule_versions import RULES
 from tests.unit.controller.world import World, registration
 
 SETTLE_MS = 60_000
