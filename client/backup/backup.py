@@ -31,6 +31,7 @@ from client.backup.partition_copier import TOPIC_GONE, PartitionCopier
 from client.backup.progress import Progress, work_through
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
+from cluster.metadata.remote_log import is_compacted
 from cluster.storage import FULL
 from cluster.topic_names import INTERNAL_TOPICS
 
@@ -189,16 +190,16 @@ async def _reusable_copies(admin: BackupAdmin, folder: Folder, cut: Cut, previou
     copies = {}
     for key, name in user_partitions(cut.metadata):
         config = configs.get(name.topic, {})
-        is_compacted = "compact" in config.get("cleanup.policy", "")
+        compacts = is_compacted(config)
         copy = PartitionCopy()
         if previous is not None and key in previous.partitions and folder.has_files_of(previous.partitions[key]):
             copy = previous.partitions[key]
             age_ms, retention_ms = cut.taken_ms - previous.taken_ms, int(config.get("delete.retention.ms", 0))
             # The age of a copy that the previous run skipped is unknown.
             is_recent = name not in previous.skipped and can_extend_compacted(copy, age_ms, retention_ms)
-            if (is_compacted or copy.is_compacted) and not is_recent:
+            if (compacts or copy.is_compacted) and not is_recent:
                 copy = PartitionCopy()
-        copies[key] = replace(copy, is_compacted=is_compacted)
+        copies[key] = replace(copy, is_compacted=compacts)
     return copies
 
 

@@ -15,6 +15,7 @@ from client.offsets import LATEST, READ_COMMITTED
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.remote_log import is_compacted
 from cluster.records.batch import parse_header
 from cluster.records.record import decode_records
 from cluster.seams import Buffer
@@ -87,8 +88,7 @@ class PartitionMirror:
         return Checkpoint(self.position, self.epoch, self.source_end_offset, self._read_ms, self.problem or self.error)
 
     def on_config(self, config: Mapping[str, str]) -> None:
-        is_compacted = "compact" in config.get("cleanup.policy", "")
-        self._delete_retention_ms = int(config["delete.retention.ms"]) if is_compacted else None
+        self._delete_retention_ms = int(config["delete.retention.ms"]) if is_compacted(config) else None
 
     async def locate(self, copy: Bounds, source: Bounds, checkpoint: Checkpoint | None) -> None:
         """Go on at the end of the copy, if the source still has that log. `copy` must be older than `source`."""

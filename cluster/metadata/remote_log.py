@@ -64,5 +64,5 @@ def is_set(config: Mapping[str, str], key: str) -> bool:
 
 
 def is_compacted(config: Mapping[str, str]) -> bool:
-    """Return whether a topic's cleanup.policy rules out tiering."""
+    """Return whether a topic's cleanup.policy includes compaction, which rules out tiering."""
     return "compact" in config.get("cleanup.policy", "")

@@ -9,7 +9,7 @@ from typing import Final
 from cluster.config.keys import TOPIC_KEYS
 from cluster.config.values import ConfigError, Value
 from cluster.errors import ErrorCode, KafkaError
-from cluster.metadata.remote_log import COPY_DISABLE, ENABLE, SAME_AS_TOTAL
+from cluster.metadata.remote_log import COPY_DISABLE, ENABLE, SAME_AS_TOTAL, is_compacted
 
 _LIMITS: Final = ("retention.ms", "retention.bytes")
 _KEYS: Final = (ENABLE, COPY_DISABLE, "cleanup.policy", *_LIMITS, *(f"local.{name}" for name in _LIMITS))
@@ -19,12 +19,13 @@ def check_tiering(old: Mapping[str, str], changes: Mapping[str, str | None], def
     """None deletes a key. Raises KafkaError. A value that cannot be parsed is left to the controller."""
     if all(changes.get(name, old.get(name)) == old.get(name) for name in _KEYS):
         return
-    texts = {**old, **changes}
+    own = {**old, **changes}
+    texts = {name: _or_default(own.get(name), name, default) for name in _KEYS}
     try:
-        values = {name: TOPIC_KEYS[name].parse(_or_default(texts.get(name), name, default)) for name in _KEYS}
+        values = {name: TOPIC_KEYS[name].parse(text) for name, text in texts.items()}
     except ConfigError:
         return
-    if values[ENABLE] and (reason := _conflict(values)):
+    if values[ENABLE] and (reason := _conflict(texts, values)):
         raise KafkaError(ErrorCode.INVALID_CONFIG, reason)
 
 
@@ -32,8 +33,8 @@ def _or_default(text: str | None, name: str, default: Callable[[str], str]) -> s
     return default(name) if text is None else text
 
 
-def _conflict(values: Mapping[str, Value]) -> str:
-    if "compact" in str(values["cleanup.policy"]):
+def _conflict(texts: Mapping[str, str], values: Mapping[str, Value]) -> str:
+    if is_compacted(texts):
         return f"a topic with {ENABLE}=true cannot be compacted: set cleanup.policy=delete"
     for name in _LIMITS:
         total, local = int(str(values[name])), int(str(values[f"local.{name}"]))
