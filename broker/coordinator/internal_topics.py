@@ -131,12 +131,12 @@ class InternalTopic:
 
     def _replication_factor(self) -> int | None:
         """Return the replication factor, capped at the active brokers, or None while more brokers are expected."""
-        spec = self._spec.replication_factor
+        configured = self._spec.replication_factor
         # Differs from Kafka, which does not create the topic until there are enough brokers.
         live = sum(broker.active for broker in self._controller.image.brokers.values())
-        if live < min(spec, self._nodes_expected) and self._clock.now_ms() < self._startup_deadline_ms:
+        if live < min(configured, self._nodes_expected) and self._clock.now_ms() < self._startup_deadline_ms:
             return None
-        return max(min(spec, live), 1)
+        return max(min(configured, live), 1)
 
     async def keep_replicated(self) -> None:
         """Add missing replicas whenever there are brokers for them. Never returns."""

@@ -100,7 +100,10 @@ class WriteBehind:
         if self._written_bytes == written_before:
             for log in logs:
                 size = log.unsynced.unwritten_bytes
-                await self._write(log, size - size % WRITE_BACK_BYTES or size)
+                if size > WRITE_BACK_BYTES:
+                    # Write whole pieces only. The rest may have grown to a whole piece by the next round.
+                    size -= size % WRITE_BACK_BYTES
+                await self._write(log, size)
         return self._written_bytes != written_before
 
     async def _write(self, log: PartitionLog, remaining: int) -> None:

@@ -89,18 +89,18 @@ class GroupCopy:
 
     async def follow(self, partitions: _Partitions, switched_ends: Mapping[TopicPartition, int]) -> None:
         """Copy the newest offsets whose records the copies have."""
-        sound = {key: each for key, each in partitions.items() if not each.problem}
-        newest = await self._take_cut(sound)
-        behind = await self._topics_behind(newest, sound, switched_ends)
+        healthy = {key: each for key, each in partitions.items() if not each.problem}
+        newest = await self._take_cut(healthy)
+        behind = await self._topics_behind(newest, healthy, switched_ends)
         if behind and self._waiting is not None:
             older = self._waiting.within(newest)
-            if not (behind := await self._topics_behind(older, sound, switched_ends)):
-                await self.write(only_partitions(older.groups, sound), sound, newest.groups)
+            if not (behind := await self._topics_behind(older, healthy, switched_ends)):
+                await self.write(only_partitions(older.groups, healthy), healthy, newest.groups)
                 self._waiting = None
                 # A switch may have copied the rest meanwhile, and must not be left with the older offsets.
-                behind = await self._topics_behind(newest, sound, switched_ends)
+                behind = await self._topics_behind(newest, healthy, switched_ends)
         if not behind:
-            await self.write(newest.groups, sound, newest.groups)
+            await self.write(newest.groups, healthy, newest.groups)
         self._waiting = (self._waiting or newest) if behind else None
         if self.waited_ms > _LONG_WAIT_MS:
             self._note(

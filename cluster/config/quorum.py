@@ -41,10 +41,16 @@ def quorum_config(
         return QuorumConfig({}, servers, None)
     own_hosts = (*LOOPBACK_HOSTS, bind.host, *(address.host for address in advertised.values()))
     own_servers = [server for server in servers if server.port == bind.port and server.host in own_hosts]
-    known = [*(advertised[name] for name in controller_listeners if name in advertised), *own_servers, bind]
-    known += [Endpoint(each.host, bind.port) for each in advertised.values() if not is_loopback(each.host)]
-    address = next((each for each in known if each.host not in ANY_ADDRESS), None)
-    if len(own_servers) == len(servers) <= 1:
+    # The addresses at which the others may reach this controller, the most explicit first.
+    candidates = [
+        *(advertised[name] for name in controller_listeners if name in advertised),
+        *own_servers,
+        bind,
+        *(Endpoint(each.host, bind.port) for each in advertised.values() if not is_loopback(each.host)),
+    ]
+    address = next((each for each in candidates if each.host not in ANY_ADDRESS), None)
+    is_only_voter = not servers or (len(servers) == 1 and servers[0] in own_servers)
+    if is_only_voter:
         local = Endpoint(bind.host or "127.0.0.1", bind.port)
         return QuorumConfig({node_id: local}, (), address or Endpoint("127.0.0.1", bind.port))
     if address is None:

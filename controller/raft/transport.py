@@ -38,11 +38,6 @@ _NAME = re.compile(r"controller-(0|[1-9][0-9]{0,9})")
 log = logging.getLogger(__name__)
 
 
-def voter_name(node_id: int) -> str:
-    """Return the name of a voter's Net."""
-    return f"controller-{node_id}"
-
-
 class _Link:
     """The state of the outgoing stream to one peer."""
 

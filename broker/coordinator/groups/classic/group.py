@@ -85,11 +85,6 @@ class ClassicGroup:
         return self._lifecycle.members
 
     @property
-    def pending_members(self) -> int:
-        """The number of assigned member ids that have not rejoined yet."""
-        return len(self._lifecycle.pending)
-
-    @property
     def state(self) -> str:
         return self._lifecycle.state.name
 

@@ -13,7 +13,7 @@ from cluster.seams import NotLeader, Quorum, Stream, StreamBroken, Unavailable, 
 from controller.raft.barrier import StorageCorrupt
 from controller.raft.quorum import PySyncObjQuorum
 from controller.raft.settings import RaftSettings
-from controller.raft.transport import METHOD, StreamTransport, pack_frames, voter_name
+from controller.raft.transport import METHOD, StreamTransport, pack_frames
 from controller.raft.voter import Connected, Disconnected, IncomingStreamClosed, Received
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
@@ -23,6 +23,10 @@ from tests.unit.controller.raft.rig import Checker, ListMachine
 from tests.unit.controller.raft.shell import Fabric, MemoryNet
 
 SETTINGS = RaftSettings(snapshot_entries=50)
+
+
+def voter_name(node_id: int) -> str:
+    return f"controller-{node_id}"
 
 
 class Process:

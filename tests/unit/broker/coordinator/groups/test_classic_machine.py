@@ -243,7 +243,7 @@ class ClassicGroups(RuleBasedStateMachine):
 
     @invariant()
     def a_member_that_says_nothing_goes(self) -> None:
-        if self.group.members or self.group.pending_members:
+        if self.group.members or self.group._lifecycle.pending:
             assert self.group.next_deadline_ms is not None
 
     @invariant()
