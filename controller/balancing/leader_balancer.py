@@ -114,7 +114,7 @@ class Rebalancer:
                 await self._run_pass(image, self._settings.imbalance_percentage, "periodic leader balance check")
             elif self._quick_passes_left > 0:
                 self._quick_passes_left -= 1
-                await self._run_pass(image, 0, "a broker rejoined the cluster")
+                await self._run_pass(image, 0, "a broker or the active controller has recently come into service")
 
     async def _run_pass(self, image: MetadataImage, percentage: int, trigger: str) -> None:
         partitions = partitions_to_move(image, percentage, self._held_until_ms)

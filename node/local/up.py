@@ -191,10 +191,11 @@ def wait_until_in_service(
                 raise ClusterError(f"node {node.node_id} exited during startup; {node.log_file} says\n{_tail(node)}")
         if time.monotonic() - started_at > READY_TIMEOUT_S:
             ids = ", ".join(str(node.node_id) for node in waiting)
+            subject = f"node {ids} is" if len(waiting) == 1 else f"nodes {ids} are"
             problem = latest_problem_in_log(waiting[0].log_file, READY_TIMEOUT_S)
             reason = f": {problem}" if problem else ""
             see = f"see {waiting[0].log_file}"
-            raise ClusterError(f"node {ids} is not in service after {READY_TIMEOUT_S:.0f} s{reason}; {see}")
+            raise ClusterError(f"{subject} not in service after {READY_TIMEOUT_S:.0f} s{reason}; {see}")
         time.sleep(0.01)
     return time.monotonic() - started_at
 
