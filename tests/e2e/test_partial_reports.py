@@ -1,4 +1,4 @@
-"""Every report that is taken while a part of the cluster is away says so. The tests kill one node after the other."""
+"""Every report that is taken while a part of the cluster is away says so. One node after the other is killed."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -15,7 +15,7 @@ from tests.e2e.test_monitoring import get, samples, total
 SINGLE_COPIES = ("offsets.topic.replication.factor", "transaction.state.log.replication.factor")
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def lab(tmp_path_factory):
     """Node 3 is dead. It had a partition of `single`, and a third of the coordinators, but not that of the group."""
     metrics_port = free_ports(6) + 3
@@ -39,6 +39,12 @@ def lab(tmp_path_factory):
         yield cluster, console, group, metrics_port
 
 
+def test_reports_say_what_is_missing_after_each_loss_of_a_node(lab):
+    check_that_reports_name_the_partitions_and_coordinators_that_are_offline(lab)
+    check_that_reports_say_that_writes_have_stopped_without_a_majority_and_the_survivor_is_read(lab)
+    check_that_the_console_shows_no_state_once_all_nodes_are_dead(lab)
+
+
 def check_commands(cluster, expected):
     """Run the commands against node 1, and check that each prints its words. Return the outputs."""
 
@@ -52,7 +58,7 @@ def check_commands(cluster, expected):
     return outputs
 
 
-def test_reports_name_the_partitions_and_coordinators_that_are_offline(lab):
+def check_that_reports_name_the_partitions_and_coordinators_that_are_offline(lab):
     cluster, console, group, metrics_port = lab
     expected = {
         "cluster status": "start or reconnect node 3",
@@ -76,7 +82,7 @@ def test_reports_name_the_partitions_and_coordinators_that_are_offline(lab):
     assert not any(sample.name == "kafka_consumergroup_lag_sum" for sample in found)
 
 
-def test_reports_say_that_writes_have_stopped_without_a_majority_and_the_survivor_is_read(lab):
+def check_that_reports_say_that_writes_have_stopped_without_a_majority_and_the_survivor_is_read(lab):
     cluster, console, _, metrics_port = lab
     cluster.kill(2)
     wait_for(lambda: get(metrics_port, "/metrics/cluster")[0] == 503 or None, "the metrics to be withheld")
@@ -99,7 +105,7 @@ def test_reports_say_that_writes_have_stopped_without_a_majority_and_the_survivo
     assert "may have been replaced" in console.post("records/search", topic="triple", partition=0)["warning"]
 
 
-def test_the_console_shows_no_state_once_all_nodes_are_dead(lab):
+def check_that_the_console_shows_no_state_once_all_nodes_are_dead(lab):
     cluster, console, _, _ = lab
     cluster.kill(1)
     wait_for(lambda: console.get("status")["verdict"] == "unreachable" or None, "the console to notice")
