@@ -320,8 +320,8 @@ class BrokerServer:
         for name, each in logs.logs.items():
             if name in logs.other_starts:
                 log.warning(
-                    "%s: the checkpoints disagree on the log start offset: %d is used instead of %d, unless the leader "
-                    "has another",
+                    "%s: the checkpoints disagree on the log start offset: %d is used instead of %d, unless the other "
+                    "replicas disagree",
                     name,
                     max(each.log_start_offset, each.unconfirmed_start_offset),
                     logs.other_starts[name],

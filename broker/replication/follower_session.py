@@ -112,6 +112,7 @@ class FollowerSession:
             last_epoch=log.latest_epoch,
             acked_offset=partition.acknowledgeable_end_offset,
             removals=removals_of(log),
+            claimed_start_offset=max(log.log_start_offset, log.unconfirmed_start_offset),
         )
         if partition.acknowledgeable_end_offset < log.log_end_offset:
             self._unsynced[subscription.handle] = subscription

@@ -285,6 +285,8 @@ class LeaderSession:
         if self.broker_id not in role.followers:
             self._reject(request.handle, ErrorCode.UNKNOWN_LEADER_EPOCH)
             return
+        if partition.log.unconfirmed_start_offset:
+            partition.confirm_start(self.broker_id, request.claimed_start_offset)
         if self._reject_if_diverged(partition, request):
             return
         purge = purge_in(request.removals) if request.HasField("removals") else None

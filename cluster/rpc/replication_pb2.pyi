@@ -34,7 +34,7 @@ class Hello(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., echoes: bool = ..., reads_short_frames: bool = ...) -> None: ...
 
 class Subscribe(_message.Message):
-    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "end_offset", "last_epoch", "acked_offset", "removals")
+    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "end_offset", "last_epoch", "acked_offset", "removals", "claimed_start_offset")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -43,6 +43,7 @@ class Subscribe(_message.Message):
     LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
     ACKED_OFFSET_FIELD_NUMBER: _ClassVar[int]
     REMOVALS_FIELD_NUMBER: _ClassVar[int]
+    CLAIMED_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     handle: int
     topic_id: bytes
     partition: int
@@ -51,7 +52,8 @@ class Subscribe(_message.Message):
     last_epoch: int
     acked_offset: int
     removals: Removals
-    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., acked_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ...) -> None: ...
+    claimed_start_offset: int
+    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., acked_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., claimed_start_offset: _Optional[int] = ...) -> None: ...
 
 class Removals(_message.Message):
     __slots__ = ("purge_offset", "purge_stamp", "given_up")

@@ -41,7 +41,7 @@ class StrayLog:
         #: Without an entry, the start and the end of the log are inferred from its files.
         self.has_entry = stored is not None
         self._entry = stored or _infer_entry(disk, directory)
-        self.start_offset = self._entry.start_offset_as_leader
+        self.start_offset = self._entry.claimed_start_offset
         self._disk = disk
         #: The original of each log file by its base offset, from before recovery removes any link.
         self._originals = {

@@ -115,12 +115,12 @@ class LogEntry(NamedTuple):
     to_remove: tuple[Span, ...] = ()
     #: If a start has found that the log lost its end, the offset that it had reached at least. 0 once it is in sync.
     lost_until: int = 0
-    #: A higher start offset that the importer has read from a single file without a checksum, or 0. It takes effect if
-    #: this replica leads before it has followed. Otherwise the leader's start offset decides.
+    #: A higher start offset that the importer has read from a single file without a checksum, or 0. A follower forgets
+    #: it. A leader applies it as far as a follower's files confirm it, or at once if it is the only replica.
     unconfirmed_start_offset: int = 0
 
     @property
-    def start_offset_as_leader(self) -> int:
+    def claimed_start_offset(self) -> int:
         return max(self.start_offset, self.unconfirmed_start_offset)
 
     @property

@@ -12,7 +12,7 @@ def exported_files(contents: Contents) -> dict[str, bytes]:
     logs = [(each, entry) for name, entry in contents.logs.items() if (each := names.parse_partition_directory(name))]
     offsets = {
         names.CLEANER_CHECKPOINT: {each: entry.clean_end_offset for each, entry in logs if _may_have_gaps(entry)},
-        names.LOG_START_CHECKPOINT: {each: start for each, entry in logs if (start := entry.start_offset_as_leader)},
+        names.LOG_START_CHECKPOINT: {each: start for each, entry in logs if (start := entry.claimed_start_offset)},
         names.RECOVERY_POINT_CHECKPOINT: {each: entry.recovery_point for each, entry in logs},
         names.HIGH_WATERMARK_CHECKPOINT: {each: max(entry.high_watermark, entry.lost_until) for each, entry in logs},
     }

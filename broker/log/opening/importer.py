@@ -120,7 +120,8 @@ def _with_checked_start(disk: Disk, directory: str, hints: Hints, *, is_clean: b
     hints = hints._replace(start_offset=start_offset, other_start_offset=other if epochs else None)
     if start_offset < other or verified is not None:
         return hints
-    return hints._replace(start_offset=max(other, files.first_offset), unconfirmed_start_offset=start_offset)
+    lower = max(other, files.first_offset)
+    return hints._replace(start_offset=lower, other_start_offset=lower, unconfirmed_start_offset=start_offset)
 
 
 def _may_be_corrupt_zero(offset: int) -> bool:

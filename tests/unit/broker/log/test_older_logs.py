@@ -162,7 +162,7 @@ def test_a_damaged_start_checkpoint_of_an_earlier_release_neither_deletes_nor_re
     broker.log.increment_log_start_offset(10)
     stop_as_release_0_5(broker)
     (tmp_path / names.LOG_START_CHECKPOINT).write_bytes(content)
-    assert (broker.start().entry().start_offset_as_leader, len(broker.directory.other_starts)) == (10, 1)
+    assert (broker.start().entry().claimed_start_offset, len(broker.directory.other_starts)) == (10, 1)
 
 
 def with_deleted_records(tmp_path, stop):
@@ -178,7 +178,7 @@ def with_deleted_records(tmp_path, stop):
     return broker
 
 
-def start_in_role(broker, leader):
+def start_in_role(broker, leader, replicas=(1, 2, 3)):
     """Start twice, as the import must outlast a crash, and return the replica of broker 1."""
     broker.start()
     broker.kill()
@@ -186,7 +186,7 @@ def start_in_role(broker, leader):
     partition = Partition(
         topic="orders", topic_id=TOPIC_ID, partition=0, broker_id=1, log=broker.start(), high_watermark=0, config=config
     )
-    partition.on_image(image(leader, 1), 0)
+    partition.on_image(replace(image(leader, 1, isr=replicas), replicas=replicas), 0)
     return partition
 
 
@@ -206,12 +206,12 @@ def test_an_imported_replica_that_follows_takes_the_start_of_its_leader(tmp_path
 
 
 @pytest.mark.parametrize(("stop", "stored"), [(Broker.stop, 90), (Broker.kill, 10)])
-def test_a_replica_that_leads_after_the_loss_of_its_catalog_keeps_its_start(tmp_path, stop, stored):
+def test_the_only_replica_keeps_its_start_after_the_loss_of_its_catalog(tmp_path, stop, stored):
     broker = with_deleted_records(tmp_path, stop)
     for name in names.CATALOGS:
         (tmp_path / name).unlink()
     (tmp_path / names.LOG_START_CHECKPOINT).write_bytes(b"0\n1\norders 0 %d\n" % stored)
-    assert start_in_role(broker, leader=1).high_watermark == broker.log.log_start_offset == 10
+    assert start_in_role(broker, leader=1, replicas=(1,)).log.log_start_offset == 10
 
 
 def test_files_that_are_lost_with_the_catalog_neither_raise_the_start_nor_commit_aborted_records(tmp_path):
