@@ -27,7 +27,10 @@ def tiering_metrics(replicas: ReplicaManager, tiering: Tiering | None) -> Iterat
         yield gauge(f"blumfeld_tiered_{name}", help, value)
     if tiering is None:
         return
-    cache = tiering.cache
+    cache, is_outdated = tiering.cache, int(bool(tiering.export_problem))
+    yield gauge(
+        "blumfeld_store_outdated", "1 while metadata, offsets or schemas in the store are outdated.", is_outdated
+    )
     yield gauge("blumfeld_store_cache_bytes", "Bytes from the object store that are kept in memory.", cache.size_bytes)
     for name, help, value in (
         ("uploaded_bytes", "Bytes of records that were written to the object store.", tiering.uploader.uploaded_bytes),

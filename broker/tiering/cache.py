@@ -150,9 +150,9 @@ class ObjectCache:
         """Spare the readers the load of a manifest that this broker has written."""
         self._add((name, 0), manifest, _ROW_BYTES * len(manifest.segments))
 
-    def damage(self) -> Iterator[tuple[OffsetRange, str]]:
-        """Yield the offsets that readers have found missing or corrupt, each with the reason."""
-        return ((each.wanted.needed_for, each.reason) for each in self._failures.values() if each.is_damage)
+    def damage(self) -> Iterator[tuple[OffsetRange, str, str]]:
+        """Yield the offsets that readers have found missing or corrupt, each with the object and the reason."""
+        return ((each.wanted.needed_for, key[0], each.reason) for key, each in self._failures.items() if each.is_damage)
 
     def tidy(self, is_needed: Callable[[OffsetRange, str], bool]) -> None:
         """Drop idle objects, and try the damaged ones again unless no reader needs them any more."""

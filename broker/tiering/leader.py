@@ -53,6 +53,8 @@ class TieringServices(NamedTuple):
     properties: BrokerProperties
     #: Returns the ends of a partition's corrupt ranges of which no replica has a copy.
     lost_ends: Callable[[Partition], list[int]]
+    #: Returns the `policy.pending_bytes_max` of this broker's disk.
+    pending_bytes_max: Callable[[], int | None]
     on_storage_error: Callable[[OSError], None]
 
 
@@ -84,7 +86,7 @@ class TieredLeader:
         self._complete_ms: int | None = None
         #: The commit whose garbage is deleted at `_collect_ms`. Readers of earlier ones have had their time by then.
         self._to_collect = self._committed
-        self._collect_ms = 0
+        self._garbage_since_ms = self._collect_ms = 0
         self._collected_sequence = -1
         #: What the last round began with, and when the next one is due even if that stays the same.
         self._inputs: object = None
@@ -231,20 +233,28 @@ class TieredLeader:
 
     def upload_end(self) -> int:
         """Return the offset up to which uploads are due: the end of the full segments, or all stable records."""
-        remote, config = self._remote, self._log.config
-        if not remote.is_enabled or config.remote_copy_disable:
-            return 0
-        stable_offset, wall_ms = self._stable_offset(), self._clock.wall_ms()
-        if stable_offset <= remote.end_offset:
+        return self._due_below(self._stable_offset())
+
+    def backlog_end(self) -> int:
+        """Like `upload_end`, but with the records that only an open transaction holds back."""
+        return self._due_below(self.partition.high_watermark)
+
+    def _due_below(self, limit_offset: int) -> int:
+        remote, config, wall_ms = self._remote, self._log.config, self._clock.wall_ms()
+        if not remote.is_enabled or config.remote_copy_disable or limit_offset <= remote.end_offset:
             return 0
         active, lag_ms = (
             self._log.segments.active,
             self._services.properties.integer("blumfeld.remote.upload.max.lag.ms"),
         )
         is_idle = active.max_timestamp >= 0 and 0 <= config.local_retention_ms < wall_ms - active.max_timestamp
-        if is_idle or abs(wall_ms - remote.uploaded.complete_ms) >= lag_ms:
-            return stable_offset
-        return self._log.segments.floor(stable_offset).base_offset
+        bytes_max = self._services.pending_bytes_max()
+        needs_space = (
+            bytes_max is not None and policy.bytes_between(self._log, remote.end_offset, limit_offset) >= bytes_max
+        )
+        if is_idle or needs_space or abs(wall_ms - remote.uploaded.complete_ms) >= lag_ms:
+            return limit_offset
+        return self._log.segments.floor(limit_offset).base_offset
 
     async def _upload(self) -> None:
         began_ms, end_offset = self._clock.wall_ms(), self.upload_end()
@@ -360,7 +370,10 @@ class TieredLeader:
         now_ms, delay_ms = self._clock.now_ms(), self._log.config.file_delete_delay_ms
         is_collected = self._to_collect.sequence == self._collected_sequence
         if is_collected and self._committed.sequence != self._collected_sequence:
-            self._to_collect, self._collect_ms = self._committed, now_ms + delay_ms
+            self._to_collect, self._garbage_since_ms = self._committed, now_ms
+        if self._to_collect.sequence != self._collected_sequence:
+            # The delay may have changed.
+            self._collect_ms = self._garbage_since_ms + delay_ms
         if now_ms < self._collect_ms:
             return
         # Without a name, the manifest that is to replace a needless one is not committed yet.
@@ -368,7 +381,7 @@ class TieredLeader:
             await self._delete_garbage(self._to_collect)
         self._collected_sequence, self._collect_ms = self._to_collect.sequence, now_ms + COLLECT_MS_MAX
         if self._committed.sequence != self._collected_sequence:
-            self._to_collect, self._collect_ms = self._committed, now_ms + delay_ms
+            self._to_collect, self._garbage_since_ms, self._collect_ms = self._committed, now_ms, now_ms + delay_ms
 
     async def _delete_garbage(self, committed: _Committed) -> None:
         bucket, manifests = self._services.bucket, self._directory + names.MANIFESTS

@@ -7,11 +7,31 @@ from itertools import pairwise
 from broker.log.catalog.entry import Span
 from broker.log.config import LogConfig
 from broker.log.epochs import LeaderEpochs
+from broker.log.partition_log import PartitionLog
 from broker.log.retention import SegmentInfo, count_past_limits
 from cluster.bucket import names
 from cluster.bucket.manifest import RemoteManifest, RemoteSegment
 from cluster.metadata.remote_log import EPOCHS_MAX, EpochStart
 from cluster.records.batch import NO_TIMESTAMP
+from cluster.storage import is_nearly_full
+
+
+def pending_bytes_max(free_bytes: int, size_bytes: int, replicas: int) -> int | None:
+    """Return how many bytes of a partition may wait for their segment to fill, or None while the disk has room.
+
+    The tiered `replicas` share half of the free space. A limit of 0 would fill the manifests with tiny segments if the
+    disk stays nearly full for another reason.
+    """
+    return free_bytes // (2 * replicas) if is_nearly_full(free_bytes, size_bytes) else None
+
+
+def bytes_between(log: PartitionLog, first_offset: int, next_offset: int) -> int:
+    """Estimate the size of local offsets without reading the disk."""
+    size = 0
+    for each in log.segments.from_offset(first_offset):
+        count = min(each.next_offset, next_offset) - max(each.base_offset, first_offset)
+        size += each.size * count // (each.next_offset - each.base_offset) if count > 0 else 0
+    return size
 
 
 def retention_start(

@@ -13,6 +13,7 @@ from broker.replication.manager import ReplicaManager
 from broker.replication.partition import LeaderRole, Partition
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.registry import ApiTable
+from broker.tiering import policy
 from broker.tiering.cache import ObjectCache
 from broker.tiering.commits import Commits, alteration, next_sequence
 from broker.tiering.leader import TieredLeader, TieringServices
@@ -27,7 +28,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.metadata.features import TIERING_MIN_LEVEL
 from cluster.metadata.remote_log import Uploaded
-from cluster.seams import Clock, Rng, Spawner
+from cluster.seams import Clock, Disk, Rng, Spawner
 from cluster.topic_names import INTERNAL_TOPICS
 
 log = logging.getLogger(__name__)
@@ -73,6 +74,7 @@ class Tiering:
             rng=rng,
             properties=properties,
             lost_ends=self._lost_ends,
+            pending_bytes_max=lambda: self._pending_bytes_max,
             on_storage_error=replicas.on_storage_error,
         )
         self._export = StateExport(
@@ -90,6 +92,7 @@ class Tiering:
         self._queue: dict[TieredLeader, None] = {}
         self._running: set[TieredLeader] = set()
         self._workers = 0
+        self._pending_bytes_max: int | None = None
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
         """Yield each task with its name."""
@@ -100,7 +103,12 @@ class Tiering:
     @property
     def problem(self) -> str:
         """Why this broker cannot use the store, or empty."""
-        return self.watch.problem or self._export.problem
+        return self.watch.problem
+
+    @property
+    def export_problem(self) -> str:
+        """What this broker fails to save or delete in a store that it can reach, apart from its partitions' records."""
+        return "" if self.problem else self._export.problem
 
     def leader_of(self, partition: Partition) -> TieredLeader | None:
         """Return None unless this broker leads the partition, which must be tiered or have been."""
@@ -133,15 +141,25 @@ class Tiering:
         while True:
             await self._clock.sleep_ms(interval_ms)
             self._leaders = {key: leader for key, leader in self._leaders.items() if leader.is_current}
-            new, pacer = [], Pacer(self._clock)
+            new, tiered, pacer = [], [], Pacer(self._clock)
             for partition in self._replicas.partitions():
                 if partition.image is not None and partition.image.remote is not None:
+                    tiered.append(partition)
                     self._look_at(partition)
                     await pacer.step()
                 if partition.log.config.remote_storage_enable and partition.tiers.remote is None:
                     new.append(partition)
+            if tiered:
+                self._measure_space(tiered[0].log.files.disk, len(tiered))
             self.cache.tidy(self._is_needed)
             await self._begin(new)
+
+    def _measure_space(self, disk: Disk, replicas: int) -> None:
+        try:
+            free_bytes = 0 if self._replicas.is_disk_full else disk.free_bytes()
+            self._pending_bytes_max = policy.pending_bytes_max(free_bytes, disk.size_bytes(), replicas)
+        except OSError as error:
+            self._replicas.on_storage_error(error)
 
     def _look_at(self, partition: Partition) -> None:
         if partition.log.closed:

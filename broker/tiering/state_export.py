@@ -76,19 +76,24 @@ class StateExport:
         self._seen_image: MetadataImage | None = None
         self._groups_due_ms = self._deletions_due_ms = 0
         self._removed_topic_ids: object = None
-        #: Why the last attempt has failed, or empty.
+        #: What the last attempt has failed to do and why, or empty.
         self.problem = ""
 
     async def run(self) -> None:
         interval_ms = self._properties.integer("remote.log.manager.task.interval.ms")
+        steps = (
+            (self._export_metadata, "the newest metadata is not saved for a restore"),
+            (self._export_schemas, "the newest schemas are not saved for a restore"),
+            (self._export_groups, "the newest offsets of groups are not saved for a restore"),
+            (self._delete_topics, "the objects of deleted topics are not removed"),
+        )
         while True:
             await self._clock.sleep_ms(interval_ms)
             if self._watch.problem or self._watch.absent([self._broker_id]):
                 continue
-            steps = (self._export_metadata, self._export_schemas, self._export_groups, self._delete_topics)
-            problem = next(filter(None, [await self._attempt(step) for step in steps]), "")
+            problem = "; ".join([f"{effect}: {why}" for step, effect in steps if (why := await self._attempt(step))])
             if problem and not self.problem:
-                log.warning("the object store lacks the newest metadata, offsets or schemas: %s", problem)
+                log.warning("the object store is not up to date: %s", problem)
             self.problem = problem
 
     async def _attempt(self, step: Callable[[MetadataImage], Awaitable[None]]) -> str:

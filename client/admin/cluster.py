@@ -109,6 +109,8 @@ class LogDir:
     #: The broker's object store, and why it cannot use it. Empty if there is none, and from Apache Kafka.
     store_url: str = ""
     store_problem: str = ""
+    #: Why the metadata, the groups' offsets or the schemas in the store are outdated, or deleted topics remain there.
+    export_problem: str = ""
     #: The tiered partitions that the broker leads. Their sizes in `replicas` are those of the local logs.
     tiered: Mapping[TopicPartition, TieredLog] = field(default_factory=dict)
 
@@ -346,6 +348,7 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int) -> list[LogDir]:
             },
             store_url=result.store_url,
             store_problem=result.store_problem,
+            export_problem=result.export_problem,
             tiered={
                 TopicPartition(each.topic, each.partition_index): TieredLog(
                     log_start_offset=each.log_start_offset,

@@ -68,7 +68,8 @@ class TierReports:
         """Return one sentence per problem, causes first."""
         return [
             *self.store_problems,
-            *(self._disagreements() if self.logs else ()),
+            *(self.disagreements() if self.logs else ()),
+            *self._export_problems(),
             *self._partition_problems(),
             *(text for text, is_severe in self._backlogs() if is_severe),
         ]
@@ -76,11 +77,11 @@ class TierReports:
     def warnings(self) -> list[str]:
         # While nothing is tiered, brokers that differ must not hold up the rolling restart that gives them a store.
         return [
-            *(() if self.logs else self._disagreements()),
+            *(() if self.logs else self.disagreements()),
             *(text for text, is_severe in self._backlogs() if not is_severe),
         ]
 
-    def _disagreements(self) -> Iterator[str]:
+    def disagreements(self) -> Iterator[str]:
         by_url = _grouped((node_id, each.store_url) for node_id, each in self._dirs.items())
         without = by_url.pop("", [])
         if without and by_url:
@@ -88,6 +89,12 @@ class TierReports:
         if len(by_url) > 1:
             values = "; ".join(f"{url} on {_brokers(node_ids)}" for url, node_ids in by_url.items())
             yield f"the brokers differ in {URL_KEY}: {values}"
+
+    def _export_problems(self) -> Iterator[str]:
+        by_problem = _grouped((node_id, each.export_problem) for node_id, each in self._dirs.items())
+        for problem, node_ids in by_problem.items():
+            if problem:
+                yield f"{_brokers(node_ids)} cannot keep the object store up to date: {problem}"
 
     def _partition_problems(self) -> Iterator[str]:
         named = {each.store_problem for each in self._dirs.values()}

@@ -48,7 +48,7 @@ def topic_tiers(
     elif is_compacted(configs):
         summary = f"{ENABLE} has no effect on a compacted topic"
     else:
-        summary = "unknown: no leader reports its partition as tiered yet"
+        summary = "; ".join(["unknown: no leader reports its partition as tiered yet", *tiers.disagreements()])
     return TopicTiers(summary, logs, tiers.store_problems)
 
 

@@ -116,6 +116,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use the object store, so its disk fills and old records may be unreadable. See: blumfeld doctor"
 
+      - alert: BlumfeldStoreOutdated
+        expr: blumfeld_store_outdated{job="blumfeld"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot keep the object store up to date, so a restore may lack metadata, offsets or schemas. See: blumfeld doctor"
+
       - alert: BlumfeldTieringProblem
         expr: blumfeld_tiered_problem_partitions{job="blumfeld"} > 0
         for: 5m

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from broker.tiering import state_export
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.backup.bucket_contents import find_cluster, read_contents
 from client.backup.bucket_restore import BucketRestore
@@ -389,13 +390,35 @@ async def test_a_nearly_full_disk_evicts_what_is_uploaded_and_nothing_else(lab):
     lab.store.weather = StoreWeather(fails=1.0)
     await lab.write(range(30, 50))
     end_offset = lab.state().remote.end_offset
-    for machine in lab.world.machines.values():
-        machine.running["broker"].disk.free_bytes = lambda: 2**20
-        machine.running["broker"].disk.size_bytes = lambda: 2**30
+    limit_disks(lab, 2**20)
     await asyncio.sleep(4)
     assert {lab.replica(node).log.log_start_offset for node in (1, 2, 3)} == {end_offset}
     lab.store.weather = StoreWeather()
     assert await lab.read() == values(range(50))
+
+
+def limit_disks(lab, free_bytes):
+    for machine in lab.world.machines.values():
+        machine.running["broker"].disk.free_bytes = lambda: free_bytes
+        machine.running["broker"].disk.size_bytes = lambda: 2**30
+
+
+@pytest.mark.parametrize("is_full", [False, True])
+def test_a_disk_without_space_does_not_wait_for_a_segment_to_fill(is_full):
+    async def story(lab):
+        await lab.create(local_retention_ms=-2, segment_bytes=1 << 30)
+        await lab.write(range(30))
+        limit_disks(lab, 2**20)
+        await asyncio.sleep(4)
+        assert not lab.objects(), "so few bytes are not worth a segment of their own"
+        if is_full:
+            lab.world.machines[lab.state().leader].running["broker"].server._replicas.is_disk_full = True
+        else:
+            limit_disks(lab, 5000)
+        await lab.evicted()
+        assert await lab.read() == values(range(30))
+
+    TieredCluster().run(story)
 
 
 # Restoring.
@@ -493,3 +516,50 @@ def test_after_a_rehearsal_the_operator_chooses_the_cluster_and_can_tell_them_ap
         assert await find_cluster(bucket, old) == f"{old}/"
 
     TieredCluster(seed=3, objects=objects).run(story)
+
+
+@pytest.mark.parametrize("suffix", ["/index", ".log"])
+def test_a_rehearsal_names_the_cluster_whose_object_is_gone_and_skips_nothing(suffix):
+    objects = lost_cluster()
+    (old,) = {name.partition("/")[0] for name in objects}
+
+    async def story(lab):
+        await restore(lab)
+        for name in lab.objects(suffix):
+            del objects[name]
+        assert (await lab.fetch({0: 3}))[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
+        assert f"restored from cluster {old}, which may have deleted" in await lab.problems()
+        assert await start_offset(lab) == 3
+
+    TieredCluster(seed=3, objects=objects).run(story)
+
+
+@simulated()
+async def test_a_longer_delete_delay_keeps_the_objects_for_a_rehearsal_until_it_is_shortened(lab):
+    await lab.create()
+    await lab.write(range(30))
+    await lab.evicted()
+    await lab.alter(file_delete_delay_ms=86_400_000)
+    before = lab.objects("/segments/")
+    await lab.delete_before(30)
+    await asyncio.sleep(3)
+    await lab.fail_over()
+    await asyncio.sleep(3)
+    assert lab.objects("/segments/") == before
+    await lab.alter(file_delete_delay_ms=500)
+    await lab.until(lambda: not lab.objects("/segments/"), 10)
+
+
+def test_a_failed_export_is_named_and_the_store_still_counts_as_usable(monkeypatch):
+    monkeypatch.setattr(state_export, "SCHEMAS_BYTES_MAX", 100)
+
+    async def story(lab):
+        key = TopicPartition("_schemas", 0)
+        await lab.create("_schemas", remote_storage_enable=False, cleanup_policy="compact")
+        await lab.write(range(3), key)
+        await asyncio.sleep(3)
+        log_dir = await lab.log_dir(key)
+        assert log_dir.store_problem == ""
+        assert log_dir.export_problem.startswith("the newest schemas are not saved for a restore: _schemas has more")
+
+    TieredCluster().run(story)

@@ -115,6 +115,8 @@ async def test_an_open_transaction_holds_back_uploads_and_eviction(lab):
     await lab.write(range(20, 40), producer=producer)
     await asyncio.sleep(5)
     assert lab.replica().log.log_start_offset <= lab.state().remote.end_offset == 20
+    (status,) = (await lab.log_dir()).tiered
+    assert status.due_bytes == status.pending_bytes > 2000
     await producer.abort()
     await lab.evicted()
     assert await lab.read(isolation_level="read_committed") == values(range(20))
@@ -293,6 +295,7 @@ async def test_a_consumer_waits_at_a_missing_object_until_the_operator_deletes_i
         found += await consumer.poll(500)
     assert [record.offset for record in found] == list(range(lost.base_offset))
     assert f"offsets {lost.base_offset} to {lost.next_offset - 1} cannot be read" in await lab.problems()
+    assert "restored from" not in await lab.problems()
     await lab.delete_before(lost.next_offset)
     assert await lab.read() == values(range(lost.next_offset, 30))
     assert not await lab.problems()

@@ -162,6 +162,7 @@ class LogDirsApi:
             result.leaderless, result.tiered = self._leaderless(), tiered
             if self._tiering is not None:
                 result.store_url, result.store_problem = self._tiering.bucket.url, self._tiering.problem
+                result.export_problem = self._tiering.export_problem
         if not is_hung:
             self._add_disk_space(result)
         return DescribeLogDirsResponse(results=[result])

@@ -136,6 +136,7 @@ async def restore_from_store(
     for note in work.notes:
         echo(note)
     echo(f"the records stay in the directory {manifest.fingerprint} of the object store: do not delete it")
+    echo("if that cluster still runs, the records that it deletes from now on become unreadable here too")
 
 
 async def _carry_out(work: ClusterRestore, *, dry_run: bool) -> None:

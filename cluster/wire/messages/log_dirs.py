@@ -81,6 +81,8 @@ class DescribeLogDirsResult(Struct):
     store_problem: str = field("2+", tag=PRIVATE_TAG + 5)
     #: Sent to the same clients: those of the requested partitions that are tiered, and that this broker leads.
     tiered: Array[DescribeLogDirsTiered] = field("2+", tag=PRIVATE_TAG + 6)
+    #: Sent to the same clients: why the metadata, the groups' offsets or the schemas in the store are outdated.
+    export_problem: str = field("2+", tag=PRIVATE_TAG + 7)
 
 
 class DescribeLogDirsTiered(Struct):

@@ -28,7 +28,7 @@ def orders(fake):
     return topic
 
 
-def report(fake, *, urls=None, store_problem="", partitions=(0, 1), reporter=1, **fields):
+def report(fake, *, urls=None, store_problem="", export_problem="", partitions=(0, 1), reporter=1, **fields):
     """Let the brokers have a store and 100 MiB of free space, and one of them report partitions of `orders`."""
     sizes = {"local_start_offset": 2, "remote_end_offset": 3, "remote_bytes": 2**20, "pending_bytes": 2048} | fields
     tiered = [DescribeLogDirsTiered(topic="orders", partition_index=number, **sizes) for number in partitions]
@@ -39,6 +39,7 @@ def report(fake, *, urls=None, store_problem="", partitions=(0, 1), reporter=1, 
             usable_bytes=100 * 2**20,
             store_url=(urls or {}).get(broker.node_id, URL),
             store_problem=store_problem,
+            export_problem=export_problem,
             tiered=tiered if broker.node_id == reporter else [],
         )
         return DescribeLogDirsResponse(results=[result])
@@ -95,6 +96,7 @@ def test_a_user_who_may_not_ask_is_not_told_that_there_is_no_store(orders, fake,
     ("state", "exit_code", "words"),
     [
         ({"store_problem": "no bucket", "problems": ["no bucket"]}, 10, f"use the object store {URL}: no bucket"),
+        ({"export_problem": "no schemas"}, 10, "cannot keep the object store up to date: no schemas"),
         ({"urls": {2: ""}}, 10, "broker 2 reported no object store"),
         ({"urls": {2: ""}, "partitions": ()}, 0, "broker 2 reported no object store"),
         ({"urls": {2: "s3://other"}}, 10, "; s3://other on broker 2"),
@@ -136,3 +138,8 @@ def test_consume_says_once_that_it_waits_for_the_store(orders, fake, run, monkey
 def test_an_idle_partition_is_not_ok_while_its_records_are_out_of_reach(orders, fake, run):
     report(fake, store_problem="no bucket")
     assert run("topic", "describe", "orders").stdout.endswith("  no bucket\n")
+
+
+def test_describe_says_what_tiering_waits_for_during_an_upgrade(orders, fake, run):
+    report(fake, urls={2: ""}, partitions=())
+    assert "broker 2 reported no object store" in run("topic", "describe", "orders").stdout

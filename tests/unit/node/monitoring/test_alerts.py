@@ -27,6 +27,7 @@ NODE_FAULTS = {
     "DiskHung": ("blumfeld_disk_hung", 0, "1x20"),
     "UncleanElection": ("kafka_controller_controllerstats_uncleanleaderelections_total", 3, "3x15 4x4"),
     "DiskAlmostFull": ("blumfeld_disk_free_bytes", 11, "9x20"),
+    "StoreOutdated": ("blumfeld_store_outdated", 0, "1x20"),
     "StoreUnusable": ("blumfeld_store_unusable", 0, "1x20"),
     "TieringProblem": ("blumfeld_tiered_problem_partitions", 0, "1x20"),
     "UploadBacklog": ("blumfeld_tiered_due_bytes", 0.5, "2x20"),
