@@ -43,7 +43,8 @@ def _configs(item: Any) -> int:
 
 
 def _new_topic(item: Any) -> int:
-    return _CHANGE * max(int(item.num_partitions) - 1, len(item.assignments), 0) + _configs(item)
+    """A partition weighs little, as brokers create its log later, and each slice costs a round trip to all nodes."""
+    return max(int(item.num_partitions) - 1, _CHANGE * len(item.assignments)) + _configs(item)
 
 
 def _resource(item: Any) -> tuple[int, str]:

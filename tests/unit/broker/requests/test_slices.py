@@ -123,6 +123,22 @@ async def test_duplicates_reach_the_controller_in_one_command(tmp_path):
 
 
 @on_loop
+async def test_a_command_creates_nearly_a_thousand_partitions(tmp_path, monkeypatch):
+    monkeypatch.setattr(steps, "WORK_PER_STEP", 1000)
+    broker, _, client = leader(tmp_path)
+    sizes = []
+
+    async def submit(command, *_, **__):
+        sizes.append(100 * len(command.topics))
+        return TopicsCreated(topics=tuple(CreatedTopic(name=topic.name) for topic in command.topics))
+
+    broker.controller.submit = submit
+    client.send(create(map(str, range(20)), 100))
+    await settle()
+    assert sizes == [900, 900, 200]
+
+
+@on_loop
 async def test_a_slice_without_a_response_delays_the_next_only_briefly(tmp_path):
     broker, _, client = leader(tmp_path)
     waiting = []
