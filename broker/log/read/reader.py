@@ -186,14 +186,15 @@ class LogReader:
         """Return the size and the next offset of `first` together with the intact batches that follow and fit."""
         size, next_offset = first.size, first.next_offset
         while size < max_bytes and next_offset < limit_offset and first.position + size < first.segment.size:
+            left = max_bytes - size
+            is_large = left > VERIFY_SIZE_MAX
             try:
-                chunk = self._read(next_offset, VERIFY_SIZE_MAX, limit_offset, log_end_offset, True)
-                if size + chunk.size > max_bytes:
-                    chunk = self._read(next_offset, max_bytes - size, limit_offset, log_end_offset, False)
+                chunk = self._read(next_offset, min(left, VERIFY_SIZE_MAX), limit_offset, log_end_offset, is_large)
             except (LogCorrupt, WouldBlock):
                 # The next read starts there, and reports the damage or waits for the disk.
                 break
-            if not chunk.size or chunk.segment is not first.segment or chunk.position != first.position + size:
+            follows = chunk.segment is first.segment and chunk.position == first.position + size
+            if not (follows and 0 < chunk.size <= left):
                 break
             self._hints.pop(next_offset, None)
             size, next_offset = size + chunk.size, chunk.next_offset
