@@ -16,8 +16,6 @@ from typing import Final
 
 #: A range is probed at this distance. The cache is filled and emptied in longer runs.
 _PROBE_STRIDE: Final = 256 * 1024
-#: How much is read ahead of a range that was not cached.
-_READ_AHEAD_BYTES: Final = 4 * 2**20
 #: Direct reads must be aligned to the device's blocks, which are at most this large.
 _ALIGNMENT: Final = 4096
 #: SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER
@@ -43,11 +41,19 @@ def is_cached(descriptor: int, length: int, offset: int) -> bool:
 
 
 def load(descriptor: int, length: int, offset: int) -> None:
-    """Read a range into the cache, and start reading what follows it. Blocks."""
+    """Read a range into the cache, and start reading what follows it. Blocks.
+
+    The range is sent to the null device, which copies nothing. POSIX_FADV_WILLNEED would fill the cache with single
+    pages, which take three times the processor time to load, and twice as much to read.
+    """
     if hasattr(os, "posix_fadvise"):
-        os.posix_fadvise(descriptor, offset, length + _READ_AHEAD_BYTES, os.POSIX_FADV_WILLNEED)
-    for position in range(offset, offset + length, _PROBE_STRIDE):
-        os.pread(descriptor, min(_PROBE_STRIDE, offset + length - position), position)
+        os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_SEQUENTIAL)
+    end = offset + length
+    with suppress(OSError), open(os.devnull, "r+b", buffering=0) as null:
+        offset += os.sendfile(null.fileno(), descriptor, offset, length)
+    # Not every file system supports sendfile.
+    while offset < end and (data := os.pread(descriptor, min(_PROBE_STRIDE, end - offset), offset)):
+        offset += len(data)
 
 
 def read_past(path: str, length: int, offset: int) -> bytes:

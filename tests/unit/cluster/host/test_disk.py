@@ -429,6 +429,19 @@ def test_a_read_that_must_not_block_succeeds_once_its_range_is_loaded(disk):
     asyncio.run(scene())
 
 
+def test_a_range_is_loaded_on_a_file_system_without_sendfile(tmp_path, monkeypatch):
+    def unsupported(*_arguments):
+        raise OSError(errno.EINVAL, "Invalid argument")
+
+    (tmp_path / "a").write_bytes(bytes(600_000))
+    pread, read = os.pread, []
+    monkeypatch.setattr(os, "sendfile", unsupported)
+    monkeypatch.setattr(os, "pread", lambda *arguments: read.append(pread(*arguments)) or read[-1])
+    with (tmp_path / "a").open("rb") as file:
+        page_cache.load(file.fileno(), 10**9, 100_000)
+    assert sum(map(len, read)) == 500_000
+
+
 def test_space_is_allocated_on_a_file_system_without_fallocate(tmp_path, monkeypatch):
     """glibc then writes the bytes itself, but musl reports the error."""
 
