@@ -23,6 +23,13 @@ WITH_HELM := PATH="$$PATH:$(abspath $(HELM))/bin"
 NEEDS_MICROMAMBA = command -v micromamba >/dev/null || { echo "install micromamba, which fetches the programs for $(@D)"; exit 1; }
 # The unit tests that `make test` leaves to `make test-long`. Hypothesis marks the property tests.
 LONG     := long or hypothesis
+LONG_UNITS := $(BIN)/pytest -n auto --dist worksteal --durations 10 -m '$(LONG)'
+# These tests have no timeout in real time, so .ci/run can run their long ones at the lowest priority.
+UNTIMED  := $(addprefix tests/unit/,broker/coordinator broker/log broker/maintenance cluster/metadata cluster/wire \
+	controller/raft/test_damaged_files.py controller/raft/test_storm.py controller/raft/test_voter_changes.py)
+
+# Many images set this. Every process would then compile the tests, or an installed release, again.
+unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
 .PHONY: help demo check test test-long console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-smoke bench-tiered profile proto docs site coverage lock format clean
@@ -30,18 +37,24 @@ LONG     := long or hypothesis
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
 
-$(VENV)/runtime: pyproject.toml setup.py $(wildcard cluster/records/*.[ch])
+BUILD_INPUTS := pyproject.toml setup.py $(wildcard cluster/records/*.[ch])
+
+# $(call install,ARGUMENTS OF PIP)
+define install
 	@# Replace an environment that an old Python has left, such as the 3.9 of macOS.
 	@$(BIN)/python $(IS_SUPPORTED) 2>/dev/null || { $(PYTHON) $(IS_SUPPORTED) && $(PYTHON) -m venv --clear $(VENV); }
-	@echo "installing blumfeld into $(VENV) ..."
-	@$(BIN)/pip install --quiet --disable-pip-version-check -e .
-	@$(BIN)/python -m compileall -q blumfeld broker client cluster controller node
-	@touch $@
+	@$(BIN)/pip install --quiet --disable-pip-version-check $(1)
+	@$(BIN)/python -m compileall -q -j 0 blumfeld broker client cluster controller node
+	@touch $(VENV)/runtime $@
+endef
 
-$(VENV)/development: $(VENV)/runtime constraints.txt
-	@echo "installing the tools of development into $(VENV) ..."
-	@$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt -e '.[dev]'
-	@touch $@
+$(VENV)/runtime: $(BUILD_INPUTS)
+	@echo "installing blumfeld into $(VENV) ..."
+	$(call install,-e .)
+
+$(VENV)/development: $(BUILD_INPUTS) constraints.txt
+	@echo "installing blumfeld and the tools of development into $(VENV) ..."
+	$(call install,-c constraints.txt -e '.[dev]')
 
 $(DEFAULT_BUILD)/ready: pyproject.toml setup.py $(SOURCES)
 	@rm -rf $(DEFAULT_BUILD)
@@ -100,9 +113,15 @@ check: $(VENV)/development     ## lint, type checks, structure checks and the qu
 test: check                    ## check, and an end-to-end test of each promise; needs only Python
 	$(E2E) -m promise
 
-test-long: $(VENV)/development ## the unit tests and end-to-end tests that `make test` leaves out
-	$(E2E) -m 'not promise'
-	$(BIN)/pytest -n auto --dist worksteal -m '$(LONG)' tests/unit
+.PHONY: test-long-timed test-long-untimed
+test-long: test-long-timed test-long-untimed ## the unit tests and end-to-end tests that `make test` leaves out
+
+test-long-timed: $(VENV)/development
+	$(E2E) --durations 10 -m 'not promise'
+	$(LONG_UNITS) $(addprefix --ignore=,$(UNTIMED)) tests/unit
+
+test-long-untimed: $(VENV)/development
+	$(LONG_UNITS) $(UNTIMED)
 
 e2e: $(VENV)/development       ## all end-to-end tests, with real processes, real clients and killed nodes
 	$(E2E)
@@ -147,7 +166,7 @@ chaos-smoke: $(VENV)/development ## the subset of the chaos tests that runs for 
 
 interop: $(VENV)/development   ## test with clients in other languages, Kafka's tools, Streams and Connect; installs what it needs
 	tests/interop/install.sh
-	$(BIN)/pytest -n 3 --dist loadfile $(if $(PICK),-m '$(PICK)') tests/interop
+	$(BIN)/pytest -n 3 --dist loadfile --durations 10 $(if $(PICK),-m '$(PICK)') tests/interop
 
 compose: $(VENV)/development   ## docker-compose: three containers, one killed under load; COMPILED=1
 	PYTHON=$(BIN)/python BLUMFELD_COMPILE=$(if $(COMPILED),1,0) deploy/test-compose.sh

@@ -59,9 +59,15 @@ if ! docker image inspect "$BASE" >/dev/null 2>&1 && ! timeout 60 docker pull -q
   echo "$SECONDS s  no registry answers: the base image is made from this machine"
 fi
 read -r PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT < <("$PYTHON" -c '
-import socket
-probes = [socket.create_server(("127.0.0.1", 0)) for _ in range(5)]
-print(*(probe.getsockname()[1] for probe in probes))')
+import itertools, socket
+def is_free(port):
+    try:
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return False
+    return True
+# Neither the kernel nor another test hands out these ports while the image is built.
+print(*itertools.islice(filter(is_free, range(18000, 19000)), 5))')
 export PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT
 quietly up.log $COMPOSE up -d --build
 echo "$SECONDS s  the image is built: $(docker image inspect -f '{{.Size}}' blumfeld | awk '{ printf "%d MB", $1 / 1e6 }')"

@@ -25,9 +25,15 @@ def pytest_sessionstart():
         providers.is_local_module_file = lambda path: False
 
 
-def pytest_collection_finish():
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
     """The modules and the collected tests live until the end, so the garbage collector need not examine them."""
-    gc.freeze()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.hookimpl(tryfirst=True)
