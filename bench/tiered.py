@@ -15,6 +15,7 @@ from urllib.parse import parse_qs, urlsplit
 import click
 import clusters
 import load
+import tools
 import usage
 from clusters import BlumfeldServers, Cluster, Kafka
 from confluent_kafka import Producer
@@ -33,6 +34,8 @@ WRITE_BYTES_PER_S = 30e6
 ROUNDS = 3
 DELAY_S = 0.05
 PARALLEL_DOWNLOADS = 8
+#: A cluster is warm once Java's JIT compiler takes less than this share of its processor time in `ROUNDS` replays.
+COMPILING_SHARE_MAX = 0.05
 TIERED = {
     "remote.storage.enable": "true",
     "segment.bytes": "100000000",
@@ -100,13 +103,28 @@ def write_steadily(cluster: Cluster, topic: str, duration_s: float) -> str:
     local, memory = map(max, zip(*samples, strict=True))
     return (
         f"{sent * RECORD_BYTES / elapsed_s / 1e6:.1f} MB/s, {elections} elections, {cpu_s / elapsed_s:.2f} cores; "
-        f"at most {local:.0f} MB on a node's disk, and {memory:.0f} MB of memory"
+        f"at most {local:.0f} MB on a node's disk, and {memory:.0f} MB of memory; "
+        f"load average {os.getloadavg()[1]:.1f}"
     )
 
 
 def replay_mb_per_s(cluster: Cluster, topic: str, gigabytes: float) -> float:
+    """Read with librdkafka's C program, because a consumer in Python takes more processor time than the broker."""
     records = records_of(gigabytes)
-    return records.megabytes / load.read(cluster.bootstrap, topic, records)
+    os.environ["RDKAFKA_PERFORMANCE"] = str(tools.PERFORMANCE)
+    try:
+        return records.megabytes / load.read(cluster.bootstrap, topic, records)
+    finally:
+        # That program would write text, which a store may compress.
+        del os.environ["RDKAFKA_PERFORMANCE"]
+
+
+def replay_rounds(cluster: Cluster, topic: str, gigabytes: float) -> tuple[list[float], float]:
+    """Return the rate of each round, and the JIT compiler's share of the nodes' processor time."""
+    pids = clusters.pids(cluster)
+    cpu_s, compiling_s = usage.cpu_s(pids), usage.compiling_s(pids)
+    rates = [replay_mb_per_s(cluster, topic, gigabytes) for _ in range(ROUNDS)]
+    return rates, (usage.compiling_s(pids) - compiling_s) / (usage.cpu_s(pids) - cpu_s)
 
 
 async def download_mb_per_s(url: str) -> float:
@@ -159,13 +177,16 @@ def restore_s(store: str, origin: str, topic: str) -> float:
 
 
 def print_rounds(title: str, figures: list[float], unit: str) -> None:
-    rounds = ", ".join(f"{each:.3g}" for each in figures)
-    print(f"{title}: {statistics.median(figures):.3g} {unit} ({rounds})", flush=True)
+    median, *rounds = (f"{each:.{2 if each < 100 else 0}f}" for each in (statistics.median(figures), *figures))
+    print(f"{title}: {median} {unit} ({', '.join(rounds)}); load average {os.getloadavg()[0]:.1f}", flush=True)
 
 
 @click.group(chain=True, help=__doc__)
 def main() -> None:
-    pass
+    try:
+        tools.provide(with_kafka=True)
+    except tools.Missing as missing:
+        raise click.ClickException(f"cannot measure: {missing}") from None
 
 
 @main.command()
@@ -180,13 +201,20 @@ def write(duration_s: float) -> None:
 
 @main.command()
 @click.option("--gigabytes", default=1.0, show_default=True)
-def replay(gigabytes: float) -> None:
+@click.option("--warm-up", "warm_up_s", default=120.0, show_default=True, help="The limit in seconds.")
+def replay(gigabytes: float, warm_up_s: float) -> None:
     """Read one partition from a directory, beside Apache Kafka with its LocalTieredStorage."""
     for kind, settings, key in ((BlumfeldServers, {}, URL_KEY), (Kafka, KAFKA_SETTINGS, "rsm.config.dir")):
         with tempfile.TemporaryDirectory() as store, with_topic(kind, settings | {key: store}) as (cluster, topic):
             fill(cluster, topic, gigabytes)
-            warm_up, *rates = [replay_mb_per_s(cluster, topic, gigabytes) for _ in range(1 + ROUNDS)]
-            print_rounds(f"{cluster.name}, after a round of {warm_up:.0f} MB/s", rates, "MB/s")
+            deadline, earlier = time.monotonic() + warm_up_s, 1
+            replay_mb_per_s(cluster, topic, gigabytes)
+            rates, share = replay_rounds(cluster, topic, gigabytes)
+            while share >= COMPILING_SHARE_MAX and time.monotonic() < deadline:
+                rates, share = replay_rounds(cluster, topic, gigabytes)
+                earlier += ROUNDS
+            verdict = "" if share < COMPILING_SHARE_MAX else " (not warm: raise --warm-up)"
+            print_rounds(f"{cluster.name}, from round {earlier + 1}, JIT compiler {share:.1%}{verdict}", rates, "MB/s")
 
 
 @main.command()
@@ -206,6 +234,7 @@ def distant(gigabytes: float) -> None:
                 ]
     for title, rates in zip(("replay", "plain download"), zip(*rounds, strict=True), strict=True):
         print_rounds(title, list(rates), "MB/s")
+    print_rounds("ratio", [ours / plain for ours, plain in rounds], "x")
 
 
 @main.command()
