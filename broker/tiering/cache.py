@@ -29,10 +29,12 @@ log = logging.getLogger(__name__)
 CACHE_BYTES_MAX: Final = 64 * 2**20
 #: The limits for the loads in flight. Read-ahead leaves a quarter of them to the readers that wait.
 LOADS_MAX: Final = 32
-LOAD_BYTES_MAX: Final = 32 * 2**20
-#: The blocks that are loaded ahead, for all partitions that were read within `_READER_MS` together.
-AHEAD_BLOCKS: Final = 20
+LOAD_BYTES_MAX: Final = 48 * 2**20
+#: The bytes that are loaded ahead, for all partitions that were read within `_READER_MS` together.
+AHEAD_BYTES: Final = 40 * 2**20
 _READER_MS: Final = 2000
+#: Read-ahead gets adjacent blocks of up to this size with one request, which costs a store far less than several.
+REQUEST_BYTES: Final = 4 * 2**20
 #: After a failed load, reads of that object fail at once for this long.
 RETRY_MS: Final = 1000
 #: An object that nobody has used for this long is dropped.
@@ -50,10 +52,13 @@ _Key = tuple[str, int]
 class _Wanted(NamedTuple):
     key: _Key
     needed_for: OffsetRange
-    #: As far as it is known before the load.
-    size: int
-    #: Returns the value and the memory that it takes.
-    load: Callable[[], Awaitable[tuple[Any, int]]]
+    #: A block, or the function that returns a parsed document and the memory that it takes.
+    source: Block | Callable[[], Awaitable[tuple[Any, int]]]
+
+    @property
+    def size(self) -> int:
+        """As far as it is known before the load."""
+        return self.source.size if isinstance(self.source, Block) else 0
 
 
 class _Cached(NamedTuple):
@@ -102,7 +107,7 @@ class ObjectCache:
         #: The least recently used comes first.
         self._cached: OrderedDict[_Key, _Cached] = OrderedDict()
         self._loads: dict[_Key, _Load] = {}
-        self._load_bytes = 0
+        self._load_count = self._load_bytes = 0
         #: Completes with the next load, for the reads that found too many in flight.
         self._vacancy: _Load | None = None
         self._failures: dict[_Key, _Failure] = {}
@@ -113,7 +118,7 @@ class ObjectCache:
         self.loaded_bytes = self.failed_loads = 0
 
     def manifest(self, needed_for: OffsetRange, name: str) -> RemoteManifest:
-        manifest: RemoteManifest = self._get(_Wanted((name, 0), needed_for, 0, partial(self._load_manifest, name)))
+        manifest: RemoteManifest = self._get(_Wanted((name, 0), needed_for, partial(self._load_manifest, name)))
         return manifest
 
     def index(self, key: TopicIdPartition, segment: RemoteSegment) -> SegmentIndex:
@@ -130,21 +135,44 @@ class ObjectCache:
         readers[key] = now_ms
         while next(iter(readers.values())) < now_ms - _READER_MS:
             evict_oldest(readers)
-        remaining = AHEAD_BLOCKS // len(readers)
+        remaining = AHEAD_BYTES // len(readers)
+        request_bytes = min(REQUEST_BYTES, remaining // 4)
         for segment in segments:
+            # This includes the index after the last wanted block, so that the next segment begins without a pause.
             index = self._wanted_index(key, segment)
-            wanted = [index]
-            if (cached := self._cached.get(index.key)) is not None:
-                blocks = cached.value.blocks_from(offset)[:remaining]
-                wanted = [self._wanted_block(key, segment, block) for block in blocks]
-                remaining -= len(blocks)
-            else:
-                remaining -= 1 + segment.size // 2**20
-            for each in wanted:
-                if self._has_room(each, share=0.75) and not (each.key in self._cached or each.key in self._failures):
-                    self._start(each)
+            if self._lacks(index.key) and self._has_room(0, share=0.75):
+                self._start([index])
             if remaining <= 0:
                 return
+            if (cached := self._cached.get(index.key)) is None:
+                remaining -= max(segment.size, 2**20)
+                continue
+            blocks = cached.value.blocks_from(offset)
+            for at, block in enumerate(blocks):
+                if (remaining := remaining - block.size) < 0:
+                    break
+                if self._lacks((names.part_name(segment.directory, block.part), block.position)):
+                    run = self._run_from(key, segment, blocks[at:], request_bytes)
+                    if not self._has_room(sum(each.size for each in run), share=0.75):
+                        return
+                    self._start(run)
+
+    def _lacks(self, key: _Key) -> bool:
+        """Return whether read-ahead has to load this. What is cached is marked as used, to outlast what was read."""
+        return self._use(key) is None and key not in self._loads and key not in self._failures
+
+    def _run_from(
+        self, key: TopicIdPartition, segment: RemoteSegment, blocks: Sequence[Block], max_bytes: int
+    ) -> list[_Wanted]:
+        """Return the first block, and those after it that the same request can get."""
+        run: list[_Wanted] = []
+        for block in blocks:
+            wanted = self._wanted_block(key, segment, block)
+            max_bytes -= block.size
+            if run and (max_bytes < 0 or block.part != blocks[0].part or not self._lacks(wanted.key)):
+                break
+            run.append(wanted)
+        return run
 
     def add_manifest(self, name: str, manifest: RemoteManifest) -> None:
         """Spare the readers the load of a manifest that this broker has written."""
@@ -164,17 +192,17 @@ class ObjectCache:
                 continue
             if not (failure.is_damage and is_needed(failure.wanted.needed_for, key[0])):
                 del self._failures[key]
-            elif now_ms >= failure.retry_ms + 10 * RETRY_MS and self._has_room(failure.wanted, share=0.25):
-                self._start(failure.wanted)
+            elif now_ms >= failure.retry_ms + 10 * RETRY_MS and self._has_room(failure.wanted.size, share=0.25):
+                self._start([failure.wanted])
 
     def _wanted_index(self, key: TopicIdPartition, segment: RemoteSegment) -> _Wanted:
         name, offsets = segment.directory + names.INDEX, OffsetRange(key, segment.base_offset, segment.next_offset)
-        return _Wanted((name, 0), offsets, 0, partial(self._load_index, name))
+        return _Wanted((name, 0), offsets, partial(self._load_index, name))
 
     def _wanted_block(self, key: TopicIdPartition, segment: RemoteSegment, block: Block) -> _Wanted:
         name = names.part_name(segment.directory, block.part)
         offsets = OffsetRange(key, segment.base_offset, segment.next_offset)
-        return _Wanted((name, block.position), offsets, block.size, partial(self._load_block, name, block))
+        return _Wanted((name, block.position), offsets, block)
 
     async def _load_manifest(self, name: str) -> tuple[RemoteManifest, int]:
         manifest = await self._bucket.read_manifest(name)
@@ -184,44 +212,64 @@ class ObjectCache:
         index = parse_index(await self._bucket.read(name))
         return index, _ROW_BYTES * (len(index.blocks) + len(index.aborted))
 
-    async def _load_block(self, name: str, block: Block) -> tuple[bytes, int]:
-        data = await self._bucket.get(name, range(block.position, block.position + block.size))
-        if (len(data), crc32c(data)) != (block.size, block.crc):
-            raise ObjectCorrupt(name)
-        self.loaded_bytes += len(data)
-        return data, len(data)
+    async def _load_blocks(self, run: Sequence[_Wanted]) -> None:
+        name, start = run[0].key
+        content = await self._bucket.view(name, range(start, start + sum(each.size for each in run)))
+        for wanted in run:
+            block = wanted.source
+            assert isinstance(block, Block)
+            # A view would keep the whole response in memory.
+            data = bytes(content[block.position - start :][: block.size])
+            if (len(data), crc32c(data)) == (block.size, block.crc):
+                self.loaded_bytes += len(data)
+                self._add(wanted.key, data, len(data))
+            else:
+                self._on_failure(wanted, ObjectCorrupt(name))
+
+    def _use(self, key: _Key) -> _Cached | None:
+        if (cached := self._cached.pop(key, None)) is not None:
+            self._cached[key] = _Cached(cached.value, cached.size, self._clock.now_ms())
+        return cached
 
     def _get(self, wanted: _Wanted) -> Any:
         key, now_ms = wanted.key, self._clock.now_ms()
-        if (cached := self._cached.pop(key, None)) is not None:
-            self._cached[key] = _Cached(cached.value, cached.size, now_ms)
+        if (cached := self._use(key)) is not None:
             return cached.value
         if (failure := self._failures.get(key)) is not None and now_ms < failure.retry_ms:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, failure.reason)
-        if key in self._loads or self._has_room(wanted, share=1.0):
-            raise WaitsForStore(self._start(wanted))
+        if key in self._loads or self._has_room(wanted.size, share=1.0):
+            raise WaitsForStore(self._start([wanted]))
         self._vacancy = self._vacancy or _Load()
         raise WaitsForStore(self._vacancy)
 
-    def _has_room(self, wanted: _Wanted, *, share: float) -> bool:
-        fits = len(self._loads) < share * LOADS_MAX and self._load_bytes + wanted.size <= share * LOAD_BYTES_MAX
+    def _has_room(self, size: int, *, share: float) -> bool:
+        fits = self._load_count < share * LOADS_MAX and self._load_bytes + size <= share * LOAD_BYTES_MAX
         return fits or not self._loads
 
-    def _start(self, wanted: _Wanted) -> _Load:
-        if wanted.key not in self._loads:
-            self._loads[wanted.key] = _Load()
-            self._load_bytes += wanted.size
-            self._spawner.spawn(self._load(wanted), "remote-read")
-        return self._loads[wanted.key]
+    def _start(self, run: Sequence[_Wanted]) -> _Load:
+        """`run` is one document, or adjacent blocks of one object."""
+        if run[0].key not in self._loads:
+            self._loads.update(dict.fromkeys((each.key for each in run), _Load()))
+            self._load_count += 1
+            self._load_bytes += sum(each.size for each in run)
+            self._spawner.spawn(self._load(run), "remote-read")
+        return self._loads[run[0].key]
 
-    async def _load(self, wanted: _Wanted) -> None:
+    async def _load(self, run: Sequence[_Wanted]) -> None:
+        first = run[0]
         try:
-            self._add(wanted.key, *await wanted.load())
-            self._failures.pop(wanted.key, None)
+            if isinstance(first.source, Block):
+                await self._load_blocks(run)
+            else:
+                self._add(first.key, *await first.source())
         except StoreError as error:
-            self._on_failure(wanted, error)
-        self._load_bytes -= wanted.size
-        self._loads.pop(wanted.key).complete()
+            for wanted in run:
+                self._on_failure(wanted, error)
+        self._loads[first.key].complete()
+        self._load_count -= 1
+        for wanted in run:
+            self._load_bytes -= wanted.size
+            del self._loads[wanted.key]
         if self._vacancy is not None:
             self._vacancy.complete()
             self._vacancy = None
@@ -240,6 +288,7 @@ class ObjectCache:
         self._failures[wanted.key] = _Failure(wanted, reason, is_damage, self._clock.now_ms() + RETRY_MS)
 
     def _add(self, key: _Key, value: object, size: int) -> None:
+        self._failures.pop(key, None)
         if key not in self._cached:
             self._cached[key] = _Cached(value, size + _ROW_BYTES, self._clock.now_ms())
             self.size_bytes += size + _ROW_BYTES

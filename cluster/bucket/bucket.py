@@ -23,14 +23,18 @@ class Bucket:
         self._timeout_ms = timeout_ms
 
     async def get(self, name: str, part: range | None = None) -> bytes:
-        return await self._in_time(self._store.get(name, part))
+        return bytes(await self._in_time(self._store.get(name, part)))
+
+    async def view(self, name: str, part: range | None = None) -> memoryview:
+        """Like `get`, without a copy."""
+        return memoryview(await self._in_time(self._store.get(name, part)))
 
     async def put(self, name: str, content: bytes) -> None:
         """Return once the object has been read back unchanged."""
         written = len(content), crc32c(content)
         await self._in_time(self._store.put(name, content))
         del content
-        found = await self.get(name)
+        found = await self.view(name)
         if (len(found), crc32c(found)) != written:
             raise StoreError(f"the object {name} differs from what was just written")
 

@@ -62,7 +62,7 @@ class CloudStore:
         with self._translating_errors():
             await self._store.put_async(name, content, use_multipart=False)
 
-    async def get(self, name: str, part: range | None = None) -> bytes:
+    async def get(self, name: str, part: range | None = None) -> bytes | memoryview:
         with self._translating_errors(name):
             try:
                 found = await self._store.get_async(name, options={"range": (part.start, part.stop)} if part else {})
@@ -70,7 +70,7 @@ class CloudStore:
                 if part is not None and "416 Range Not Satisfiable" in str(error):
                     return b""
                 raise
-            return bytes(await found.bytes_async())
+            return memoryview(await found.bytes_async())
 
     async def children(self, directory: str) -> list[str]:
         with self._translating_errors():

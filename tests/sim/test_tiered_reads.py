@@ -356,3 +356,16 @@ async def test_a_store_that_is_silent_from_the_start_is_named_before_its_timeout
     await lab.write(range(20))
     await asyncio.sleep(15)
     assert "has not responded" in (await lab.log_dir()).store_problem
+
+
+@simulated()
+async def test_a_replay_gets_adjacent_blocks_with_one_request_and_none_twice(lab):
+    await lab.create(segment_bytes=1 << 20)
+    await lab.write(range(100))
+    await lab.evicted()
+    get, requested = lab.store.get, []
+    lab.store.get = lambda name, part=None: requested.append(name) or get(name, part)
+    assert await lab.read() == values(range(100))
+    # The reader itself asks for the first block.
+    assert sum(name.endswith(".log") for name in requested) - len(lab.objects(".log")) in (0, 1)
+    assert lab.replica().tiers._objects.loaded_bytes == lab.state().remote.uploaded.size_bytes

@@ -29,7 +29,7 @@ from broker.api.log_access import read_or_fail
 from broker.log.epochs import UNDEFINED_EPOCH, UNDEFINED_OFFSET
 from broker.log.file_records import records_to_send
 from broker.log.read.reader import RecordsToSend
-from broker.log.remote.reader import RemoteReader, WaitsForStore
+from broker.log.remote.reader import RemoteReader, RemoteRecords, WaitsForStore
 from broker.metadata.cluster_view import Address, Images, leader_hint
 from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import LeaderRole, Partition
@@ -129,12 +129,11 @@ class FetchApi:
 
     def read(
         self, partition: Partition, offset: int, max_bytes: int, limit_offset: int, min_one_batch: bool
-    ) -> RecordsToSend | None:
+    ) -> RecordsToSend | RemoteRecords | None:
         """Return the records, or None if there is nothing to read. Raises KafkaError and WouldBlock."""
         log = partition.log
         if partition.tiers.remote is not None and isinstance(tier := partition.tiers.holding(offset), RemoteReader):
-            found = tier.read(offset, max_bytes, limit_offset, min_one_batch=min_one_batch)
-            return RecordsToSend(found.data, found.next_offset)
+            return tier.records_to_send(offset, max_bytes, limit_offset, min_one_batch=min_one_batch)
         if limit_offset <= offset <= log.log_end_offset and offset >= log.log_start_offset:
             return None
         on_failure = self._replicas.on_storage_error
@@ -340,6 +339,9 @@ class _Fetch(DeferredResponse[FetchResponse]):
                 part.aborted += tuple(self._api.aborted(partition, part.next_offset, found.next_offset))
             size = len(found.data)
             part.buffers.append(found.data)
+            if isinstance(found, RemoteRecords):
+                size += sum(map(len, found.more))
+                part.buffers.extend(found.more)
             part.next_offset = found.next_offset
             part.size += size
             self._size += size

@@ -34,6 +34,14 @@ class OffsetRange(NamedTuple):
     next_offset: int
 
 
+class RemoteRecords(NamedTuple):
+    """Like `RecordsToSend`. The batches in `more` follow those in `data`."""
+
+    data: bytes
+    next_offset: int
+    more: tuple[bytes, ...]
+
+
 class Objects(Protocol):
     """Verified objects. The methods that return one raise WaitsForStore and KafkaError."""
 
@@ -67,6 +75,18 @@ class RemoteReader:
 
     def read(self, offset: int, max_bytes: int, limit_offset: int, *, min_one_batch: bool = True) -> LogSlice:
         """Like `PartitionLog.read`."""
+        segment, pieces, next_offset = self._read_pieces(offset, max_bytes, limit_offset, min_one_batch)
+        data = b"".join(pieces)
+        return LogSlice(data, parse_header(data).base_offset if data else offset, next_offset, segment.base_offset, 0)
+
+    def records_to_send(self, offset: int, max_bytes: int, limit_offset: int, *, min_one_batch: bool) -> RemoteRecords:
+        """Like `read`, without copying the cached blocks into one buffer."""
+        _, pieces, next_offset = self._read_pieces(offset, max_bytes, limit_offset, min_one_batch)
+        return RemoteRecords(pieces[0] if pieces else b"", next_offset, tuple(pieces[1:]))
+
+    def _read_pieces(
+        self, offset: int, max_bytes: int, limit_offset: int, min_one_batch: bool
+    ) -> tuple[RemoteSegment, list[bytes], int]:
         segments, objects = self._segments_from(offset, _SEGMENTS_AHEAD), self._objects
         segment, pieces, next_offset = segments[0], list[bytes](), offset
         blocks = objects.index(self._key, segment).blocks_from(offset)
@@ -87,8 +107,7 @@ class RemoteReader:
                     break
         finally:
             objects.read_ahead(self._key, segments, next_offset)
-        data = b"".join(pieces)
-        return LogSlice(data, parse_header(data).base_offset if data else offset, next_offset, segment.base_offset, 0)
+        return segment, list(filter(None, pieces)), next_offset
 
     def aborted_transactions(self, first_offset: int, end_offset: int) -> list[AbortedTxn]:
         """Like `PartitionLog.aborted_transactions`, for the offsets of one `read`."""
