@@ -109,14 +109,8 @@ def write_steadily(cluster: Cluster, topic: str, duration_s: float) -> str:
 
 
 def replay_mb_per_s(cluster: Cluster, topic: str, gigabytes: float) -> float:
-    """Read with librdkafka's C program, because a consumer in Python takes more processor time than the broker."""
     records = records_of(gigabytes)
-    os.environ["RDKAFKA_PERFORMANCE"] = str(tools.PERFORMANCE)
-    try:
-        return records.megabytes / load.read(cluster.bootstrap, topic, records)
-    finally:
-        # That program would write text, which a store may compress.
-        del os.environ["RDKAFKA_PERFORMANCE"]
+    return records.megabytes / load.read(cluster.bootstrap, topic, records)
 
 
 def replay_rounds(cluster: Cluster, topic: str, gigabytes: float) -> tuple[list[float], float]:
@@ -187,6 +181,8 @@ def main() -> None:
         tools.provide(with_kafka=True)
     except tools.Missing as missing:
         raise click.ClickException(f"cannot measure: {missing}") from None
+    # A consumer in Python would take much of the processor time.
+    os.environ["RDKAFKA_PERFORMANCE"] = str(tools.PERFORMANCE)
 
 
 @main.command()
