@@ -182,9 +182,9 @@ helm: $(VENV)/development $(DEFAULT_BUILD)/ready $(KUBERNETES)/ready ## install,
 	PATH="$(abspath $(DEFAULT_BUILD))/bin:$(abspath $(KUBERNETES))/bin:$$PATH" HELM_TEST_NAMESPACES=1 PYTEST_ADDOPTS='-o faulthandler_timeout=2700' \
 		unshare --map-root-user --net --mount $(BIN)/pytest -rP --basetemp=build/helm-test $(if $(PICK),-k '$(PICK)') tests/helm/test_cluster.py
 
-bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## compare with Apache Kafka; QUICK=1, PICK=app,latency ROUNDS=n DURATION=s ONLY=blumfeld ADD=1 COMPILED=1 PAGE=1
+bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## compare with Apache Kafka; QUICK=1, PICK=app,latency ROUNDS=n DURATION=s WARM_UP=s ONLY=blumfeld ADD=1 COMPILED=1 PAGE=1
 	@$(MEASURE) bench/compare.py $(if $(QUICK),--quick) $(if $(PICK),--pick $(PICK)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
-		$(if $(DURATION),--duration $(DURATION)) $(if $(ONLY),--only $(ONLY)) $(if $(ADD),--add) $(if $(PAGE),--page)
+		$(if $(DURATION),--duration $(DURATION)) $(if $(WARM_UP),--warm-up $(WARM_UP)) $(if $(ONLY),--only $(ONLY)) $(if $(ADD),--add) $(if $(PAGE),--page)
 
 bench-smoke: $(VENV)/development $(MEASURED)/ready ## a quick throughput measurement; COMPILED=1
 	@$(MEASURE) bench/smoke.py

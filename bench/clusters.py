@@ -17,6 +17,7 @@ from typing import Protocol
 
 import tools
 import usage
+from confluent_kafka import ElectionType
 from confluent_kafka.admin import AdminClient
 from local import BLUMFELD, LocalCluster, local_cluster
 
@@ -30,10 +31,11 @@ _CONTROLLER_PORT_OFFSET = 100
 _CLUSTER_ID = "Ymx1bWZlbGQtYmVuY2gtMQ"
 _START_S = 90.0
 
-#: The JVM options of Kafka's own start scripts.
+#: The JVM options of Kafka's own start scripts. Also, compiler threads never end, so that all their time is counted.
 _JAVA = (
     "java", "-server", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
     "-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-Djava.awt.headless=true",
+    "-XX:-UseDynamicNumberOfCompilerThreads",
     "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", f"{tools.KAFKA}/*",
 )  # fmt: skip
 
@@ -237,11 +239,7 @@ def _wait_for_port(port: int, deadline: float) -> None:
 @contextmanager
 def blumfeld() -> Iterator[Cluster]:
     with local_cluster(_free_ports()) as local:
-        cluster = Blumfeld(local)
-        try:
-            yield cluster
-        finally:
-            resume(cluster)
+        yield Blumfeld(local)
 
 
 @contextmanager
@@ -259,7 +257,6 @@ Opener = Callable[[], AbstractContextManager[Cluster]]
 
 #: Cluster name -> a function that starts it on free ports.
 OPENERS: Mapping[str, Opener] = {Blumfeld.name: blumfeld, Kafka.name: partial(servers, Kafka)}
-TLS_OPENERS: Mapping[str, Opener] = {kind.name: partial(servers, kind, tls=True) for kind in (BlumfeldServers, Kafka)}
 
 
 def security(cluster: Cluster) -> dict[str, str]:
@@ -277,7 +274,13 @@ def pause(cluster: Cluster) -> None:
 
 
 def resume(cluster: Cluster) -> None:
+    """Let a suspended cluster go on. Return when its replicas are in sync, and the preferred ones lead again."""
     _signal(cluster, signal.SIGCONT)
+    # Resumed nodes briefly consider each other dead.
+    time.sleep(2)
+    wait_in_sync(cluster)
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0, **security(cluster)})
+    admin.elect_leaders(ElectionType.PREFERRED).result(30)
 
 
 def kill(cluster: Cluster, node: int) -> None:

@@ -1,6 +1,6 @@
 """Measures with `blumfeld verify` what each fault costs, on Blumfeld and on Apache Kafka. Prints a Markdown table.
 
-    python bench/faults.py [--rounds N]
+    python bench/faults.py [--rounds N] [--without-kafka]
 
 Two runs of `verify`, with acks=all and with acks=1, write to three partitions each, so that every node is a leader.
 Each round injects the fault into a different node. README.md describes the method.
@@ -105,10 +105,13 @@ def cell(rounds: list[dict[str, dict[str, Any]]]) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=len(NODES))
-    rounds = parser.parse_args().rounds
-    tools.provide(with_kafka=True)
+    parser.add_argument("--without-kafka", action="store_true")
+    options = parser.parse_args()
+    rounds, others = options.rounds, () if options.without_kafka else (clusters.Kafka, TunedKafka)
+    if others:
+        tools.provide(with_kafka=True)
     columns: dict[str, list[str]] = {}
-    for kind in (clusters.BlumfeldServers, clusters.Kafka, TunedKafka):
+    for kind in (clusters.BlumfeldServers, *others):
         with clusters.servers(kind, tls=False) as cluster:
             for name, fault in FAULTS.items():
                 results = [measure(cluster, fault, NODES[number % len(NODES)]) for number in range(rounds)]

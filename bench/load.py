@@ -54,9 +54,14 @@ def program() -> str | None:
 
 @contextmanager
 def topic(
-    bootstrap: str, partitions: int, security: Settings | None = None, config: Settings | None = None
+    bootstrap: str,
+    partitions: int,
+    security: Settings | None = None,
+    config: Settings | None = None,
+    *,
+    keep: bool = False,
 ) -> Iterator[str]:
-    """Create a topic with three replicas and min.insync.replicas=2."""
+    """Create a topic with three replicas and min.insync.replicas=2. It is deleted on exit, unless `keep` is set."""
     name = f"bench-{uuid.uuid4().hex[:8]}"
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0, **(security or {})})
     new = NewTopic(
@@ -66,7 +71,8 @@ def topic(
     try:
         yield name
     finally:
-        admin.delete_topics([name])[name].result(20)
+        if not keep:
+            admin.delete_topics([name])[name].result(20)
 
 
 def produce(

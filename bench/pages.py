@@ -1,110 +1,99 @@
 """Renders the results as Markdown into docs/performance.md and README.md."""
 
-from collections.abc import Collection, Iterable, Sequence
-from dataclasses import replace
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from statistics import median
 
-from results import SECTIONS, Results, Row, heads, number, rows
+from results import SECTIONS, UNITS, Results, Row, heads, number, rows
 
-BEGIN = "<!-- `make bench PAGE=1` writes from here -->"
-BEGIN_SHARE_GROUPS = "<!-- `make bench PAGE=1` writes share groups from here -->"
-BEGIN_SUSTAINED = "<!-- `make bench PAGE=1` writes sustained load from here -->"
 END = "<!-- to here -->"
-_FLAT_OUT = "sustained-max"
-_SUSTAINED_ROW = "| sustained: "
+SUMMARY = "the summary"
+NOT_MEASURED = "Not measured for this release."
+#: The workloads of the README. It also gets the one with the lowest ratio.
+_HEADLINES = {
+    "app-200b": "writing records of about 200 B",
+    "app-2kb": "writing records of about 2 KB",
+    "app-50-callers": "50 clients that each wait for their answer",
+    "app-read": "reading records of about 200 B",
+}
+#: Its figures of a new cluster, with their units.
+_NEW_CLUSTER = {
+    "first_record_s": ("from the start to the first acknowledged record", "s"),
+    "loaded_mb": ("memory of a node after 1.5 million records", "MB"),
+    "silence_s": ("pause of writes after `kill -9` of their leader", "s"),
+}
 
 
-def update(
-    results: Results, ordinary: Collection[str], share_groups: Collection[str], sustained: Collection[str], root: Path
-) -> list[Path]:
-    """Replace the text between the markers in both pages, and return the paths that were written.
-
-    `ordinary` workloads come first. `share_groups` and `sustained` have tables of their own. A part without results is
-    kept, and so are the README's short rows and its sustained row.
-    """
-    performance, readme = root / "docs" / "performance.md", root / "README.md"
-    shared, long = results.only(share_groups), replace(results.only(sustained), made=results.made_sustained)
-    others = results.only(results.rounds.keys() - {*share_groups, *sustained})
-    parts = []
-    if others.rounds:
-        parts.append((performance, BEGIN, full(others, ordinary)))
-    if shared.rounds:
-        parts.append((performance, BEGIN_SHARE_GROUPS, one_table(shared)))
-    if long.rounds:
-        parts.append((performance, BEGIN_SUSTAINED, one_table(long)))
-    new_row = sustained_row(long)
-    if others.rounds or new_row:
-        old_table, _, old_row = _split(readme, BEGIN)[1].partition(f"\n{_SUSTAINED_ROW}")
-        table = short(others, ordinary) if others.rounds else old_table
-        parts.append((readme, BEGIN, f"{table}\n{new_row or (old_row and _SUSTAINED_ROW + old_row)}".rstrip()))
-    for page, begin, content in parts:
-        before, _, behind = _split(page, begin)
-        page.write_text(f"{before}{begin}\n{content}\n{END}{behind}")
-    return list(dict.fromkeys(page for page, _, _ in parts))
+def begin(table: str) -> str:
+    return f"<!-- `make bench PAGE=1` writes {table} from here -->"
 
 
-def _split(page: Path, begin: str) -> tuple[str, str, str]:
-    """Return the text before, between and behind the markers."""
-    before, _, rest = page.read_text().partition(begin)
-    between, end, behind = rest.partition(END)
-    if not end:
-        raise ValueError(f"{page} lacks the marks {begin} and {END}")
-    return before, between.strip(), behind
+def update(results: Results, tables: Mapping[str, Collection[str]], root: Path) -> list[Path]:
+    """Replace every table in both pages, also those without results. `tables` has the workloads of each."""
+    contents = {
+        root / "docs" / "performance.md": {name: details(results.only(each)) for name, each in tables.items()},
+        root / "README.md": {SUMMARY: summary(results)},
+    }
+    # If a marker is missing, neither page changes.
+    texts = {page: _filled(page, parts) for page, parts in contents.items()}
+    for page, text in texts.items():
+        page.write_text(text)
+    return list(texts)
 
 
-def sustained_row(results: Results) -> str:
-    """Return the README's row for writing flat out, or nothing unless both clusters ran it."""
-    for row in rows(results, "Throughput"):
-        if (row.workload, row.figure) == (_FLAT_OUT, "mb_s") and row.ratio is not None:
-            rate = number(median(results.values(_FLAT_OUT, results.clusters[0], "bulk_records_s")))
-            about = f"{results.about[_FLAT_OUT]}, about 2 KB, with retention and compaction"
-            return f"{_SUSTAINED_ROW}{about} | {rate} ({number(median(row.ours))} MB/s) | {row.ratio:.1f} x | - |"
-    return ""
+def _filled(page: Path, parts: Mapping[str, str]) -> str:
+    text = page.read_text()
+    for name, content in parts.items():
+        before, _, rest = text.partition(begin(name))
+        _, end, behind = rest.partition(END)
+        if not end:
+            raise ValueError(f"{page} lacks the marks {begin(name)} and {END}")
+        text = f"{before}{begin(name)}\n{content}\n{END}{behind}"
+    return text
 
 
-def one_table(results: Results) -> str:
+def details(results: Results) -> str:
     """Return the setup, and a table with all figures of each workload together."""
-    order = list({**results.about, **results.rounds})
-    found = [row for section in SECTIONS for row in rows(results, section)]
-    return f"{results.made}\n\n{_details(results, sorted(found, key=lambda row: order.index(row.workload)))}"
-
-
-def full(results: Results, ordinary: Collection[str]) -> str:
-    """Return the setup, a table of the ordinary workloads, and one table for each section of the others."""
-    tables = {"What applications do": _ordinary_rows(results, ordinary)}
-    for section in SECTIONS:
-        tables[section] = [row for row in rows(results, section) if row.workload not in ordinary]
-    parts = [f"### {title}\n\n{_details(results, found)}" for title, found in tables.items() if found]
-    return "\n\n".join([results.made, *parts])
-
-
-def short(results: Results, ordinary: Collection[str]) -> str:
-    """Return a table of the ordinary workloads that both clusters ran, without ranges."""
-    lines = [
-        (results.about[row.workload], number(median(row.ours)), f"{row.ratio:.1f} x", f"{row.cost_ratio:.2f} x")
-        for row in _ordinary_rows(results, ordinary)
-        if row.ratio is not None and row.cost_ratio is not None
-    ]
-    return _table(("", "records/s", f"beside {results.clusters[1]}", "processor time for a record"), lines)
-
-
-def _ordinary_rows(results: Results, ordinary: Collection[str]) -> list[Row]:
-    return [row for row in rows(results, "Throughput") if row.workload in ordinary]
-
-
-def _details(results: Results, found: Sequence[Row]) -> str:
-    units = {figure: unit for section in SECTIONS.values() for figure, unit in section.items()}
-    # Omit empty columns.
-    used = [place for place in range(len(heads(results))) if any(row.cells()[place] for row in found)]
+    if not results.rounds:
+        return NOT_MEASURED
     lines = []
-    before = ""
-    for row in found:
-        name = "" if row.workload == before else results.about.get(row.workload, row.workload)
-        lines.append((name, units[row.figure], *(row.cells()[place] for place in used)))
-        before = row.workload
-    return _table(("", "", *(heads(results)[place] for place in used)), lines)
+    for workload in results.workloads():
+        name, warm_up = results.about.get(workload, workload), results.warm_up(workload)
+        for row in _all_rows(results.only([workload])):
+            lines.append((name, UNITS[row.figure], *row.cells(), warm_up))
+            name = warm_up = ""
+    counts = sorted({len(each) for by_cluster in results.rounds.values() for each in by_cluster.values()})
+    rounds = f"{' or '.join(map(str, counts))} round{'s' * (counts != [1])}"
+    head = ("", "", *heads(results), "Kafka's warm-up")
+    return f"{results.releases}; {rounds}; {results.setup}.\n\n{_table(head, lines)}"
 
 
-def _table(head: Sequence[str], lines: Iterable[Sequence[str]]) -> str:
-    return "\n".join(f"| {' | '.join(line)} |" for line in (head, ["---"] * len(head), *lines))
+def summary(results: Results) -> str:
+    """Return the README's table: medians of what both clusters ran."""
+    rates = [row for row in rows(results, "Throughput") if row.ratio is not None]
+    lowest = min(rates, key=lambda row: row.ratio or 0, default=None)
+    lines = []
+    for row in rates:
+        if row.workload in _HEADLINES or row is lowest:
+            name = _HEADLINES.get(row.workload) or results.about[row.workload]
+            name += " (the lowest ratio of all rates)" * (row is lowest)
+            lines.append((name, *_medians(row, UNITS[row.figure].split()[0]), f"{row.ratio:.2f}"))
+    for row in _all_rows(results):
+        if row.figure in _NEW_CLUSTER and row.ours and row.theirs:
+            name, unit = _NEW_CLUSTER[row.figure]
+            lines.append((name, *_medians(row, unit), ""))
+    return f"{results.releases}:\n\n{_table(('', *results.clusters, 'ratio'), lines)}" if lines else NOT_MEASURED
+
+
+def _all_rows(results: Results) -> list[Row]:
+    return [row for section in SECTIONS for row in rows(results, section)]
+
+
+def _medians(row: Row, unit: str) -> Iterable[str]:
+    return (f"{number(median(values))} {unit}" for values in (row.ours, row.theirs))
+
+
+def _table(head: Sequence[str], lines: Sequence[Sequence[str]]) -> str:
+    """Empty columns are left out."""
+    used = [place for place in range(len(head)) if any(line[place] for line in lines)]
+    return "\n".join(f"| {' | '.join(line[at] for at in used)} |" for line in (head, ["---"] * len(head), *lines))

@@ -38,9 +38,14 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "loaded_mb": "MB a node, after 1.5 million records",
         "before_mb": "MB a node, before",
         "after_mb": "MB a node, after a million records",
-        "silence_s": "s without an acknowledgement",
+        "silence_s": "s without an acknowledgement after kill -9 of the leader",
     },
 }
+UNITS = {figure: unit for section in SECTIONS.values() for figure, unit in section.items()}
+#: The figure for the fraction of the nodes' CPU time spent in Java's JIT compiler. A warm cluster is below the limit.
+COMPILING, COMPILING_MAX = "compiling_share", 0.05
+#: The figure for how long the workload had been repeated before a run.
+WARM_UP_S = "warm_up_s"
 _RATES = SECTIONS["Throughput"]
 _COUNTS = ("fenced", "leader_changes")
 _COST = "nodes_cpu_us_record"
@@ -59,13 +64,9 @@ class Results:
     #: workload -> its description, in table order.
     about: dict[str, str] = field(default_factory=dict)
     failures: list[str] = field(default_factory=list)
-    #: The machine and date of the measurement.
-    made: str = ""
-    #: The same for the sustained workloads, which have other rounds.
-    made_sustained: str = ""
-
-    def add(self, workload: str, cluster: str, figures: Figures) -> None:
-        self.rounds.setdefault(workload, {}).setdefault(cluster, []).append(dict(figures))
+    releases: str = ""
+    #: The date, the machine and the code of the measurement.
+    setup: str = ""
 
     def values(self, workload: str, cluster: str, figure: str) -> list[float]:
         """Return the figure's value from each round that has it."""
@@ -74,12 +75,26 @@ class Results:
     def only(self, workloads: Collection[str]) -> "Results":
         return replace(self, rounds={name: rounds for name, rounds in self.rounds.items() if name in workloads})
 
-    def replaced_by(self, newer: "Results") -> "Results":
-        """Return these results, with the workloads in `newer` replacing the old ones."""
-        rounds, about = {**self.rounds, **newer.rounds}, {**self.about, **newer.about}
-        failures = [each for each in self.failures if each.partition(",")[0] not in newer.rounds]
-        made = (newer.made or self.made, newer.made_sustained or self.made_sustained)
-        return Results(self.clusters, rounds, about, failures + newer.failures, *made)
+    def workloads(self) -> list[str]:
+        """Return the workloads that have results, in table order."""
+        return [name for name in {**self.about, **self.rounds} if name in self.rounds]
+
+    def warm_up(self, workload: str) -> str:
+        """Say how the warm-up of the other cluster ended, if it had one."""
+        seconds, shares = (self.values(workload, self.clusters[1], figure) for figure in (WARM_UP_S, COMPILING))
+        if not seconds:
+            return ""
+        end = "warm" if median(shares) < COMPILING_MAX else "time limit"
+        return f"{end} after {seconds[0]:.0f} s; compiler {100 * median(shares):.1f} %"
+
+    def put(self, workload: str, about: str, rounds: dict[str, list[Figures]], failures: Sequence[str]) -> None:
+        """Replace all that is known of a workload."""
+        self.about[workload] = about
+        self.rounds.pop(workload, None)
+        if rounds:
+            self.rounds[workload] = rounds
+        others = [each for each in self.failures if each.partition(",")[0] != workload]
+        self.failures = [*others, *(f"{workload}, {each}" for each in failures)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,11 +107,13 @@ class Row:
     theirs: Sequence[float]
     #: For throughput figures, the nodes' CPU time per record in microseconds.
     costs: tuple[Sequence[float], Sequence[float]]
+    #: Whether the other cluster had a warm-up. Without one there is no ratio.
+    is_warmed_up: bool
 
     @property
     def ratio(self) -> float | None:
         """Return our median divided by theirs."""
-        return _ratio(self.ours, self.theirs)
+        return _ratio(self.ours, self.theirs) if self.is_warmed_up else None
 
     @property
     def cost_ratio(self) -> float | None:
@@ -115,12 +132,12 @@ def _ratio(ours: Sequence[float], theirs: Sequence[float]) -> float | None:
 
 def rows(results: Results, section: str) -> Iterator[Row]:
     ours, theirs = results.clusters
-    for workload in (name for name in {**results.about, **results.rounds} if name in results.rounds):
+    for workload in results.workloads():
         for figure in SECTIONS[section]:
             costs = [results.values(workload, each, _COST) if figure in _RATES else [] for each in results.clusters]
             values = [results.values(workload, each, figure) for each in (ours, theirs)]
             if any(values):
-                yield Row(workload, figure, values[0], values[1], (costs[0], costs[1]))
+                yield Row(workload, figure, values[0], values[1], (costs[0], costs[1]), bool(results.warm_up(workload)))
 
 
 def heads(results: Results) -> tuple[str, ...]:
@@ -167,7 +184,9 @@ def number(value: float) -> str:
 def save(results: Results, path: Path) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     content = {name: getattr(results, name) for name in Results.__slots__}
-    path.write_text(json.dumps(content, indent=1) + "\n")
+    partial = path.with_suffix(".partial")
+    partial.write_text(json.dumps(content, indent=1) + "\n")
+    partial.replace(path)
 
 
 def load(path: Path) -> Results:
@@ -181,5 +200,4 @@ def load(path: Path) -> Results:
 
 def glance(figures: Figures) -> str:
     """Summarize one run in one line."""
-    units = {figure: unit for section in SECTIONS.values() for figure, unit in section.items()}
-    return ", ".join(f"{_value(figure, figures[figure])} {unit}" for figure, unit in units.items() if figure in figures)
+    return ", ".join(f"{_value(figure, figures[figure])} {unit}" for figure, unit in UNITS.items() if figure in figures)

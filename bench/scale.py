@@ -11,6 +11,7 @@ import argparse
 import asyncio
 import gc
 import logging
+import os
 import resource
 import signal
 import sys
@@ -140,6 +141,16 @@ async def until(admin: Admin, predicate: Callable[[TopicMetadata], bool], timeou
     raise TimeoutError("the cluster did not reach the expected state")
 
 
+def wait_for_logs(cluster: nodes.LocalCluster, count: int, timeout_s: float = 300) -> None:
+    """Brokers create the logs of many new partitions after they have responded."""
+    deadline = time.monotonic() + timeout_s
+    for node in cluster.nodes:
+        while sum(name.startswith("t0") for name in os.listdir(node.directory / "data")) < count:
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"node {node.node_id} did not create its logs")
+            time.sleep(0.2)
+
+
 async def until_serving(port: int) -> None:
     """Wait until a broker responds on this port, which it does once it has joined the cluster."""
     while True:
@@ -185,8 +196,8 @@ async def measure_partitions(cluster: nodes.LocalCluster, topics: int, partition
     async with Admin({"bootstrap.servers": f"127.0.0.1:{third.port}", "request.timeout.ms": "60000"}) as admin:
         with timed(f"create {topics} topics of {partitions} partitions"):
             await create(admin, names, partitions)
-        with timed("... until all are in sync"):
-            await until(admin, is_in_sync)
+        with timed("... until all logs exist"):
+            await asyncio.to_thread(wait_for_logs, cluster, topics * partitions)
         if write:
             with timed("write a record to each partition"):
                 for node in cluster.nodes:

@@ -19,7 +19,9 @@ class Trickle:
 
     def __init__(self, bootstrap: str, topic: str) -> None:
         self._topic = topic
-        self._producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", "linger.ms": 0, "log_level": 0})
+        # Without the limit each record is a request, and a new JVM may never catch up with them.
+        settings = {"acks": "all", "linger.ms": 0, "max.in.flight": 5}
+        self._producer = Producer({"bootstrap.servers": bootstrap, "log_level": 0, **settings})
         self._ack_times: list[float] = []
         self._failed = 0
         self._late_at = 0.0

@@ -6,18 +6,17 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from functools import partial
 
 import application
 import clusters
 import tools
 from application import Done
-from clusters import BlumfeldServers, Cluster, Kafka
-from results import Figures
-from workloads import COMPILING, CpuUsage, new_topic
+from clusters import Cluster
+from results import COMPILING, Figures
+from workloads import CpuUsage, new_topic
 
 #: With the defaults, retention would not run once in a minute.
-_SERVER = {"log.retention.check.interval.ms": "5000", "log.cleaner.backoff.ms": "2000"}
+SERVER_SETTINGS = {"log.retention.check.interval.ms": "5000", "log.cleaner.backoff.ms": "2000"}
 _BULK = {"segment.bytes": "100000000", "retention.bytes": "200000000", "file.delete.delay.ms": "1000"}
 _TABLE = {"cleanup.policy": "compact", "segment.bytes": "8000000", "file.delete.delay.ms": "1000"}
 _COLD = {"file.delete.delay.ms": "1000"}
@@ -25,8 +24,6 @@ _COLD = {"file.delete.delay.ms": "1000"}
 _COLD_MB_S, _COLD_MB_MAX = 20, 1000
 #: The limit for writing the cold log, and for reading it once.
 _PASS_S_MAX = 100
-
-OPENERS = {kind.name: partial(clusters.servers, kind, settings=_SERVER) for kind in (BlumfeldServers, Kafka)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,16 +62,16 @@ class ColdRead:
 
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         with _cold_log(cluster, seconds) as replay:
-            return replay()
+            used = CpuUsage(cluster)
+            return {**replay(), COMPILING: used.compiling_share()}
 
 
-FLAT_OUT = Sustained("sustained-max", "writing flat out", 0)
 WORKLOADS = (
     Sustained("sustained-30", "writing 30 MB/s", 30),
-    FLAT_OUT,
+    Sustained("sustained-max", "writing flat out", 0),
     Sustained("replay-30", "writing 30 MB/s while a cold log is read", 30, replays=True),
     Sustained("replay-max", "writing flat out while a cold log is read", 0, replays=True),
-    ColdRead("cold-read", "reading a cold log"),
+    ColdRead("cold-read", "reading a log that is not in the page cache"),
 )
 
 

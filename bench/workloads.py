@@ -28,7 +28,7 @@ from clusters import Cluster
 from confluent_kafka.admin import AdminClient
 from load import Records, Settings
 from readers import readers
-from results import Figures
+from results import COMPILING, Figures
 from silence import Trickle
 
 BATCHED: Settings = {"linger.ms": 5, "batch.size": 1_000_000}
@@ -37,16 +37,12 @@ UNBATCHED: Settings = {"linger.ms": 0, "batch.num.messages": 1, "max.in.flight":
 #: Low-latency settings: no linger, and the five requests in flight that idempotent producers allow.
 LOW_LATENCY: Settings = {"linger.ms": 0, "max.in.flight": 5, "acks": "all"}
 
-#: The name of the figure for the fraction of the nodes' CPU time spent in Java's JIT compiler.
-COMPILING = "compiling_share"
-
 #: Shorter runs are too noisy: a single retry costs a client half a second.
 _MIN_RUN_S = 1.0
 #: The limit on uncompressed values per run. With three replicas of more data, the disk would be the bottleneck.
 _STORED_MB_MAX = 400
-#: For read workloads: the MB written per second of run time, and how often they are read.
-_READ_MB_S = 100
-_READ_TIMES = 4
+#: The MB of values that a read workload reads again and again.
+_READ_MB = 250
 #: The number of attempts to find a large enough record count. Each uses up to 20 times as many as the last.
 _TRIALS = 8
 #: A pause that lets followers finish copying the previous run's records.
@@ -101,16 +97,18 @@ class ApplicationReading(Application):
     @contextmanager
     def prepared(self, cluster: Cluster, seconds: float) -> Iterator[Callable[[], Done]]:
         with new_topic(cluster, self.partitions) as topic:
-            limits = ("-seconds=60", f"-max-bytes={int(seconds * _READ_MB_S * 10**6)}")
+            limits = ("-seconds=60", f"-max-bytes={_READ_MB * 10**6}")
             with application.connected(cluster, topic, *limits, *self.options) as write:
                 written = write()
 
             def read() -> Done:
-                with application.connected(cluster, topic, f"-read={written.records}") as work:
-                    return work()
+                passes: list[Done] = []
+                while sum(each.seconds for each in passes) < seconds:
+                    with application.connected(cluster, topic, f"-read={written.records}") as work:
+                        passes.append(work())
+                return Done(*map(sum, zip(*passes, strict=True)))
 
-            # Read several times, because a single pass is too short to measure.
-            yield lambda: Done(*map(sum, zip(*(read() for _ in range(_READ_TIMES)), strict=True)))
+            yield read
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,8 +124,8 @@ class Write:
     size: int
     partitions: int
     settings: Settings
-    #: Cluster -> the number of records that fills one run.
-    counts: dict[str, int] = field(default_factory=dict)
+    #: Cluster -> its records a second in the last run.
+    rates: dict[str, float] = field(default_factory=dict)
 
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         with new_topic(cluster, self.partitions) as topic:
@@ -136,7 +134,7 @@ class Write:
                 records = Records(count, self.size)
                 return load.produce(cluster.bootstrap, topic, self.partitions, records, self.settings)
 
-            count = min(self.counts.get(cluster.name, 1000), self._max_records)
+            count = min(int(self.rates.get(cluster.name, 400) * seconds), self._max_records)
             for _ in range(_TRIALS):
                 short_s = produce(count // 4)
                 used = CpuUsage(cluster)
@@ -148,7 +146,7 @@ class Write:
                 measured = Records(count - count // 4, self.size)
                 count = min(int(count * min(20, seconds / max(took_s, 0.001))) + 4, self._max_records)
                 if enough:
-                    self.counts[cluster.name] = count
+                    self.rates[cluster.name] = count / seconds
                     return {**_rate(measured, took_s), **cost}
             raise RuntimeError(f"{_TRIALS} runs were too short to measure")
 
@@ -258,8 +256,6 @@ class Transactions:
     """Producers that commit one transaction after the other."""
 
     producers: int
-    #: Clusters that have run this workload before. The first run only warms up the JIT compiler.
-    _warm: set[str] = field(default_factory=set)
 
     @property
     def name(self) -> str:
@@ -272,11 +268,9 @@ class Transactions:
 
     def run(self, cluster: Cluster, seconds: float) -> Figures:
         with new_topic(cluster, transactions.PARTITIONS) as topic:
-            measure = partial(transactions.measure, cluster.bootstrap, topic, self.producers)
-            if cluster.name not in self._warm:
-                self._warm.add(cluster.name)
-                measure(4 * seconds)
-            return measure(seconds)
+            used = CpuUsage(cluster)
+            figures = transactions.measure(cluster.bootstrap, topic, self.producers, seconds)
+            return {**figures, COMPILING: used.compiling_share()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,29 +305,11 @@ class ShareWorkers:
 
 
 @dataclass(frozen=True, slots=True)
-class Kill:
-    """The leader of a partition is killed with SIGKILL during writes."""
-
-    name: str = "kill"
-    about: str = "kill -9 of the leader of a partition that is written to"
-
-    def run(self, cluster: Cluster, seconds: float) -> Figures:
-        with new_topic(cluster, 1) as topic:
-            with Trickle(cluster.bootstrap, topic) as trickle:
-                time.sleep(1)
-                # Leaders may move for a while after nodes are started or resumed.
-                leader = _leader(cluster, topic)
-                try:
-                    silence_s = trickle.silence_after(lambda: clusters.kill(cluster, leader), 60)
-                finally:
-                    cluster.start_again(leader)
-            clusters.wait_in_sync(cluster)
-            return {"silence_s": silence_s}
-
-
-@dataclass(frozen=True, slots=True)
 class Start:
-    """A new cluster: the time to its first record, and its memory use at that point and after some load."""
+    """A new cluster: the time to its first record, its memory then and after some load, and a killed leader.
+
+    The kill is here because it would replace a warm JVM of the other workloads by a cold one.
+    """
 
     name: str = "start"
     about: str = "a new cluster"
@@ -345,14 +321,23 @@ class Start:
             first_record_s = time.monotonic() - started - cluster.formatting_s
             time.sleep(2)
             idle_mb = _memory_of_a_node(cluster)
-            with load.topic(cluster.bootstrap, 6) as topic:
+            with new_topic(cluster, 6) as topic:
                 for records in (Records(500_000, 1024), Records(1_000_000, 100)):
                     load.produce(cluster.bootstrap, topic, 6, records, BATCHED)
                 loaded_mb = _memory_of_a_node(cluster)
-            return {"first_record_s": first_record_s, "idle_mb": idle_mb, "loaded_mb": loaded_mb}
+            silence_s = _silence_after_kill_s(cluster)
+        return {"first_record_s": first_record_s, "idle_mb": idle_mb, "loaded_mb": loaded_mb, "silence_s": silence_s}
 
 
-#: The typical application workloads. They come first in the run and in every table.
+def _silence_after_kill_s(cluster: Cluster) -> float:
+    with load.topic(cluster.bootstrap, 1, keep=True) as topic:
+        clusters.wait_in_sync(cluster, topic)
+        with Trickle(cluster.bootstrap, topic) as trickle:
+            time.sleep(1)
+            return trickle.silence_after(partial(clusters.kill, cluster, _leader(cluster, topic)), 60)
+
+
+#: The typical application workloads.
 ORDINARY = (
     Application("app-200b", "about 200 B, 6 partitions"),
     Application("app-zstd", "about 200 B, zstd", ("-codec=zstd",)),
@@ -365,28 +350,24 @@ ORDINARY = (
 )
 #: These run on separate clusters.
 WITH_TLS = (Application("app-tls", "about 200 B, TLS for clients and between nodes"),)
-#: So do these, because they need another warm-up.
 SHARE_GROUPS = tuple(
     ShareWorkers(workers, partitions, measures_memory=(workers, partitions) == (10, 6))
     for partitions in (1, 6)
     for workers in (100, 10, 1)
 )
-#: In run order. The kill comes late, because a restarted JVM is cold.
+LATENCIES = (Latency(10_000, 5), Latency(1_000, 5))
 OTHERS: tuple[Workload, ...] = (
     Application("large-records", "about 64 KB, franz-go", ("-size=64000",)),
     Application("acks-1", "about 200 B, franz-go with acks=1, not idempotent", ("-leader-ack",)),
     JavaClient("java", "1 KiB, kafka-producer-perf-test", Records(200_000, 1024)),
     Write("librdkafka", "1 KiB, equal records, librdkafka, not idempotent", 1024, 6, BATCHED),
     Write("unbatched", "100 B, one record a request, 1,000 in flight, librdkafka, not idempotent", 100, 1, UNBATCHED),
-    CatchUp("catch-up", "1 KiB, one partition read from its beginning, librdkafka", Records(400_000, 1024)),
+    CatchUp("catch-up", "reading records of 1 KiB from one partition, librdkafka", Records(400_000, 1024)),
     Group("group", "1 KiB, written and read by a group of 3, librdkafka", Records(60_000, 1024), 3, 6),
-    Latency(1_000, 5),
-    Latency(10_000, 5),
     # Many producers warm a cluster up faster than one.
     Transactions(50),
     Transactions(1),
     Application("partitions-1000", "about 200 B, 1,000 partitions, franz-go", partitions=1000),
-    Kill(),
 )
 START = Start()
 

@@ -1,0 +1,29 @@
+"""Which runs count depends on the compiler's share and on the time limit alone."""
+
+import pytest
+from results import COMPILING, WARM_UP_S
+from warm_up import warm_rounds
+
+
+@pytest.mark.parametrize(
+    ("percentages", "limit_s", "runs"),
+    [
+        ([0, 0, 0, 0], 600, "wmmm"),
+        ([40, 5, 4, 3, 9, 2], 600, "wwwmmm"),
+        ([4, 9, 9, 4, 9, 3], 600, "wmmmmm"),
+        ([9] * 6, 30, "wwwmmm"),
+        ([4, *[9] * 5], 30, "wmmmmm"),
+        ([9] * 4, 0, "wmmm"),
+    ],
+    ids=["no compiler", "warms up", "compiles again", "never warm", "never warm again", "no time"],
+)
+def test_the_first_three_rounds_count_that_are_warm_or_past_the_limit(percentages, limit_s, runs):
+    made = []
+
+    def run(kind):
+        made.append(kind)
+        return {COMPILING: percentages[len(made) - 1] / 100}
+
+    rounds = warm_rounds(lambda: run("w"), lambda: run("m"), 3, limit_s, lambda: 10 * len(made))
+    assert "".join(made) == runs
+    assert [each[WARM_UP_S] for each in rounds] == [10 * number for number in range(len(runs))][-3:]
