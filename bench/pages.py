@@ -77,6 +77,8 @@ def summary(results: Results) -> str:
         if row.workload in _HEADLINES or row is lowest:
             name = _HEADLINES.get(row.workload) or results.about[row.workload]
             name += " (the lowest ratio of all rates)" * (row is lowest)
+            if not results.is_warm(row.workload):
+                name += f" (Kafka's warm-up: {results.warm_up(row.workload)})"
             lines.append((name, *_medians(row, UNITS[row.figure].split()[0]), f"{row.ratio:.2f}"))
     for row in _all_rows(results):
         if row.figure in _NEW_CLUSTER and row.ours and row.theirs:

@@ -79,12 +79,15 @@ class Results:
         """Return the workloads that have results, in table order."""
         return [name for name in {**self.about, **self.rounds} if name in self.rounds]
 
+    def is_warm(self, workload: str) -> bool:
+        return median(self.values(workload, self.clusters[1], COMPILING)) < COMPILING_MAX
+
     def warm_up(self, workload: str) -> str:
         """Say how the warm-up of the other cluster ended, if it had one."""
         seconds, shares = (self.values(workload, self.clusters[1], figure) for figure in (WARM_UP_S, COMPILING))
         if not seconds:
             return ""
-        end = "warm" if median(shares) < COMPILING_MAX else "time limit"
+        end = "warm" if self.is_warm(workload) else "time limit"
         return f"{end} after {seconds[0]:.0f} s; compiler {100 * median(shares):.1f} %"
 
     def put(self, workload: str, about: str, rounds: dict[str, list[Figures]], failures: Sequence[str]) -> None:

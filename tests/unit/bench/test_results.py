@@ -53,8 +53,11 @@ def test_a_table_names_its_releases_and_the_warm_up() -> None:
 
 def test_a_warm_up_that_reached_its_limit_is_named() -> None:
     found = measured()
-    found.put("write-1k", "", {"Theirs": [{"mb_s": 1, "warm_up_s": 603, "compiling_share": 0.07}]}, [])
+    found.put(
+        "write-1k", "", {"Ours": [{"mb_s": 1}], "Theirs": [{"mb_s": 1, "warm_up_s": 603, "compiling_share": 0.07}]}, []
+    )
     assert "| time limit after 603 s; compiler 7.0 % |" in pages.details(found)
+    assert "time limit after 603 s" in pages.summary(found)
 
 
 def test_there_is_no_ratio_without_a_warm_up() -> None:
