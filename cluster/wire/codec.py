@@ -1,15 +1,22 @@
 """Encode and decode messages without headers: request and response bodies, and data embedded in bytes fields.
 
-The codec for each (message, version) is generated on first use and cached. `headers` adds the request and response
-headers, and `frames` finds the frame boundaries.
+Each message is offered to the C codec first (`layouts`), and goes to the generated Python if that declines. `headers`
+adds the request and response headers, and `frames` finds the frame boundaries.
 """
 
+import sys
 from collections.abc import Iterator
+from functools import cache
 from typing import Final, TypeVar
 
 from cluster.seams import Buffer
-from cluster.wire.decoder import Decoder, StepwiseDecoder, compile_decoder, compile_stepwise_decoder
-from cluster.wire.encoder import Encoder, StepwiseEncoder, compile_encoder, compile_stepwise_encoder
+from cluster.wire.decoder import (
+    REQUEST_ELEMENTS_MAX,
+    compile_decoder,
+    compile_stepwise_decoder,
+)
+from cluster.wire.encoder import compile_encoder, compile_stepwise_encoder
+from cluster.wire.layouts import c_codec
 from cluster.wire.primitives import DecodeError
 from cluster.wire.schema import Data, Message, Records
 
@@ -17,10 +24,10 @@ MessageT = TypeVar("MessageT", bound=Message)
 DataT = TypeVar("DataT", bound=Data)
 
 # These caches are bounded, because only supported versions are added.
-_decoders: Final[dict[tuple[type[Message], int], Decoder]] = {}
-_encoders: Final[dict[tuple[type[Message], int], Encoder]] = {}
-_stepwise_decoders: Final[dict[tuple[type[Message], int], StepwiseDecoder]] = {}
-_stepwise_encoders: Final[dict[tuple[type[Message], int], StepwiseEncoder]] = {}
+_decoder: Final = cache(compile_decoder)
+_encoder: Final = cache(compile_encoder)
+_stepwise_decoder: Final = cache(compile_stepwise_decoder)
+_stepwise_encoder: Final = cache(compile_stepwise_encoder)
 
 
 def decode_message(cls: type[MessageT], version: int, buffer: Buffer, position: int = 0) -> MessageT:
@@ -41,54 +48,55 @@ def read_message(cls: type[MessageT], version: int, buffer: Buffer, position: in
 
     Raises DecodeError.
     """
-    decoder = _decoders.get((cls, version))
-    if decoder is None:
-        if version not in cls.versions:
-            raise DecodeError(cls.__name__, "", position, f"there is no version {version}")
-        decoder = _decoders[cls, version] = compile_decoder(cls, version)
-    return decoder(buffer, position)
-
-
-def write_message(message: Message, version: int, parts: list[Buffer], buffers: list[Buffer]) -> None:
-    """Append the encoding of `message` to `parts`. A large records field and everything before it move to `buffers`.
-
-    The wire bytes are `buffers` followed by `parts`. `version` must be supported; fields that it lacks are omitted.
-    Raises EncodeError for a value that does not fit its field.
-    """
-    key = (type(message), version)
-    encoder = _encoders.get(key)
-    if encoder is None:
-        encoder = _encoders[key] = compile_encoder(*key)
-    encoder(message, parts, buffers)
+    if version not in cls.versions:
+        raise DecodeError(cls.__name__, "", position, f"there is no version {version}")
+    decoded = c_codec(cls, version).decode(buffer, position, REQUEST_ELEMENTS_MAX)
+    return decoded or _decoder(cls, version)(buffer, position)
 
 
 def read_message_in_steps(
     cls: type[MessageT], version: int, buffer: Buffer, position: int, step: int
 ) -> Iterator[tuple[MessageT, int] | None]:
     """Like `read_message` for a supported `version`. Yields None after each `step` array elements, then the result."""
-    decoder = _stepwise_decoders.get((cls, version))
-    if decoder is None:
-        decoder = _stepwise_decoders[cls, version] = compile_stepwise_decoder(cls, version)
-    return decoder(buffer, position, step)
+    return _stepwise_decoder(cls, version)(buffer, position, step)
 
 
-def write_message_in_steps(
-    message: Message, version: int, parts: list[Buffer], buffers: list[Buffer], step: int
-) -> Iterator[None]:
-    """Like `write_message`, but yields after each `step` array elements."""
-    key = (type(message), version)
-    encoder = _stepwise_encoders.get(key)
-    if encoder is None:
-        encoder = _stepwise_encoders[key] = compile_stepwise_encoder(*key)
-    return encoder(message, parts, buffers, step)
+def write_message(message: Message, version: int) -> tuple[list[Buffer], int]:
+    """Return the encoding of `message` as buffers, and their total size. Large records are buffers of their own.
+
+    `version` must be supported; fields that it lacks are omitted. Raises EncodeError for a value that does not fit its
+    field.
+    """
+    encoded = c_codec(type(message), version).encode(message, sys.maxsize)
+    if encoded is not None:
+        return encoded
+    parts: list[Buffer] = []
+    buffers: list[Buffer] = []
+    _encoder(type(message), version)(message, parts, buffers)
+    return _joined(parts, buffers)
+
+
+def write_message_in_steps(message: Message, version: int, step: int) -> Iterator[tuple[list[Buffer], int] | None]:
+    """Like `write_message`. Yields None after each `step` array elements, then the result."""
+    parts: list[Buffer] = []
+    buffers: list[Buffer] = []
+    for _ in _stepwise_encoder(type(message), version)(message, parts, buffers, step):
+        buffers.append(b"".join(parts))
+        parts.clear()
+        yield None
+    yield _joined(parts, buffers)
+
+
+def _joined(parts: list[Buffer], buffers: list[Buffer]) -> tuple[list[Buffer], int]:
+    """Move the remaining `parts` to `buffers`, and ensure that there is a first buffer for a header."""
+    if parts or not buffers:
+        buffers.append(b"".join(parts))
+    return buffers, sum(map(len, buffers))
 
 
 def encode_message(message: Message, version: int) -> bytes:
     """Encode `message` into a single bytes object. Raises EncodeError."""
-    parts: list[Buffer] = []
-    buffers: list[Buffer] = []
-    write_message(message, version, parts, buffers)
-    return b"".join(buffers + parts)
+    return b"".join(write_message(message, version)[0])
 
 
 def records_view(records: Records | None) -> memoryview | None:

@@ -36,8 +36,7 @@ StepwiseDecoder = Callable[[Buffer, int, int], Iterator[tuple[Any, int] | None]]
 #: on a request's bytes is not enough.
 REQUEST_ELEMENTS_MAX: Final = 1_000_000
 _TOO_MANY_ELEMENTS: Final = f"the request has more than {REQUEST_ELEMENTS_MAX:,} array elements; split it"
-#: For each variable-length type: its length format in non-flexible versions, and the expression that reads it.
-_LENGTH_CODES: Final = {"str": "h", "bytes": "i", "records": "i"}
+#: The expression that reads each variable-length type.
 _SLICES: Final = {
     "str": 'str(buffer[position:stop], "utf-8")',
     "bytes": "bytes(buffer[position:stop])",
@@ -187,10 +186,10 @@ class _Generator:
             self._flush()
             source.line(f"{target} = {nested}")
 
-    def _read_length(self, code: str, *, nullable: bool) -> str:
+    def _read_length(self, fixed: Fixed, *, nullable: bool) -> str:
         """Emit code that reads a length, and return its variable's name. -1 means null and requires `nullable`."""
         source, length = self._source, self._source.name("length")
-        self._add_pending(Fixed("B", 1) if self._flexible else Fixed(code, 2 if code == "h" else 4), length)
+        self._add_pending(Fixed("B", 1) if self._flexible else fixed, length)
         self._flush()
         if self._flexible:
             source.line(f"if {length} > 127: {length}, position = uvarint(buffer, position - 1)")
@@ -202,7 +201,7 @@ class _Generator:
 
     def _read_variable(self, target: str, variable: Variable, *, nullable: bool) -> None:
         source = self._source
-        length = self._read_length(_LENGTH_CODES[variable.kind], nullable=nullable)
+        length = self._read_length(variable.length, nullable=nullable)
         read = f"stop = position + {length}; {target} = {_SLICES[variable.kind]}; position = stop"
         if not nullable:
             source.line(read)
@@ -212,7 +211,7 @@ class _Generator:
 
     def _read_array(self, target: str, element: WireType, *, nullable: bool) -> None:
         source = self._source
-        length = self._read_length("i", nullable=nullable)
+        length = self._read_length(Fixed("i", 4), nullable=nullable)
         size_min = self._size_min(element)
         source.line(
             f"if {length}{f' * {size_min}' if size_min > 1 else ''} > end - position: "
@@ -247,10 +246,8 @@ class _Generator:
         match wire_type:
             case Fixed(size=size):
                 return size
-            case Variable(kind=kind):
-                return 1 if self._flexible else 2 if kind == "str" else 4
-            case ArrayOf():
-                return 1 if self._flexible else 4
+            case Variable() | ArrayOf():
+                return 1 if self._flexible else wire_type.length.size
             case type():
                 sizes = (
                     self._size_min(column.type) if not isinstance(column.type, type) else 1

@@ -38,7 +38,6 @@ Encoder = Callable[[Any, list[Buffer], list[Buffer]], None]
 #: Also takes a number of array elements, after each run of which it yields None.
 StepwiseEncoder = Callable[[Any, list[Buffer], list[Buffer], int], Iterator[None]]
 
-_LENGTH_CODES: Final = {"str": "h", "bytes": "i", "records": "i"}
 _array_packers: Final = cache(ArrayPackers)
 
 
@@ -217,7 +216,7 @@ class _Generator:
             source.line(f"else: {measured}")
         else:
             source.line(measured)
-        self._write_length(length, _LENGTH_CODES[variable.kind])
+        self._write_length(length, variable.length.code)
         if variable.kind == "records":
             assert self._put == "put", "records inside a tagged field"
             size, empty = (f"{length} - 1", 1) if self._flexible else (length, 0)

@@ -51,21 +51,23 @@ _OTHER_PROTOCOLS: Final = (
 
 
 def find_frame(buffer: Buffer, position: int, end: int, size_max: int, size_min: int = 1) -> Frame | NeedMore:
-    """Find the frame whose size prefix is at `position`. `buffer` is filled up to `end`.
+    """Find the frame whose size prefix is at `position`. See `frame_size`."""
+    size = frame_size(buffer, position, end, size_max, size_min)
+    return NeedMore(size) if position + size > end else Frame(position + SIZE_SIZE, position + size)
+
+
+def frame_size(buffer: Buffer, position: int, end: int, size_max: int, size_min: int) -> int:
+    """Return how many bytes the frame at `position` is known to need, with its prefix. `buffer` is filled up to `end`.
 
     Raises FrameError as soon as the size is known to be outside `size_min` to `size_max`, inclusive. Raw SASL tokens
     need a minimum of 0.
     """
-    available = end - position
-    if available < SIZE_SIZE:
-        return NeedMore(SIZE_SIZE)
-    start = position + SIZE_SIZE
+    if end - position < SIZE_SIZE:
+        return SIZE_SIZE
     size: int = _SIZE.unpack_from(buffer, position)[0]
     if not size_min <= size <= size_max:
-        raise FrameError(_explain(bytes(buffer[position:start]), size, size_max))
-    if available < SIZE_SIZE + size:
-        return NeedMore(SIZE_SIZE + size)
-    return Frame(start, start + size)
+        raise FrameError(_explain(bytes(buffer[position : position + SIZE_SIZE]), size, size_max))
+    return SIZE_SIZE + size
 
 
 def _explain(first_bytes: bytes, size: int, size_max: int) -> str:

@@ -13,6 +13,7 @@ from typing import Any, Final, TypeVar
 from cluster.errors import ErrorCode
 from cluster.seams import Buffer
 from cluster.wire.codec import decode_message, write_message, write_message_in_steps
+from cluster.wire.layouts import c_codec
 from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.primitives import DecodeError, EncodeError, skip_tags
 from cluster.wire.schema import Request, Response
@@ -21,6 +22,7 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 
 _SIZED_REQUEST: Final = Struct(">ihhih")
 _SIZED_RESPONSE: Final = Struct(">ii")
+_SIZED_TAGGED_RESPONSE: Final = Struct(">iix")
 _CORRELATION_ID: Final = Struct(">i")
 _UNSUPPORTED_VERSION: Final = ErrorCode.UNSUPPORTED_VERSION.to_bytes(2, "big")
 _SIZE_SIZE: Final = 4
@@ -33,11 +35,8 @@ def encode_request(message: Request[Any], version: int, correlation_id: int, cli
     if len(name) > _CLIENT_ID_LENGTH_MAX:
         raise EncodeError(f"a client id of {len(name)} bytes is too long")
     tail = name + b"\0" if version in message.flexible else name
-    parts: list[Buffer] = []
-    buffers: list[Buffer] = []
-    write_message(message, version, parts, buffers)
-    _seal(parts, buffers)
-    size = _SIZED_REQUEST.size - _SIZE_SIZE + len(tail) + sum(map(len, buffers))
+    buffers, body_size = write_message(message, version)
+    size = _SIZED_REQUEST.size - _SIZE_SIZE + len(tail) + body_size
     name_size = -1 if client_id is None else len(name)
     buffers[0] = _SIZED_REQUEST.pack(size, message.api.key, version, correlation_id, name_size) + tail + buffers[0]
     return buffers
@@ -48,10 +47,7 @@ def encode_response(message: Response, version: int, correlation_id: int) -> lis
 
     Records larger than a kilobyte are not copied, so they must not be modified until they are sent.
     """
-    parts: list[Buffer] = []
-    buffers: list[Buffer] = []
-    write_message(message, version, parts, buffers)
-    return _with_header(message, version, correlation_id, parts, buffers)
+    return _with_header(message, version, correlation_id, write_message(message, version))
 
 
 def begin_response(
@@ -61,39 +57,24 @@ def begin_response(
 
     A longer response gives an iterator, which encodes as many again for each None, and yields the buffers last.
     """
-    parts: list[Buffer] = []
-    buffers: list[Buffer] = []
-    steps = write_message_in_steps(message, version, parts, buffers, step)
-    for _ in steps:
-        return _resume_response(steps, message, version, correlation_id, parts, buffers)
-    return _with_header(message, version, correlation_id, parts, buffers)
+    body = c_codec(type(message), version).encode(message, step)
+    if body is not None:
+        return _with_header(message, version, correlation_id, body)
+    steps = _response_in_steps(message, version, correlation_id, step)
+    return next(steps) or steps
 
 
-def _resume_response(
-    steps: Iterator[None],
-    message: Response,
-    version: int,
-    correlation_id: int,
-    parts: list[Buffer],
-    buffers: list[Buffer],
+def _response_in_steps(
+    message: Response, version: int, correlation_id: int, step: int
 ) -> Iterator[list[Buffer] | None]:
-    for _ in steps:
-        _seal(parts, buffers)
-        parts.clear()
-        yield None
-    yield _with_header(message, version, correlation_id, parts, buffers)
+    for body in write_message_in_steps(message, version, step):
+        yield None if body is None else _with_header(message, version, correlation_id, body)
 
 
-def _with_header(
-    message: Response, version: int, correlation_id: int, parts: list[Buffer], buffers: list[Buffer]
-) -> list[Buffer]:
-    tags = b"\0" if _has_tagged_header(message, version) else b""
-    if not buffers:
-        body = b"".join(parts)
-        return [_SIZED_RESPONSE.pack(_CORRELATION_ID.size + len(tags) + len(body), correlation_id) + tags + body]
-    _seal(parts, buffers)
-    size = _CORRELATION_ID.size + len(tags) + sum(map(len, buffers))
-    buffers[0] = _SIZED_RESPONSE.pack(size, correlation_id) + tags + buffers[0]
+def _with_header(message: Response, version: int, correlation_id: int, body: tuple[list[Buffer], int]) -> list[Buffer]:
+    buffers, size = body
+    header = _SIZED_TAGGED_RESPONSE if _has_tagged_header(message, version) else _SIZED_RESPONSE
+    buffers[0] = header.pack(header.size - _SIZE_SIZE + size, correlation_id) + buffers[0]
     return buffers
 
 
@@ -121,12 +102,6 @@ def decode_response(cls: type[ResponseT], version: int, frame: Buffer) -> Respon
 def _has_tagged_header(response: Response | type[Response], version: int) -> bool:
     # A client reads this response before it knows which versions the broker speaks (KIP-511).
     return version in response.flexible and response.api is not API_VERSIONS
-
-
-def _seal(parts: list[Buffer], buffers: list[Buffer]) -> None:
-    """Join the remaining `parts` into `buffers`, and ensure that there is a first buffer for the header."""
-    if parts or not buffers:
-        buffers.append(b"".join(parts))
 
 
 def skip_header_tags(header: str, frame: Buffer, position: int) -> int:

@@ -41,6 +41,11 @@ class Variable:
 
     kind: str
 
+    @property
+    def length(self) -> Fixed:
+        """The type of the length in versions that are not flexible."""
+        return Fixed("h", 2) if self.kind == "str" else Fixed("i", 4)
+
 
 # Protocol types without a Python equivalent. Type checkers see them as plain numbers and buffers.
 int8 = Annotated[int, Fixed("b", 1)]
@@ -69,6 +74,10 @@ class ArrayOf:
     """An array of one type."""
 
     element: "WireType"
+
+    @property
+    def length(self) -> Fixed:
+        return Fixed("i", 4)
 
 
 WireType = Fixed | Variable | ArrayOf | type["Struct"]

@@ -1,0 +1,3 @@
+from cluster.wire.layouts import Layout, TryDecode, TryEncode
+
+def codec_of(layout: Layout, /) -> tuple[TryDecode, TryEncode]: ...
