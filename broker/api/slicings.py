@@ -126,4 +126,5 @@ def slice_all(table: ApiTable, clock: Clock, refusals: Mapping[Api, Refusal]) ->
     """Let the routes in `table` serve large requests in slices. Call this after they are guarded."""
     for key, route in table.items():
         if route.api in SLICINGS:
-            table[key] = replace(route, split=Slicer(SLICINGS[route.api], route.handle, clock, refusals.get(route.api)))
+            slicer = Slicer(SLICINGS[route.api], route.handle, clock, refusals.get(route.api))
+            table[key] = replace(route, split=slicer, work_per_byte=slicer.work_per_byte)

@@ -16,9 +16,11 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from functools import partial
 from typing import Any, Final, Protocol, cast
 
+from broker.network.known_header import KnownHeader
 from broker.network.limits import ConnectionLimits
 from broker.network.login_state import ConnectionLogin, LoginState
 from broker.network.merger import RequestMerger
+from broker.network.outbox import Outbox
 from broker.network.quota_pauses import QuotaPauses
 from broker.network.response_queue import ResponseQueue, Slot
 from broker.quotas.client_quotas import ClientBuckets
@@ -37,10 +39,10 @@ from broker.requests.turns import Timed
 from cluster import steps
 from cluster.net.failures import report_failure
 from cluster.net.receive_buffer import RECEIVE_SIZE, ReceiveBuffer
-from cluster.seams import Clock, Spawner
+from cluster.seams import Buffer, Clock, Spawner
 from cluster.security.hosts import client_host
-from cluster.wire.codec import read_message, read_message_in_steps
-from cluster.wire.frames import SIZE_SIZE, FrameError, NeedMore, find_frame
+from cluster.wire.codec import read_message_in_steps
+from cluster.wire.frames import SIZE_SIZE, FrameError, frame_size
 from cluster.wire.headers import begin_response
 from cluster.wire.primitives import DecodeError, EncodeError
 from cluster.wire.registry import api_name
@@ -50,6 +52,9 @@ from cluster.wire.schema import Request, Response
 #: The size of the receive buffer of a new or idle connection. Most of a broker's thousands of connections are idle.
 IDLE_SIZE: Final = 4 * 1024
 _IDLE_MS: Final = 10_000
+#: After a larger read, the connection waits for the next turn of the event loop. uvloop would read up to 32 times in a
+#: row, while the small requests of other clients wait.
+BULK_READ_BYTES: Final = 128 * 1024
 #: The transport pauses writing above the high mark and resumes it below the low mark.
 WRITE_BUFFER_HIGH: Final = 1024 * 1024
 WRITE_BUFFER_LOW: Final = 256 * 1024
@@ -60,6 +65,8 @@ Receive = Callable[["ClientConnection", asyncio.Transport], None]
 
 class ConnectionOwner(Protocol):
     """Tracks the open connections and logs their errors."""
+
+    outbox: Outbox
 
     def on_open(self, connection: "ClientConnection") -> bool:
         """Register a new connection. Returns False if a connection limit is reached."""
@@ -106,8 +113,8 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._loop: asyncio.AbstractEventLoop | None = None
         self._client_address = ""
         self._host = ""
-        #: The context of the last request. It is reused while API version and client id stay the same.
-        self._context: RequestContext | None = None
+        #: None before the first request, and after a change of the login.
+        self._header: KnownHeader | None = None
         self._close_callbacks: CloseCallbacks = {}
         self._received = ReceiveBuffer(IDLE_SIZE)
         #: Whether a frame larger than RECEIVE_SIZE has arrived since the last `shrink`.
@@ -119,7 +126,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._reading_paused = False
         #: The bytes in the transport's buffer when it paused writing; 0 while it is not paused.
         self._unsent_bytes = 0
-        #: Responses that are ready to be encoded. While there are any, `_send_delivered` is scheduled.
+        #: Responses that are ready to be encoded. While there are any, the connection is in the outbox.
         self._delivered: list[tuple[Slot, Response | Encoded]] = []
         #: Whether the connection is closed, or will close once the queued responses are sent.
         self._closing = False
@@ -149,6 +156,10 @@ class ClientConnection(asyncio.BufferedProtocol):
         self.last_active_ms = self._clock.now_ms()
         self._received.end += nbytes
         self._serve()
+        if nbytes > BULK_READ_BYTES and not self._reading_paused:
+            assert self._loop is not None
+            self._pause_reading()
+            self._loop.call_soon(self.go_on)
 
     def eof_received(self) -> bool:
         """Close the connection: Kafka clients do not use half-closed connections."""
@@ -172,7 +183,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._set_unsent(0)
         self._login.close()
         # Break the reference cycles. The context refers to the SASL session, which refers to this connection.
-        self._context = self._pauses.on_resume = None
+        self._header = self._pauses.on_resume = None
         self._responses.close()
         while self._close_callbacks:
             self._close_callbacks.popitem()[1]()
@@ -216,12 +227,12 @@ class ClientConnection(asyncio.BufferedProtocol):
     def require_login(self, reason: str, login: ConnectionLogin, limits: ConnectionLimits | None = None) -> None:
         """Allow only the login APIs until `admit` is called. `reason` is logged if the client uses another API."""
         self._login.require(reason, login, limits)
-        self._context = None
+        self._header = None
 
     def admit(self, principal: str) -> None:
         """Allow all APIs: the client has authenticated as `principal`."""
         self._login.admit(principal)
-        self._context = None
+        self._header = None
 
     def finish(self) -> None:
         """Stop reading requests, and close once those in flight have their responses."""
@@ -238,8 +249,7 @@ class ClientConnection(asyncio.BufferedProtocol):
 
     # Receiving.
 
-    @property
-    def _blocked(self) -> bool:
+    def _is_blocked(self) -> bool:
         """Whether the connection must not dispatch another request now."""
         return (
             self._closing
@@ -256,10 +266,12 @@ class ClientConnection(asyncio.BufferedProtocol):
         while more:
             more = self._take_requests()
             self._send_ready()
-            if self._blocked:
+            if self._is_blocked():
                 self._pause_reading()
                 return
-        self._resume_reading()
+        if self._reading_paused and self._transport is not None:
+            self._reading_paused = False
+            self._transport.resume_reading()
 
     def _take_requests(self) -> bool:
         """Dispatch the complete frames. Returns True if a limit stopped it, False if it needs more bytes."""
@@ -267,45 +279,38 @@ class ClientConnection(asyncio.BufferedProtocol):
         position, end, view = 0, received.end, received.view
         login, pauses = self._login, self._pauses
         limits = login.limits
-        size_max = limits.request_bytes
         takes_tokens = login.session is not None and login.session.takes_raw_tokens
-        size_min = 0 if takes_tokens else 1
         need = 0
         try:
             # A login changes the limits and the framing, so start over when the limits have changed.
-            while position < end and not self._blocked and login.limits is limits:
-                frame = find_frame(view, position, end, size_max, size_min)
-                if isinstance(frame, NeedMore):
-                    need = frame.size_bytes
+            while position < end and not self._is_blocked() and login.limits is limits:
+                size = frame_size(view, position, end, limits.request_bytes, 0 if takes_tokens else 1)
+                if position + size > end:
+                    need = size
+                    self._saw_large_frame |= size > RECEIVE_SIZE
                     break
-                if pauses.quotas.limits and pauses.has_to_wait(view[frame.start : frame.end]):
+                frame = view[position + SIZE_SIZE : position + size]
+                if pauses.quotas.limits and pauses.has_to_wait(frame):
                     break
                 if takes_tokens:
-                    self._take_token(view[frame.start : frame.end])
-                    position = frame.end
+                    self._take_token(frame)
                 else:
-                    size = self._dispatch(view[frame.start : frame.end], position)
-                    position += size
+                    size = self._dispatch(frame, position)
                     if pauses.backpressure.ms_per_byte:
-                        pauses.apply_backpressure(view[frame.start : frame.end], size)
+                        pauses.apply_backpressure(frame, size)
+                position += size
         except Exception as error:
             self._on_failure(error)
         if self._closing:
             received.end = 0
             return False
         received.keep(position, need)
-        self._saw_large_frame |= need > RECEIVE_SIZE
         return position < end and need == 0
 
     def _pause_reading(self) -> None:
         if not self._reading_paused and self._transport is not None:
             self._reading_paused = True
             self._transport.pause_reading()
-
-    def _resume_reading(self) -> None:
-        if self._reading_paused and self._transport is not None:
-            self._reading_paused = False
-            self._transport.resume_reading()
 
     # Dispatching.
 
@@ -314,35 +319,16 @@ class ClientConnection(asyncio.BufferedProtocol):
         if self._latencies is not None:
             self._dispatched_s = self._latencies.now_s()
         size = SIZE_SIZE + len(frame)
-        api_key, version, correlation_id, client_id, body_offset = decode_request_header(frame)
-        route = self._login.table.get(api_key)
-        if route is None or version not in route.versions:
-            if route is None and self._login.reason:
-                raise CloseConnection(f"{api_name(api_key)} is rejected because {self._login.reason}")
-            if route is None or route.unsupported is None:
-                raise CloseConnection(f"{api_name(api_key)} version {version} is not supported")
-            self._fill(self._append_slot(correlation_id, version, len(frame)), route.unsupported)
-            return size
-        context = self._context
-        if context is None or context.api_version != version or context.client_id != client_id:
-            context = self._context = RequestContext(
-                version,
-                client_id,
-                self._listener,
-                self._client_address,
-                self._login.principal,
-                self._host,
-                self._login.session,
-                self._close_callbacks,
-            )
-        # An array element has at least one byte, so a request of this size needs no pause.
-        if size <= steps.WORK_PER_STEP:
-            decoded: tuple[Request[Any], int] | None = read_message(route.request, version, frame, body_offset)
-        else:
-            decoded = next(read_message_in_steps(route.request, version, frame, body_offset, steps.WORK_PER_STEP))
+        header = self._header
+        if header is None or (correlation_id := header.correlation_id_of(frame)) is None:
+            header, correlation_id = self._read_header(frame)
+            if header is None:
+                return size
+        route, context, body_offset = header.route, header.context, header.size
+        decoded = header.try_decode(frame, body_offset, steps.WORK_PER_STEP) or next(_decoding(header, frame))
         if decoded is None:
             # Start over on a copy, because the receive buffer is reused.
-            decoding = read_message_in_steps(route.request, version, bytearray(frame), body_offset, steps.WORK_PER_STEP)
+            decoding = _decoding(header, bytearray(frame))
             self._is_stepping = True
             on_decoded = partial(self._on_decoded, route, context, correlation_id, len(frame))
             self._step_soon(decoding, on_decoded, self._pauses.buckets_of(context))
@@ -353,6 +339,30 @@ class ClientConnection(asyncio.BufferedProtocol):
             return taken
         self._handle(route, request, context, correlation_id, len(frame))
         return size
+
+    def _read_header(self, frame: memoryview) -> tuple[KnownHeader | None, int]:
+        """Return the header and the correlation id. An unsupported version gets its response here, and no header."""
+        api_key, version, correlation_id, client_id, body_offset = decode_request_header(frame)
+        route = self._login.table.get(api_key)
+        if route is None or version not in route.versions:
+            if route is None and self._login.reason:
+                raise CloseConnection(f"{api_name(api_key)} is rejected because {self._login.reason}")
+            if route is None or route.unsupported is None:
+                raise CloseConnection(f"{api_name(api_key)} version {version} is not supported")
+            self._fill(self._append_slot(correlation_id, version, len(frame)), route.unsupported)
+            return None, correlation_id
+        context = RequestContext(
+            version,
+            client_id,
+            self._listener,
+            self._client_address,
+            self._login.principal,
+            self._host,
+            self._login.session,
+            self._close_callbacks,
+        )
+        self._header = KnownHeader(frame, body_offset, route, context)
+        return self._header, correlation_id
 
     def _on_decoded(
         self, route: Route, context: RequestContext, correlation_id: int, size: int, decoded: tuple[Request[Any], int]
@@ -371,7 +381,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         if buckets is not None:
             started_ms = self._clock.now_ms()
             result = self._pauses.charge_request(request, size, buckets, started_ms)
-        if result is None and route.split is not None:
+        if size * route.work_per_byte > steps.WORK_PER_STEP and result is None and route.split is not None:
             result = route.split(request, context)
             self._is_stepping = result is not None
         if result is None:
@@ -440,7 +450,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         except Exception as error:
             self._on_failure(error)
             return
-        self._go_on()
+        self.go_on()
 
     def _take_token(self, frame: memoryview) -> None:
         assert self._login.session is not None, "only SASL listeners take raw tokens"
@@ -465,7 +475,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._is_stepping = False
         if response is None:
             slot.deferred, slot.buffers = None, []
-            self._go_on()
+            self.go_on()
         else:
             slot.deliver(response)
 
@@ -525,22 +535,20 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._delivered.append((slot, response))
         if len(self._delivered) == 1:
             assert self._loop is not None
-            self._loop.call_soon(self._send_delivered)
+            self._owner.outbox.add(self, self._loop)
 
-    def _send_delivered(self) -> None:
+    def encode_delivered(self) -> None:
         delivered, self._delivered = self._delivered, []
         try:
             for slot, response in delivered:
                 self._fill(slot, response)
         except EncodeError as error:
             self._on_failure(error)
-            return
-        self._go_on()
 
-    def _go_on(self) -> None:
+    def go_on(self) -> None:
         """Send the ready responses, and dispatch the requests that had to wait."""
         self._send_ready()
-        if self._reading_paused and not self._blocked:
+        if self._reading_paused and not self._is_blocked():
             self._serve()
 
     def _send_ready(self) -> None:
@@ -562,6 +570,11 @@ class ClientConnection(asyncio.BufferedProtocol):
         transport = self._transport
         if self._closing and self._responses.is_empty and transport is not None and not transport.is_closing():
             transport.close()
+
+
+def _decoding(header: KnownHeader, frame: Buffer) -> Iterator[tuple[Request[Any], int] | None]:
+    version = header.context.api_version
+    return read_message_in_steps(header.route.request, version, frame, header.size, steps.WORK_PER_STEP)
 
 
 def _checked(route: Route, decoded: tuple[Request[Any], int], size: int) -> Request[Any]:

@@ -11,6 +11,7 @@ from typing import Final, Protocol
 
 from broker.network.connection import ClientConnection, Receive
 from broker.network.limits import ConnectionLimits
+from broker.network.outbox import Outbox
 from broker.network.sasl_session import SaslAuthenticator
 from broker.quotas.backpressure import Backpressure
 from broker.quotas.client_quotas import ClientQuotas
@@ -69,6 +70,7 @@ class Connections:
         self._warnings = RateLimitedLog(log, clock)
         #: The bytes of responses that are buffered because their clients are not reading them.
         self.unsent_bytes = 0
+        self.outbox = Outbox()
         self._sweep_ms = min(max(limits.max_idle_ms // 4, _SWEEP_MS_MIN), _SWEEP_MS_MAX)
         self._timer: Timer | None = None
 

@@ -103,9 +103,11 @@ class ResponseQueue:
 
     def fill(self, slot: Slot, buffers: list[Buffer]) -> None:
         """Store the encoded response of `slot`, and record the latency of its request."""
-        is_in_memory = len(buffers) == 1 or all(isinstance(buffer, Buffer) for buffer in buffers)
-        slot.buffers = buffers if is_in_memory else deque(buffers)
-        size = len(buffers[0]) if len(buffers) == 1 else sum(map(len, buffers))
+        if len(buffers) == 1:
+            slot.buffers, size = buffers, len(buffers[0])
+        else:
+            is_in_memory = all(isinstance(buffer, Buffer) for buffer in buffers)
+            slot.buffers, size = buffers if is_in_memory else deque(buffers), sum(map(len, buffers))
         slot.size += size
         self.size_bytes += size
         latencies = self._latencies
@@ -123,7 +125,11 @@ class ResponseQueue:
             if buffers is None:
                 return
             if isinstance(buffers, list):
-                self._write_from_memory(transport)
+                if len(slots) == 1 == len(buffers):
+                    self._pop()
+                    transport.write(buffers[0])
+                else:
+                    self._write_from_memory(transport)
                 continue
             if self._files is None:
                 self._files = PayloadWriter(transport)

@@ -4,6 +4,7 @@ A handler is an object whose methods are decorated with `serves`. The table is b
 ApiVersions advertises the table, so a broker advertises exactly what it serves.
 """
 
+import math
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
@@ -71,6 +72,8 @@ class Route:
     unsupported: Encoded | None
     merge: Merge | None = None
     split: Split | None = None
+    #: The most units of work that one byte of a request can stand for. Short requests then need not be counted.
+    work_per_byte: float = math.inf
 
     def serve(self, request: Request[Any], context: RequestContext) -> HandlerResult[Any]:
         """Handle a request that may be large."""

@@ -6,6 +6,7 @@ right only for requests whose items succeed or fail independently.
 """
 
 import asyncio
+import math
 from collections import deque
 from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
 from copy import copy
@@ -57,6 +58,8 @@ class Slicer:
         self._handle = handle
         self._clock = clock
         self._refusal = refusal
+        #: An array element has at least one byte.
+        self.work_per_byte = max([math.inf if each.extra_weight else float(each.weight) for each in slicings])
 
     def __call__(self, request: Any, context: RequestContext) -> Coroutine[Any, Any, Any] | None:
         for slicing, path in self._slicings:

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+from itertools import product
 
 import pytest
 from hypothesis import given, settings
@@ -13,7 +14,8 @@ from cluster.errors import ErrorCode
 from cluster.security.quotas import QuotaEntity, QuotaPart
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
-from cluster.wire.messages.fetch import FetchResponse
+from cluster.wire.messages.fetch import FetchRequest, FetchResponse
+from cluster.wire.messages.groups import HeartbeatRequest
 from tests.unit.broker.api.rig import turn
 from tests.unit.broker.network.wire_rig import (
     LIMITS,
@@ -129,9 +131,35 @@ async def test_the_payload_is_the_receive_buffer_itself() -> None:
 async def test_large_frames_and_the_requests_after_them_are_received_intact() -> None:
     client = Client(ConnectionLimits(request_bytes=1 << 20, queued_bytes=1 << 22))
     payloads = [bytes([number]) * (300_000 + number) for number in range(3)]
-    client.send(b"".join(produce(number, payload) + heartbeat(10 + number) for number, payload in enumerate(payloads)))
+    await client.send_all(
+        b"".join(produce(number, payload) + heartbeat(10 + number) for number, payload in enumerate(payloads))
+    )
     assert client.handlers.payloads == payloads
     assert client.answered == [0, 10, 1, 11, 2, 12]
+
+
+@on_loop
+async def test_a_bulk_writer_gets_one_large_request_in_each_turn_of_the_loop():
+    client, request = Client(), produce(1, bytes(500_000))
+    await client.send_all(request)
+    client.unread = 3 * request
+    for served in (2, 3, 4):
+        client.send(client.unread)
+        assert len(client.answered) == served
+        await turn()
+
+
+@on_loop
+async def test_no_request_inherits_the_header_of_the_one_before():
+    kinds = [(HeartbeatRequest(group_id="g"), version) for version in (3, 4)] + [(FetchRequest(), 4)]
+    senders = [(*kind, name) for kind in kinds for name in (None, "", "c", "d", "cc", "c" * 2000)]
+    for pair in product(senders, repeat=2):
+        client = Client()
+        for number, (request, version, name) in enumerate(pair):
+            client.send(sent(request, version, number, name))
+        assert client.answered == [0, 1]
+        heartbeats = [each[1:] for each in pair if isinstance(each[0], HeartbeatRequest)]
+        assert [(each.api_version, each.client_id) for each in client.handlers.contexts] == heartbeats
 
 
 @on_loop
@@ -144,7 +172,7 @@ async def test_a_size_prefix_alone_allocates_no_memory() -> None:
 @on_loop
 async def test_a_large_buffer_is_released() -> None:
     client = Client()
-    client.send(produce(1, bytes(500_000)))
+    await client.send_all(produce(1, bytes(500_000)))
     client.connection.shrink()
     client.send(produce(2, b"small"))
     client.connection.shrink()

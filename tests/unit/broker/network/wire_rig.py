@@ -9,6 +9,7 @@ from broker.api.discovery.api_versions import ApiVersionsApi
 from broker.api.security.sasl import SaslApi
 from broker.network.connection import ClientConnection, ConnectionOwner, Receive
 from broker.network.limits import ConnectionLimits
+from broker.network.outbox import Outbox
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable, serves
@@ -109,6 +110,7 @@ class Owner:
         self.open: list[ClientConnection] = []
         self.complaints: list[str] = []
         self.full = False
+        self.outbox = Outbox()
         self.unsent_bytes = 0
 
     def on_open(self, connection: ClientConnection) -> bool:
@@ -240,6 +242,12 @@ class Client:
             self.connection.buffer_updated(size)
             data = data[size:]
         self.unread = data
+
+    async def send_all(self, data):
+        self.send(data)
+        while not self.transport.reading:
+            await asyncio.sleep(0)
+            self.send(self.unread)
 
     def lose(self) -> None:
         """Simulate a client disconnect."""
