@@ -14,6 +14,7 @@ from broker.api.admin.store_renewals import StoreReader
 from broker.api.assembly import build_apis
 from broker.api.coordinator_setup import BrokerCoordinators
 from broker.api.discovery.redirects import Redirects
+from broker.api.fetch.replica_selector import RACK_AWARE
 from broker.api.guards.access import access_control_of
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
@@ -417,6 +418,7 @@ class BrokerServer:
             ),
             on_storage_error=self._on_storage_error,
             throttles=self._throttle_buckets,
+            followers_serve_reads=self._properties.string("replica.selector.class") == RACK_AWARE,
         ).watch(failover)
         coordinator_apis = ApiTable(coordinators.handlers)
         self._tiering = self._build_tiering(replicas, link, repair, coordinator_apis)

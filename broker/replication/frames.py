@@ -3,7 +3,7 @@
 The layout is described in `replication.proto`. The bytes come from another node, so lengths are checked before use.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from struct import Struct
 from typing import Final, TypeVar
 
@@ -85,8 +85,8 @@ def encode_short_leader_header(rows: list[LeaderRow]) -> bytes:
 def decode_short_leader_frame(frame: Buffer) -> list[PartitionPart]:
     """Return the parts of all partitions in a leader's short frame. Raises FrameError."""
     end = _end_of_rows(frame, _LEADER_ROW_SIZE)
-    rows = [_LEADER_ROW.unpack_from(frame, at) for at in range(_LENGTH_SIZE, end, _LEADER_ROW_SIZE)]
-    return _with_batches(rows, memoryview(frame), end)
+    view = frame if isinstance(frame, memoryview) else memoryview(frame)
+    return _with_batches(_LEADER_ROW.iter_unpack(view[_LENGTH_SIZE:end]), view, end)
 
 
 def encode_short_follower_frame(offsets_by_handle: dict[int, int]) -> bytes:
@@ -101,7 +101,7 @@ def decode_short_follower_frame(frame: Buffer) -> list[Acknowledgement]:
     end = _end_of_rows(frame, _FOLLOWER_ROW_SIZE)
     if end != len(frame):
         raise FrameError("a follower frame must not have a payload")
-    return [_FOLLOWER_ROW.unpack_from(frame, at) for at in range(_LENGTH_SIZE, end, _FOLLOWER_ROW_SIZE)]
+    return list(_FOLLOWER_ROW.iter_unpack(frame[_LENGTH_SIZE:]))
 
 
 def _end_of_rows(frame: Buffer, row_size: int) -> int:
@@ -113,7 +113,7 @@ def _end_of_rows(frame: Buffer, row_size: int) -> int:
     return end
 
 
-def _with_batches(rows: list[LeaderRow], view: memoryview, start: int) -> list[PartitionPart]:
+def _with_batches(rows: Iterable[LeaderRow], view: memoryview, start: int) -> list[PartitionPart]:
     """Pair each row with its batches, which must exactly fill `view` from `start` on."""
     parts = []
     position = start

@@ -29,6 +29,7 @@ from broker.replication.frames import (
 )
 from broker.replication.partition import Partition
 from broker.replication.removals import purge_in, removals_of, spans_in
+from broker.replication.send_window import SendWindow
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
@@ -40,7 +41,7 @@ SUBSCRIPTIONS_MAX = 100_000
 PAUSE_MS_MAX = 1000
 #: A frame with less record data than this is mostly overhead, so the next frame waits for its acknowledgement.
 SMALL_FRAME_BYTES = 16 * 1024
-#: A partition may have this much in flight although the window is full, as long as all stay below twice the window.
+#: A partition may have this much in flight although the window is full, as long as all stay below twice its maximum.
 QUIET_BYTES = 64 * 1024
 
 
@@ -48,7 +49,7 @@ QUIET_BYTES = 64 * 1024
 class SessionLimits:
     #: A soft limit for the batches in one frame. The first batch of a partition is always sent whole.
     frame_bytes: int
-    #: Sending stops while this many bytes are unacknowledged.
+    #: The maximum of the `SendWindow`. Its minimum is one frame.
     in_flight_bytes: int
     #: The stream is closed if more refusals than this are queued. The default allows refusing every subscription twice.
     refusals: int = 2 * SUBSCRIPTIONS_MAX
@@ -92,8 +93,8 @@ class Subscription:
         #: a new high watermark or log start offset.
         self.queued = False
         self.data_due = False
-        #: (end offset, bytes) of each send that is not acknowledged yet.
-        self._in_flight: deque[tuple[int, int]] = deque()
+        #: (end offset, bytes, time) of each send that is not acknowledged yet.
+        self._in_flight: deque[tuple[int, int, int]] = deque()
         self.in_flight_bytes = 0
         #: Whether its next batches are being read into the page cache.
         self.is_loading = False
@@ -104,8 +105,7 @@ class Subscription:
             self.session.enqueue(self)
 
     def on_high_watermark(self) -> None:
-        if not self.queued:
-            self.session.enqueue_offsets(self)
+        self.session.enqueue_offsets(self)
 
     def on_role_change(self) -> None:
         self.session.on_role_change(self)
@@ -118,17 +118,19 @@ class Subscription:
         """
         return self.session.request_echo(self)
 
-    def sent(self, end_offset: int, size: int) -> None:
+    def sent(self, end_offset: int, size: int, now_ms: int) -> None:
         self.next_offset = end_offset
-        self._in_flight.append((end_offset, size))
+        self._in_flight.append((end_offset, size, now_ms))
         self.in_flight_bytes += size
 
-    def acknowledged(self, end_offset: int) -> int:
+    def acknowledged(self, end_offset: int, window: SendWindow, now_ms: int) -> int:
         """Record an acknowledgement, and return the bytes that are no longer in flight."""
         freed = 0
         in_flight = self._in_flight
         while in_flight and in_flight[0][0] <= end_offset:
-            freed += in_flight.popleft()[1]
+            _, size, sent_ms = in_flight.popleft()
+            window.on_acknowledged(size, sent_ms, now_ms, includes_sync=self.partition.config.group_commit)
+            freed += size
         self.in_flight_bytes -= freed
         return freed
 
@@ -138,6 +140,7 @@ class LeaderSession:
 
     `find` returns the local replica of a partition. `wake` is called when `next_frame` has a frame. `wake_later` is
     called when the frame may wait a few milliseconds: it has only offsets, or follows an unacknowledged small frame.
+    `wake_for_high_watermark` is called instead if the frame has only high watermarks.
     `wake_after` must call `on_pause_end` after the given milliseconds. `throttles` returns the throttles for an
     out-of-sync follower of a partition. `on_failure` is called when a log cannot be read while it is being sent.
     """
@@ -151,6 +154,7 @@ class LeaderSession:
         limits: SessionLimits,
         wake: Callable[[], None],
         wake_later: Callable[[], None],
+        wake_for_high_watermark: Callable[[], None],
         wake_after: Callable[[float], object],
         throttles: Callable[[str, int, int], tuple[TokenBucket, ...]],
         on_failure: Callable[[OSError], None],
@@ -162,6 +166,7 @@ class LeaderSession:
         self._limits = limits
         self._wake = wake
         self._wake_later = wake_later
+        self._wake_for_high_watermark = wake_for_high_watermark
         self._wake_after = wake_after
         self._throttles = throttles
         self._subscriptions: dict[int, Subscription] = {}
@@ -174,13 +179,16 @@ class LeaderSession:
         #: The subscriptions that wait for an echo, by ascending number.
         self._awaiting_echo: deque[tuple[int, Subscription]] = deque()
         self._queue: deque[Subscription] = deque()
-        #: The queued subscriptions that got new records since the last frame, and may pass a full window.
-        self._quiet: list[Subscription] = []
+        #: The queued subscriptions that have new records and little in flight, and may pass a full window.
+        self._quiet: dict[Subscription, None] = {}
         self._refusals: list[Refusal] = []
         #: When the timer set with `wake_after` fires.
         self._resume_at_ms = 0.0
         #: Bytes sent but not yet acknowledged. No records are sent while this is at or above the limit.
         self._in_flight_bytes = 0
+        self._window = SendWindow(limits.frame_bytes, limits.in_flight_bytes)
+        #: Whether the last frame left subscriptions in the queue because the window was full.
+        self._waits_for_window = False
         #: `_awaits_acknowledgement`: the last frame with records was small and is not acknowledged yet.
         #: `_is_holding_records`: new records are being held back until that acknowledgement.
         self._awaits_acknowledgement = False
@@ -248,7 +256,7 @@ class LeaderSession:
             subscription.queued = True
             self._queue.append(subscription)
         if subscription.in_flight_bytes < QUIET_BYTES:
-            self._quiet.append(subscription)
+            self._quiet[subscription] = None
         if not self._awaits_acknowledgement:
             self._wake()
         elif not self._is_holding_records:
@@ -256,9 +264,12 @@ class LeaderSession:
             self._wake_later()
 
     def enqueue_offsets(self, subscription: Subscription) -> None:
-        subscription.queued = True
-        self._queue.append(subscription)
-        self._wake_later()
+        if subscription.partition.log.log_start_offset != subscription.log_start_sent:
+            self._wake_later()
+        if not subscription.queued:
+            subscription.queued = True
+            self._queue.append(subscription)
+            self._wake_for_high_watermark()
 
     def on_role_change(self, subscription: Subscription) -> None:
         self._drop(subscription.handle)
@@ -365,14 +376,13 @@ class LeaderSession:
                 continue
             if end_offset > subscription.next_offset:
                 raise FrameError(f"offset {end_offset} is acknowledged, but only {subscription.next_offset} was sent")
-            self._release(subscription.acknowledged(end_offset))
+            self._release(subscription.acknowledged(end_offset, self._window, now_ms))
             subscription.partition.on_follower_end_offset(self.broker_id, self.broker_epoch, end_offset, now_ms)
 
     def _release(self, size: int) -> None:
         """Release `size` bytes from the in-flight window."""
-        was_full = self._in_flight_bytes >= self._limits.in_flight_bytes
         self._in_flight_bytes -= size
-        if was_full and self._queue:
+        if self._waits_for_window:
             self._wake()
 
     # Sending.
@@ -387,19 +397,22 @@ class LeaderSession:
         rows: list[LeaderRow] = []
         payload: list[Payload] = []
         remaining_bytes = limits.frame_bytes
-        quiet, self._quiet = self._quiet, []
-        if self._in_flight_bytes >= limits.in_flight_bytes:
+        window_bytes = self._window.limit_bytes
+        if self._in_flight_bytes >= window_bytes:
+            quiet, self._quiet = self._quiet, {}
             for subscription in quiet:
                 if self._in_flight_bytes < 2 * limits.in_flight_bytes and self._is_current(subscription):
                     max_bytes = min(QUIET_BYTES - subscription.in_flight_bytes, remaining_bytes)
                     remaining_bytes -= self._add_to_frame(rows, payload, subscription, max_bytes, now_ms, False)
         for _ in range(len(self._queue)):
-            if remaining_bytes <= 0 or not self._queue or self._in_flight_bytes >= limits.in_flight_bytes:
+            if remaining_bytes <= 0 or not self._queue or self._in_flight_bytes >= window_bytes:
                 break
             subscription = self._queue.popleft()
             subscription.queued = False
+            self._quiet.pop(subscription, None)
             if self._is_current(subscription):
                 remaining_bytes -= self._add_to_frame(rows, payload, subscription, remaining_bytes, now_ms, True)
+        self._waits_for_window = self._in_flight_bytes >= window_bytes and bool(self._queue)
         if not rows and not self._refusals and not self._echo_due:
             return None
         if self._queue:
@@ -445,9 +458,8 @@ class LeaderSession:
             self._reject(subscription.handle, code, partition)
             return 0
         if subscription.data_due and not subscription.is_loading:
-            throttles = self._throttles(partition.topic, partition.partition, self.broker_id)
-            if throttles and self.broker_id in partition.leader_role().isr.maximal:
-                throttles = ()
+            is_in_sync = self.broker_id in partition.leader_role().isr.maximal
+            throttles = () if is_in_sync else self._throttles(partition.topic, partition.partition, self.broker_id)
             pause_ms = max([throttle.deficit_ms(now_ms) for throttle in throttles]) if throttles else 0
             if pause_ms > 0:
                 self._schedule_resume(now_ms, min(pause_ms, PAUSE_MS_MAX))
@@ -470,7 +482,7 @@ class LeaderSession:
                 size = len(result.data)
             if size:
                 payload.append(result.data)
-                subscription.sent(result.next_offset, size)
+                subscription.sent(result.next_offset, size, now_ms)
                 self._in_flight_bytes += size
                 self._needs_sync |= partition.config.group_commit
                 for throttle in throttles:

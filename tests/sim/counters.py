@@ -32,7 +32,7 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
         "queued_records": lambda it: it.queued_records - sum(entry.record_count for entry in it._queue),
     },
     "LeaderSession": {"_in_flight_bytes": lambda it: it._in_flight_bytes},
-    "Subscription": {"in_flight_bytes": lambda it: it.in_flight_bytes - sum(size for _, size in it._in_flight)},
+    "Subscription": {"in_flight_bytes": lambda it: it.in_flight_bytes - sum(size for _, size, _ in it._in_flight)},
     "LogReader": {"_recent_size": lambda it: it._recent_size - sum(len(batches) for _, batches in it._recent)},
     "Members": {"_joining": lambda it: max(0, it._joining - len(it._by_id)) + min(0, it._joining)},
     "MetadataLog": {

@@ -101,13 +101,15 @@ class Stream:
         self.retries: list[TopicIdPartition] = []
         self.bad_batches: list[tuple[Partition, ErrorCode]] = []
         self.follower = follower
+        self.leaders = [leader]
         self.leader_session = LeaderSession(
             broker_id=follower_id,
             broker_epoch=100 + follower_id,
-            find=lambda key: leader if key == leader.key else None,
+            find=lambda key: next((each for each in self.leaders if each.key == key), None),
             limits=SessionLimits(frame_bytes=1 << 16, in_flight_bytes=in_flight_bytes),
             wake=lambda: self._wake_leader("now"),
             wake_later=lambda: self._wake_leader("later"),
+            wake_for_high_watermark=lambda: self._wake_leader("later"),
             wake_after=self.pauses_ms.append,
             throttles=lambda topic, partition, follower: self.throttles,
             on_failure=self.failures.append,

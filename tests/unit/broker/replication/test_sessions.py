@@ -465,6 +465,27 @@ def test_malformed_frames_are_rejected(frame: bytes) -> None:
         decode_leader_frame(frame)
 
 
+@pytest.mark.parametrize("frames_before", [0, 1])
+def test_a_small_write_passes_bulk_data_that_fills_the_window(tmp_path, frames_before):
+    (bulk, bulk_copy), (quiet, quiet_copy) = pair(tmp_path / "bulk"), pair(tmp_path / "quiet")
+    quiet.partition = quiet_copy.partition = 1
+    stream = Stream(bulk, bulk_copy, leader_id=1, follower_id=2, in_flight_bytes=50_000).follow()
+    stream.leaders.append(quiet)
+    stream.follower_session.follow(quiet_copy)
+    stream.pump()
+    for _ in range(3):
+        bulk.append(records("x" * 70_000), 1, WALL_MS)
+    for _ in range(frames_before):
+        stream.to_follower()
+    quiet.append(records("a"), 1, WALL_MS)
+    while stream.to_follower():
+        pass
+    assert (bulk_copy.log.log_end_offset, quiet_copy.log.log_end_offset) == (1, 1)
+    stream.leader_awake = False
+    stream.pump()
+    assert content(bulk_copy) == content(bulk)
+
+
 def test_a_subscription_with_impossible_offsets_ends_the_stream(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2)
@@ -483,6 +504,7 @@ def test_a_follower_that_keeps_sending_without_reading_loses_its_stream() -> Non
         limits=SessionLimits(frame_bytes=1, in_flight_bytes=1, refusals=10),
         wake=lambda: None,
         wake_later=lambda: None,
+        wake_for_high_watermark=lambda: None,
         wake_after=lambda pause_ms: None,
         throttles=lambda *replica: (),
         on_failure=lambda error: None,

@@ -3,11 +3,13 @@
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.frames import FOLLOW_METHOD, decode_follower_frame, decode_leader_frame, encode_frame
 from broker.replication.leader_session import SessionLimits
-from broker.replication.leader_streams import HELLO_TIMEOUT_MS, OFFSETS_DELAY_MS, LeaderStreams
+from broker.replication.leader_streams import HELLO_TIMEOUT_MS, HIGH_WATERMARK_DELAY_MS, OFFSETS_DELAY_MS, LeaderStreams
 from broker.replication.partition import Partition
 from cluster.host.disk import HostDisk, HostFile
 from cluster.ids import Endpoint, TopicIdPartition
@@ -42,7 +44,7 @@ class NarrowStream(Stream):
             self._end.exception()
 
 
-def leader_streams(net: FakeNet, spawner: Spawner, partition: Partition) -> LeaderStreams:
+def leader_streams(net: FakeNet, spawner: Spawner, partition: Partition, **options) -> LeaderStreams:
     return LeaderStreams(
         net=net,
         clock=LoopClock(),
@@ -51,6 +53,7 @@ def leader_streams(net: FakeNet, spawner: Spawner, partition: Partition) -> Lead
         limits=SessionLimits(frame_bytes=1 << 20, in_flight_bytes=1 << 20),
         on_storage_error=lambda error: None,
         throttles=lambda *replica: (),
+        **options,
     )
 
 
@@ -107,25 +110,29 @@ class RecordingStream(Stream):
         pass
 
 
-def test_a_high_watermark_is_sent_with_the_next_record_or_alone_after_a_delay(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("serves_reads", "delay_ms"), [(True, OFFSETS_DELAY_MS), (False, HIGH_WATERMARK_DELAY_MS)])
+def test_a_high_watermark_is_sent_with_the_next_record_or_alone_after_a_delay(tmp_path, serves_reads, delay_ms):
     async def scene() -> None:
         partition = replica(tmp_path, 1)
         partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
         net, spawner, stream = ServingNet(Hub(), "broker-1"), Spawner(), RecordingStream()
-        leader_streams(net, spawner, partition)
+        leader_streams(net, spawner, partition, followers_serve_reads=serves_reads)
         spawner.spawn(net.serve(FOLLOW_METHOD, "broker-2", stream), "serve")
         await asyncio.sleep(1)
         stream.received_frames.clear()
         for _ in range(10):
             partition.append(records("a"), 1, WALL_MS)
             last_ms = asyncio.get_running_loop().time() * 1000
-            await asyncio.sleep(OFFSETS_DELAY_MS * 0.8 / 1000)
+            await asyncio.sleep(delay_ms * 0.8 / 1000)
         await asyncio.sleep(1)
         assert [received[1:] for received in stream.received_frames] == [
             *((offset, True) for offset in range(10)),
             (10, False),
         ]
-        assert OFFSETS_DELAY_MS <= stream.received_frames[-1][0] - last_ms <= 2 * OFFSETS_DELAY_MS
+        assert delay_ms <= stream.received_frames[-1][0] - last_ms <= 2 * delay_ms
+        partition.delete_records(5)
+        await asyncio.sleep(2 * OFFSETS_DELAY_MS / 1000)
+        assert len(stream.received_frames) == 12, "a new log start offset does not wait that long"
         await spawner.cancel_all()
 
     run(scene)
