@@ -20,7 +20,6 @@ from client.former_names import add_former_names
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.records import batch as record_batch
-from cluster.records.batch import BatchHeader
 from cluster.records.compression import CompressionType
 from cluster.records.record import BatchBuilder, NewRecord
 
@@ -130,7 +129,7 @@ class Batch:
             return
         self._stamped = (producer, base_sequence)
         buffer = self.encoded
-        header = BatchHeader._make(record_batch.HEADER.unpack_from(buffer))._replace(
+        header = record_batch.unpack_header(buffer, 0)._replace(
             producer_id=producer.producer_id, producer_epoch=producer.epoch, base_sequence=base_sequence
         )
         record_batch.HEADER.pack_into(buffer, 0, *header)

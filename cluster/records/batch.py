@@ -1,13 +1,15 @@
 """Parse, verify and update the 61-byte header of a record batch (magic 2).
 
-Records are not decoded, and the buffer is never copied. Source: KIP-98; the record batch section of the protocol guide.
+Records are not decoded, and the buffer is never copied. Every replica parses every batch, so `_batch.c` has faster
+versions of two functions. Source: KIP-98; the record batch section of the protocol guide.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from dataclasses import dataclass, field, fields
 from enum import IntEnum
-from functools import partial
+from operator import attrgetter
 from struct import Struct
-from typing import Final, NamedTuple
+from typing import Final, TypeAlias
 
 from crc32c import crc32c
 
@@ -58,8 +60,12 @@ class TimestampType(IntEnum):
     LOG_APPEND_TIME = 1
 
 
-class BatchHeader(NamedTuple):
-    """The header fields of one batch, in wire order. Last offsets and sequences are inclusive."""
+@dataclass(slots=True)
+class BatchHeader:
+    """The header fields of one batch, in wire order. Last offsets and sequences are inclusive.
+
+    It is used like a named tuple and never modified, but has slots, which are faster to read.
+    """
 
     base_offset: int
     #: The size of the batch after this field.
@@ -76,11 +82,29 @@ class BatchHeader(NamedTuple):
     producer_epoch: int
     base_sequence: int
     record_count: int
+    #: The size of the whole batch in bytes.
+    size: int = field(init=False)
+    #: The sequence of the last record; sequences wrap from 2^31 - 1 to 0.
+    last_sequence: int = field(init=False)
+    #: The largest record timestamp, or the base timestamp if the producer did not set `max_timestamp`. Leaders now
+    #: correct `max_timestamp`, but older logs may contain batches in which it is -1.
+    latest_timestamp: int = field(init=False)
 
-    @property
-    def size(self) -> int:
-        """The size of the whole batch in bytes."""
-        return self.batch_length + LOG_OVERHEAD
+    def __post_init__(self) -> None:
+        self.size = self.batch_length + LOG_OVERHEAD
+        has_sequence = self.base_sequence != NO_SEQUENCE
+        self.last_sequence = (self.base_sequence + self.last_offset_delta) & 0x7FFFFFFF if has_sequence else NO_SEQUENCE
+        has_maximum = self.max_timestamp != NO_TIMESTAMP or self.has_delete_horizon
+        self.latest_timestamp = self.max_timestamp if has_maximum else self.base_timestamp
+
+    def __iter__(self) -> Iterator[int]:
+        """Yield the fields of `HEADER`."""
+        return iter(_stored_values(self))
+
+    def _replace(self, **changes: int) -> "BatchHeader":
+        header = BatchHeader(*map(changes.pop, _STORED_FIELDS, self))
+        assert not changes, f"a header stores none of {list(changes)}"
+        return header
 
     @property
     def last_offset(self) -> int:
@@ -89,23 +113,6 @@ class BatchHeader(NamedTuple):
     @property
     def next_offset(self) -> int:
         return self.base_offset + self.last_offset_delta + 1
-
-    @property
-    def last_sequence(self) -> int:
-        """The sequence of the last record; sequences wrap from 2^31 - 1 to 0."""
-        if self.base_sequence == NO_SEQUENCE:
-            return NO_SEQUENCE
-        return (self.base_sequence + self.last_offset_delta) & 0x7FFFFFFF
-
-    @property
-    def latest_timestamp(self) -> int:
-        """The largest record timestamp, or the base timestamp if the producer did not set `max_timestamp`.
-
-        Leaders now correct `max_timestamp`, but older logs may contain batches in which it is -1.
-        """
-        if self.max_timestamp != NO_TIMESTAMP or self.has_delete_horizon:
-            return self.max_timestamp
-        return self.base_timestamp
 
     @property
     def compression(self) -> int:
@@ -131,9 +138,38 @@ class BatchHeader(NamedTuple):
         return bool(self.attributes & DELETE_HORIZON_BIT)
 
 
-# Faster forms of `BatchHeader._make` and `HEADER.unpack_from`, because every replica parses every batch.
-_make_header: Final[Callable[[tuple[int, ...]], BatchHeader]] = partial(tuple.__new__, BatchHeader)
-_unpack_header: Final = HEADER.unpack_from
+_STORED_FIELDS: Final = tuple([each.name for each in fields(BatchHeader) if each.init])
+_stored_values: Final = attrgetter(*_STORED_FIELDS)
+
+#: (position in their buffer, header) of adjacent batches.
+Batches: TypeAlias = list[tuple[int, BatchHeader]]
+
+
+def unpack_header_in_python(buffer: Buffer, position: int) -> BatchHeader:
+    """Return the header at `position`, which must lie in `buffer`. No field is checked."""
+    return BatchHeader(*HEADER.unpack_from(buffer, position))
+
+
+def intact_batches_in_python(buffer: Buffer, count_max: int) -> tuple[Batches, int]:
+    """Return up to `count_max` batches from the start of `buffer`, and their size. Stop at one that is not intact."""
+    batches: Batches = []
+    position = 0
+    while len(batches) < count_max and (remaining := len(buffer) - position) >= HEADER_SIZE:
+        header = unpack_header_in_python(buffer, position)
+        is_whole = header.magic == MAGIC and HEADER_SIZE <= header.size <= remaining
+        if not (is_whole and checksum_matches(buffer, header, position)):
+            break
+        batches.append((position, header))
+        position += header.size
+    return batches, position
+
+
+try:
+    from cluster.records._batch import functions_for
+
+    unpack_header, intact_batches = functions_for(BatchHeader, tuple(BatchHeader.__dataclass_fields__), crc32c)
+except ImportError:
+    unpack_header, intact_batches = unpack_header_in_python, intact_batches_in_python
 
 
 def parse_header(buffer: Buffer, position: int = 0) -> BatchHeader:
@@ -150,7 +186,7 @@ def parse_header(buffer: Buffer, position: int = 0) -> BatchHeader:
         raise KafkaError(
             ErrorCode.CORRUPT_MESSAGE, f"{remaining} bytes at byte {position} are too few for a batch header"
         )
-    header = _make_header(_unpack_header(buffer, position))
+    header = unpack_header(buffer, position)
     if header.magic != MAGIC:
         raise _wrong_magic(position, header.magic)
     if not BATCH_LENGTH_MIN <= header.batch_length <= remaining - LOG_OVERHEAD:
@@ -177,19 +213,19 @@ def iterate_batches(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
     while position < end:
         header = parse_header(buffer, position)
         yield position, header
-        position += header.batch_length + LOG_OVERHEAD
+        position += header.size
 
 
 def checksum_matches(buffer: Buffer, header: BatchHeader, position: int = 0) -> bool:
     """Return whether the CRC-32C of the complete batch at `position` matches its header."""
     view = buffer if isinstance(buffer, memoryview) else memoryview(buffer)
-    return crc32c(view[position + CRC_START : position + LOG_OVERHEAD + header.batch_length]) == header.crc
+    return crc32c(view[position + CRC_START : position + header.size]) == header.crc
 
 
 def records_of(buffer: Buffer, header: BatchHeader, position: int = 0) -> memoryview:
     """Return the records section of the batch at `position`, which may be compressed."""
     view = buffer if isinstance(buffer, memoryview) else memoryview(buffer)
-    return view[position + HEADER_SIZE : position + LOG_OVERHEAD + header.batch_length]
+    return view[position + HEADER_SIZE : position + header.size]
 
 
 def stamp(buffer: bytearray | memoryview, base_offset: int, leader_epoch: int, position: int = 0) -> None:

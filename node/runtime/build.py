@@ -1,11 +1,11 @@
 """Describes which build of Blumfeld is installed. See docs/adr/0005-compiled.md."""
 
-from cluster.records import batch, survey
+from cluster.records import survey, varint
 
 
 def describe_build() -> str:
     if not survey.HAS_C_WALK:
         return "plain Python build, slow for batches: reinstall with a C compiler and Python's headers"
-    if batch.__file__.endswith(".py"):
+    if varint.__file__.endswith(".py"):
         return "tuned build: records are checked in C"
     return "tuned build, fully compiled: records are checked in C, and the write path is compiled with mypyc"

@@ -9,7 +9,7 @@ from typing import Final
 
 from broker.log.storage.scan import LogCorrupt, batch_error, read_or_zeros, scan_batches
 from broker.log.storage.steps import CHUNK_BYTES, Batch
-from cluster.records.batch import HEADER, HEADER_SIZE, MAGIC, BatchHeader
+from cluster.records.batch import HEADER_SIZE, MAGIC, BatchHeader, unpack_header
 from cluster.seams import File
 
 _MAGIC_AT: Final = 16
@@ -56,7 +56,7 @@ def _candidates(file: File, position: int, size: int) -> Iterator[int]:
 
 
 def _header(file: File, position: int) -> BatchHeader:
-    return BatchHeader._make(HEADER.unpack(read_or_zeros(file, HEADER_SIZE, position)))
+    return unpack_header(read_or_zeros(file, HEADER_SIZE, position), 0)
 
 
 def _checksum_matches(file: File, position: int, header: BatchHeader) -> bool:

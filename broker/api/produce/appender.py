@@ -10,25 +10,18 @@ from broker.api.produce.pending_produce import PendingProduce
 from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatches
 from broker.log.append.validator import AppendOrigin, RecordsRejected
 from broker.log.partition_log import AppendInfo
+from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
-from cluster.records.batch import HEADER, HEADER_SIZE, MAGIC, BatchHeader
+from cluster.records.batch import HEADER_SIZE, MAGIC, BatchHeader, unpack_header
 from cluster.seams import Buffer, Clock
 from cluster.topic_names import is_legal_name
 from cluster.wire.messages.produce import BatchIndexAndErrorMessage, PartitionProduceResponse
 
 
-class Replicas(Protocol):
+class AppendTarget(ReplicaLookup, Protocol):
     """What Produce needs from the replicas of this broker."""
-
-    def partition(self, topic: str, number: int) -> Partition:
-        """Raises KafkaError if the partition is unknown, not on this broker, or offline."""
-        ...
-
-    def partition_by_id(self, topic_id: Uuid, number: int) -> Partition:
-        """Like `partition`. Raises UNKNOWN_TOPIC_ID if no topic has the id."""
-        ...
 
     def append(
         self,
@@ -47,7 +40,7 @@ class Replicas(Protocol):
 class Appender:
     """Appends or rejects batches. In every method, `topic` is the topic's name or id as the request gave it."""
 
-    def __init__(self, replicas: Replicas, clock: Clock) -> None:
+    def __init__(self, replicas: AppendTarget, clock: Clock) -> None:
         self._replicas = replicas
         self._clock = clock
         self._rejected = RejectedBatches()
@@ -79,7 +72,7 @@ class Appender:
         """
         traffic, wall_ms = partition.traffic, self._clock.wall_ms()
         try:
-            info = self._replicas.append(
+            base_offset, last_offset, append_time, is_duplicate = self._replicas.append(
                 partition, records, acks, wall_ms, origin=origin, transaction_verified=transaction_verified
             )
         except KafkaError as error:
@@ -89,17 +82,17 @@ class Appender:
                 traffic.failed_produce_requests += 1
             raise
         traffic.produce_requests += 1
-        if not info.duplicate:
+        if not is_duplicate:
             traffic.bytes_in += len(records)
-            traffic.records_in += info.last_offset - info.base_offset + 1
+            traffic.records_in += last_offset - base_offset + 1
         if pending is not None:
             try:
-                pending.wait_for(partition, info.last_offset + 1, response)
+                pending.wait_for(partition, last_offset + 1, response)
             except KafkaError as error:
                 self.reject(topic, records, response, error)
                 return
-        response.base_offset = info.base_offset
-        response.log_append_time_ms = info.log_append_time
+        response.base_offset = base_offset
+        response.log_append_time_ms = append_time
         response.log_start_offset = partition.tiers.start_offset
 
     def reject(
@@ -123,5 +116,5 @@ def _idempotent_header(records: Buffer | None) -> BatchHeader | None:
     """Return the header of a batch that has a producer id. Its other fields are not validated."""
     if records is None or len(records) < HEADER_SIZE:
         return None
-    header = BatchHeader._make(HEADER.unpack_from(records))
+    header = unpack_header(records, 0)
     return header if header.magic == MAGIC and header.producer_id >= 0 else None

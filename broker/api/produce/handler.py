@@ -18,7 +18,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Final, NamedTuple, cast
 
-from broker.api.produce.appender import Appender, Replicas
+from broker.api.produce.appender import Appender, AppendTarget
 from broker.api.produce.pending_produce import PendingProduce
 from broker.api.produce.verification_queue import VerificationParams, VerificationQueue
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
@@ -65,7 +65,7 @@ _TIMEOUT_MS_MAX: Final = 600_000
 
 class ProduceApi:
     def __init__(
-        self, *, broker_id: int, replicas: Replicas, images: Images, clock: Clock, txn_verifier: TxnVerifier
+        self, *, broker_id: int, replicas: AppendTarget, images: Images, clock: Clock, txn_verifier: TxnVerifier
     ) -> None:
         self._broker_id = broker_id
         self._replicas = replicas
@@ -247,7 +247,7 @@ class _UnverifiedBatch(NamedTuple):
 
 
 def _check_compression(attributes: int, version: int) -> None:
-    if attributes & COMPRESSION_MASK == CompressionType.ZSTD and version < _FIRST_VERSION_WITH_ZSTD:
+    if version < _FIRST_VERSION_WITH_ZSTD and attributes & COMPRESSION_MASK == CompressionType.ZSTD:
         raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd needs Produce v{_FIRST_VERSION_WITH_ZSTD}")
 
 

@@ -3,10 +3,11 @@
 `validator` has the checks that need no log. No I/O, and nothing is appended here.
 """
 
-from broker.log.append.validator import AppendOrigin, Batches
+from broker.log.append.validator import AppendOrigin
 from broker.log.producers.state import SEQUENCE_MASK, ProducerBatch, ProducerStates
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
+from cluster.records.batch import Batches
 from cluster.records.record import decode_records, parse_end_txn_marker
 
 
@@ -18,15 +19,15 @@ def check_producer(
     transaction_verified: bool,
 ) -> ProducerBatch | None:
     """Check the producer's epoch and sequence. Return the original batch for a duplicate. Raises KafkaError."""
-    if origin is AppendOrigin.BURST:
-        _check_burst_sequences(producers, checked)
-        return None
     if origin is AppendOrigin.CLIENT:
         header = checked[0][1]
         duplicate = producers.find_duplicate(header)
         if duplicate is None:
             producers.check(header, transaction_verified=transaction_verified)
         return duplicate
+    if origin is AppendOrigin.BURST:
+        _check_burst_sequences(producers, checked)
+        return None
     for position, header in checked:
         if header.is_control:
             marker = parse_end_txn_marker(decode_records(buffer, header, position))
@@ -44,25 +45,28 @@ def check_follower_batches(
 
     Raises KafkaError.
     """
-    checked: Batches = []
-    expected, epoch = log_end_offset, latest_epoch
-    position, size = 0, len(batches)
+    size = len(batches)
     assert size, "an append needs at least one batch"
-    while position < size:
-        header = batch.parse_header(batches, position)
+    checked, intact_size = batch.intact_batches(batches, size)
+    if intact_size != size:
+        raise _corrupt(batch.parse_header(batches, intact_size).base_offset)
+    expected, epoch = log_end_offset, latest_epoch
+    for _, header in checked:
         base_offset, delta = header.base_offset, header.last_offset_delta
-        if not batch.checksum_matches(batches, header, position) or delta < 0:
-            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {base_offset} is corrupt")
+        if delta < 0:
+            raise _corrupt(base_offset)
         if base_offset < expected or header.leader_epoch < epoch:
             raise KafkaError(
                 ErrorCode.OFFSET_OUT_OF_RANGE,
                 f"a batch at offset {base_offset} of epoch {header.leader_epoch} "
                 f"does not follow offset {expected} of epoch {epoch}",
             )
-        checked.append((position, header))
         expected, epoch = base_offset + delta + 1, header.leader_epoch
-        position += header.batch_length + batch.LOG_OVERHEAD
     return checked, expected
+
+
+def _corrupt(base_offset: int) -> KafkaError:
+    return KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {base_offset} is corrupt")
 
 
 def _check_burst_sequences(producers: ProducerStates, checked: Batches) -> None:

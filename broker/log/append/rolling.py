@@ -1,9 +1,9 @@
 """Decides whether an append needs a new segment: by `segment.bytes`, `segment.index.bytes` and `segment.ms`. No I/O."""
 
-from broker.log.append.validator import Batches
 from broker.log.config import LogConfig
 from broker.log.storage.index import INDEX_ENTRY_SIZE_MAX
 from broker.log.storage.segment import RELATIVE_MAX, Segment, SegmentState
+from cluster.records.batch import Batches
 
 
 def must_roll(active: Segment, config: LogConfig, size: int, last_offset: int, max_timestamp: int) -> bool:

@@ -1,17 +1,17 @@
 """Validates batches before a leader appends them, with Kafka's checks, order and errors.
 
 This covers the header, size, checksum and timestamps, and that every client can decode the records. Header fields that
-describe the records are compared with them, and corrected where Kafka does so. `append_checks` has the checks that need
+describe the records are compared with them, and corrected where Kafka does so. `checks` has the checks that need
 the log. No I/O, but headers may be modified in the buffer. Source: KIP-32, KIP-280, KIP-467, KIP-937.
 """
 
 from enum import Enum
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple, NoReturn
 
 from broker.log.config import LONG_MAX, LogConfig
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
-from cluster.records.batch import BatchHeader, TimestampType
+from cluster.records.batch import Batches, BatchHeader, TimestampType
 from cluster.records.compression import CompressionType, compress, decompress_portable
 from cluster.records.record import DECOMPRESSED_SIZE_MAX, assemble, iterate_shapes
 from cluster.records.survey import survey_records
@@ -24,9 +24,6 @@ _CODECS: Final = tuple(CompressionType)
 _CODEC_MAX: Final = len(_CODECS) - 1
 #: The batch attributes that the producer sets.
 _PRODUCER_ATTRIBUTES: Final = batch.COMPRESSION_MASK | batch.TRANSACTIONAL_BIT | batch.CONTROL_BIT
-
-#: (position in their buffer, header) of batches that are appended together.
-Batches: TypeAlias = list[tuple[int, BatchHeader]]
 
 
 class AppendOrigin(Enum):
@@ -71,54 +68,61 @@ def check_batches(
     compacted topic or a timestamp out of range.
     """
     size = len(buffer)
-    if size == 0:
-        raise KafkaError(ErrorCode.INVALID_RECORD, "there is no record batch")
-    header = batch.parse_header(buffer)
-    batches = [(0, header)]
-    if header.batch_length + batch.LOG_OVERHEAD != size:
-        if origin is AppendOrigin.CLIENT:
-            raise KafkaError(ErrorCode.INVALID_RECORD, f"{size - header.size} bytes follow the only allowed batch")
-        batches = list(batch.iterate_batches(buffer))
-    for position, header in batches:
-        _check_offset_size_and_crc(buffer, position, header, config, origin)
-    if size > config.segment_bytes:
-        raise KafkaError(ErrorCode.RECORD_LIST_TOO_LARGE, f"{size} bytes exceed segment.bytes={config.segment_bytes}")
+    batches, intact_size = batch.intact_batches(buffer, 1 if origin is AppendOrigin.CLIENT else size)
+    if intact_size != size or not size:
+        _reject_malformed(buffer, intact_size, config, origin)
+    is_from_client = origin is not AppendOrigin.COORDINATOR
     append_time = now_ms if config.message_timestamp_type is TimestampType.LOG_APPEND_TIME else batch.NO_TIMESTAMP
     checked: Batches = []
     payloads: list[Buffer] = []
     # One limit for all batches, so that a burst takes no more memory than a single batch may.
     remaining_bytes = DECOMPRESSED_SIZE_MAX
     for position, header in batches:
-        _check_header(header, config, origin)
+        _check_offset_and_size(header, config, is_from_client)
+        if size > config.segment_bytes:
+            reason = f"{size} bytes exceed segment.bytes={config.segment_bytes}"
+            raise KafkaError(ErrorCode.RECORD_LIST_TOO_LARGE, reason)
+        _check_header(header, config, is_from_client)
+        attributes = header.attributes
         payload: Buffer = batch.records_of(buffer, header, position)
-        if header.attributes & batch.COMPRESSION_MASK:
+        if attributes & batch.COMPRESSION_MASK:
             payload = _decompress(header, payload, remaining_bytes)
             remaining_bytes -= len(payload)
         payloads.append(payload)
-        max_timestamp = header.max_timestamp
-        if not header.attributes & batch.CONTROL_BIT:
-            max_timestamp = _check_records(payload, header, config, now_ms)
-        checked.append((position, _correct_header(buffer, position, header, config, max_timestamp, append_time)))
+        latest = (
+            header.max_timestamp if attributes & batch.CONTROL_BIT else _check_records(payload, header, config, now_ms)
+        )
+        if append_time != batch.NO_TIMESTAMP:
+            header = _correct_header(buffer, position, header, config, append_time)
+        elif latest != header.max_timestamp or attributes & ~_PRODUCER_ATTRIBUTES:
+            header = _correct_header(buffer, position, header, config, latest)
+        checked.append((position, header))
     if config.compression_type is not None and _needs_recompression(checked, config.compression_type):
         buffer, checked = _recompress(buffer, checked, payloads, config)
-    return CheckedBatches(buffer, checked, append_time)
+    return tuple.__new__(CheckedBatches, (buffer, checked, append_time))
 
 
-def _check_offset_size_and_crc(
-    buffer: bytearray | memoryview, position: int, header: BatchHeader, config: LogConfig, origin: AppendOrigin
-) -> None:
-    if header.base_offset != 0 and origin is not AppendOrigin.COORDINATOR:
+def _reject_malformed(buffer: Buffer, intact_size: int, config: LogConfig, origin: AppendOrigin) -> NoReturn:
+    """Raise the error that Kafka finds first in bytes that are not just intact batches."""
+    if not len(buffer):
+        raise KafkaError(ErrorCode.INVALID_RECORD, "there is no record batch")
+    if origin is AppendOrigin.CLIENT and (rest := len(buffer) - batch.parse_header(buffer).size):
+        raise KafkaError(ErrorCode.INVALID_RECORD, f"{rest} bytes follow the only allowed batch")
+    _check_offset_and_size(batch.parse_header(buffer, intact_size), config, origin is not AppendOrigin.COORDINATOR)
+    raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the checksum of the batch at byte {intact_size} does not match")
+
+
+def _check_offset_and_size(header: BatchHeader, config: LogConfig, is_from_client: bool) -> None:
+    if header.base_offset != 0 and is_from_client:
         raise KafkaError(ErrorCode.INVALID_RECORD, f"the base offset is {header.base_offset}, must be 0")
-    if header.batch_length + batch.LOG_OVERHEAD > config.max_message_bytes:
+    if header.size > config.max_message_bytes:
         raise KafkaError(
             ErrorCode.MESSAGE_TOO_LARGE,
             f"the batch has {header.size} bytes; at most {config.max_message_bytes} are allowed",
         )
-    if not batch.checksum_matches(buffer, header, position):
-        raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"the checksum of the batch at byte {position} does not match")
 
 
-def _check_header(header: BatchHeader, config: LogConfig, origin: AppendOrigin) -> None:
+def _check_header(header: BatchHeader, config: LogConfig, is_from_client: bool) -> None:
     if header.record_count <= 0 or header.last_offset_delta + 1 != header.record_count:
         raise KafkaError(
             ErrorCode.INVALID_RECORD,
@@ -127,7 +131,7 @@ def _check_header(header: BatchHeader, config: LogConfig, origin: AppendOrigin) 
     attributes = header.attributes
     if attributes & batch.COMPRESSION_MASK > _CODEC_MAX:
         raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"unknown codec {header.compression}")
-    if origin is AppendOrigin.COORDINATOR:
+    if not is_from_client:
         return
     if attributes & batch.CONTROL_BIT:
         raise KafkaError(ErrorCode.INVALID_RECORD, "clients must not write control batches")
@@ -162,8 +166,8 @@ def _check_records(payload: Buffer, header: BatchHeader, config: LogConfig, now_
     if earliest < -LONG_MAX or latest > LONG_MAX:
         raise KafkaError(ErrorCode.INVALID_TIMESTAMP, f"timestamps from {earliest} to {latest} do not fit 64 bits")
     if (not all_keyed and config.compacted) or (
-        config.message_timestamp_type is TimestampType.CREATE_TIME
-        and not _is_in_time_range(earliest, latest, config, now_ms)
+        not _is_in_time_range(earliest, latest, config, now_ms)
+        and config.message_timestamp_type is TimestampType.CREATE_TIME
     ):
         _reject_records(payload, header, config, now_ms)
     return latest
@@ -199,22 +203,10 @@ def _reject_records(payload: Buffer, header: BatchHeader, config: LogConfig, now
 
 
 def _correct_header(
-    buffer: bytearray | memoryview,
-    position: int,
-    header: BatchHeader,
-    config: LogConfig,
-    max_timestamp: int,
-    append_time: int,
+    buffer: bytearray | memoryview, position: int, header: BatchHeader, config: LogConfig, max_timestamp: int
 ) -> BatchHeader:
-    """Return the header that the log must store, and write it to the buffer if it differs."""
-    producer_attributes = header.attributes & _PRODUCER_ATTRIBUTES
-    attributes = producer_attributes
-    if config.message_timestamp_type is TimestampType.LOG_APPEND_TIME:
-        attributes |= batch.LOG_APPEND_TIME_BIT
-        max_timestamp = append_time
-    if attributes == header.attributes and max_timestamp == header.max_timestamp:
-        return header
-    header = header._replace(attributes=producer_attributes)
+    """Write the attributes and the timestamp that the log must store to the buffer, and return the new header."""
+    header = header._replace(attributes=header.attributes & _PRODUCER_ATTRIBUTES)
     batch.set_timestamp(buffer, header, config.message_timestamp_type, max_timestamp, position)
     return batch.parse_header(buffer, position)
 

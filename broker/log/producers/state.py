@@ -124,17 +124,13 @@ class ProducerStates:
             self._check_sequence(entry, header)
         elif self.in_new_leader_grace and header.base_sequence != 0:
             self._check_unknown_producer(header)
-        in_transaction = entry is not None and entry.txn_first_offset != NO_TXN
-        if (
-            header.is_transactional
-            and not transaction_verified
-            and not self.is_in_transaction(header.producer_id, header.producer_epoch)
-        ):
-            raise KafkaError(
-                ErrorCode.INVALID_TXN_STATE,
-                f"producer {header.producer_id} has no verified transaction on this partition",
-            )
-        if in_transaction and not header.is_transactional:
+        if header.attributes & TRANSACTIONAL_BIT:
+            if not transaction_verified and not self.is_in_transaction(header.producer_id, header.producer_epoch):
+                raise KafkaError(
+                    ErrorCode.INVALID_TXN_STATE,
+                    f"producer {header.producer_id} has no verified transaction on this partition",
+                )
+        elif entry is not None and entry.txn_first_offset != NO_TXN:
             raise KafkaError(
                 ErrorCode.INVALID_TXN_STATE,
                 f"producer {header.producer_id} sends a batch outside of its open transaction",

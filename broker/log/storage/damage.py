@@ -15,7 +15,7 @@ from broker.log.storage.scan import LogCorrupt, batch_error, read_or_zeros, scan
 from broker.log.storage.segment import Segment
 from broker.log.storage.segments import SegmentList
 from broker.log.storage.steps import Step, load
-from cluster.records.batch import HEADER, HEADER_SIZE, MAGIC, BatchHeader, checksum_matches
+from cluster.records.batch import HEADER_SIZE, MAGIC, BatchHeader, checksum_matches, unpack_header
 
 #: One call of `check_batches` stops after this many bytes or batches, which takes about a millisecond.
 STEP_BYTES: Final = 256 * 1024
@@ -121,7 +121,7 @@ def check_bytes(segment: Segment, epochs: LeaderEpochs, data: bytes, position: i
     at, end = position, position + len(data)
     gaps = segment.gap_index.between(position, end)
     while at + HEADER_SIZE <= end:
-        header = BatchHeader._make(HEADER.unpack_from(data, at - position))
+        header = unpack_header(data, at - position)
         is_in_place = not batch_error(header, at, end, offset, gaps) and _belongs(segment, epochs, header)
         if not (is_in_place and checksum_matches(data, header, at - position)):
             break
@@ -236,7 +236,7 @@ def _next_intact_batch(segment: Segment, epochs: LeaderEpochs, position: int, of
 def _header(segment: Segment, position: int) -> BatchHeader | None:
     if position + HEADER_SIZE > segment.size:
         return None
-    return BatchHeader._make(HEADER.unpack(read_or_zeros(segment.file, HEADER_SIZE, position)))
+    return unpack_header(read_or_zeros(segment.file, HEADER_SIZE, position), 0)
 
 
 def _batch_at(segment: Segment, epochs: LeaderEpochs, position: int, offset_min: int) -> BatchHeader | None:

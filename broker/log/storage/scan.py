@@ -12,11 +12,11 @@ from broker.log.storage.gap_index import GapIndex, Gaps
 from cluster.records.batch import (
     BATCH_LENGTH_MIN,
     CRC_START,
-    HEADER,
     HEADER_SIZE,
     MAGIC,
     BatchHeader,
     checksum_matches,
+    unpack_header,
 )
 from cluster.seams import File, Unreadable
 
@@ -89,7 +89,7 @@ def scan_batches(
                 raise LogCorrupt(
                     file.path, position, expected_offset, f"the batch header is truncated to {len(chunk)} bytes"
                 )
-        header = BatchHeader._make(HEADER.unpack_from(chunk, at))
+        header = unpack_header(chunk, at)
         fault = batch_error(header, position, end, expected_offset, gaps, epoch)
         if fault:
             raise LogCorrupt(file.path, position, expected_offset, fault)

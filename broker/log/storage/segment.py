@@ -27,7 +27,14 @@ from broker.log.storage.index import (
 )
 from broker.log.storage.scan import VERIFY_CHUNK, FileMissing, LogCorrupt, read_or_zeros, scan_batches
 from broker.log.storage.txn_index import TxnIndex
-from cluster.records.batch import HEADER, HEADER_SIZE, LOG_OVERHEAD, MAGIC, NO_TIMESTAMP, BatchHeader, iterate_batches
+from cluster.records.batch import (
+    HEADER_SIZE,
+    MAGIC,
+    NO_TIMESTAMP,
+    BatchHeader,
+    iterate_batches,
+    unpack_header,
+)
 from cluster.seams import Buffer, Disk, File, Job, WouldBlock
 from cluster.storage import read_optional_file
 
@@ -427,9 +434,8 @@ class Segment:
             self._index_timestamp(offsets, times)
             self.index_bytes = _larger_size(offsets, times)
             self._bytes_since_entry = 0
-        size = header.batch_length + LOG_OVERHEAD
-        self._bytes_since_entry += size
-        self.size += size
+        self._bytes_since_entry += header.size
+        self.size += header.size
         self.next_offset = last_offset + 1
 
     def _index_timestamp(self, offsets: MemoryEntries, times: MemoryEntries) -> None:
@@ -813,7 +819,7 @@ class Segment:
     def _header_at(self, position: int) -> BatchHeader | None:
         if not 0 <= position <= self.size - HEADER_SIZE or self.is_lost:
             return None
-        header = BatchHeader._make(HEADER.unpack(read_or_zeros(self.file, HEADER_SIZE, position)))
+        header = unpack_header(read_or_zeros(self.file, HEADER_SIZE, position), 0)
         return header if header.magic == MAGIC else None
 
     def _load_max_timestamp(self) -> None:

@@ -9,7 +9,7 @@ from broker.log.epochs import LeaderEpochs
 from broker.log.storage.gap_index import NO_GAPS
 from broker.log.storage.scan import LogCorrupt, batch_error, read_or_zeros
 from broker.log.storage.segment import Segment
-from cluster.records.batch import HEADER, HEADER_SIZE, BatchHeader, checksum_matches
+from cluster.records.batch import HEADER_SIZE, BatchHeader, checksum_matches, unpack_header
 from cluster.seams import File, Job
 from cluster.value_class import value_class
 
@@ -68,7 +68,7 @@ def read_batches(
             continue
         size = HEADER_SIZE
         if at + HEADER_SIZE <= len(chunk):
-            header = BatchHeader._make(HEADER.unpack_from(chunk, at))
+            header = unpack_header(chunk, at)
             if fault := batch_error(header, position, segment.size, offset, gaps):
                 raise LogCorrupt(path, position, offset, fault)
             size = header.size

@@ -13,7 +13,7 @@ from broker.log.storage.gap_index import gap_entry
 from broker.log.storage.removal import unlink_present
 from broker.log.storage.segment import Segment, SegmentState
 from broker.log.storage.steps import CHUNK_BYTES, SYNC_BYTES, SyncDue
-from cluster.records.batch import HEADER, BatchHeader
+from cluster.records.batch import BatchHeader, unpack_header
 from cluster.seams import Buffer
 
 
@@ -40,7 +40,7 @@ class SegmentWriter:
 
     def add(self, batch: Buffer) -> SyncDue | None:
         """Add one verified batch. Return what the caller must sync before it goes on, if anything."""
-        header = BatchHeader._make(HEADER.unpack_from(batch))
+        header = unpack_header(batch, 0)
         assert header.base_offset >= self.next_offset, f"offset {header.base_offset} after {self.next_offset}"
         is_large = len(batch) >= CHUNK_BYTES
         if is_large or len(self._batches) >= CHUNK_BYTES:

@@ -20,7 +20,7 @@ from broker.maintenance.step_runner import LogChanged, StepRunner
 from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
 from cluster.config.properties import BrokerProperties
-from cluster.records.batch import HEADER, HEADER_SIZE, BatchHeader
+from cluster.records.batch import HEADER_SIZE, unpack_header
 from cluster.seams import Clock, Disk, Unreadable
 from cluster.storage import read_optional_file
 
@@ -151,7 +151,7 @@ class Scrubber:
         """Check some batches from `position` on."""
         on_device = await self._read_device(segment, position, STEP_BYTES)
         if len(on_device) >= HEADER_SIZE:
-            needed = BatchHeader._make(HEADER.unpack_from(on_device)).size
+            needed = unpack_header(on_device, 0).size
             if STEP_BYTES < needed <= BATCH_BYTES_MAX:
                 on_device = await self._read_device(segment, position, needed)
 

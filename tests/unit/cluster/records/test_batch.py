@@ -1,6 +1,8 @@
 """Tests for parsing, validating and stamping a batch header without decoding the records."""
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
@@ -93,3 +95,27 @@ def test_an_older_format_is_an_invalid_record_even_if_short(size: int) -> None:
 def test_sequences_wrap_to_zero() -> None:
     data = build_batch([NewRecord(None, b"x", 1)] * 3, producer_id=1, producer_epoch=0, base_sequence=(1 << 31) - 2)
     assert batch.parse_header(data).last_sequence == 0
+
+
+@given(st.lists(st.sampled_from([0, 0x40, 0x7F, 0x80, *[0xFF] * 30]), min_size=64, max_size=64), st.integers(0, 3))
+def test_c_and_python_unpack_the_same_header(data, position):
+    assert batch.unpack_header(bytes(data), position) == batch.unpack_header_in_python(bytes(data), position)
+
+
+def test_batches_are_intact_up_to_any_cut_or_changed_byte():
+    data = bytes(two_records()) * 3
+    size = len(data) // 3
+
+    def count_in(buffer, count_max=3):
+        batches, end = batch.intact_batches(buffer, count_max)
+        assert (batches, end) == batch.intact_batches_in_python(buffer, count_max)
+        assert end == len(batches) * size
+        return len(batches)
+
+    assert [count_in(data, count_max) for count_max in range(5)] == [0, 1, 2, 3, 3]
+    for at in range(len(data)):
+        assert count_in(data[:at]) == at // size
+        is_offset_or_epoch = at % size in (*range(8), *range(12, 16))
+        for bit in range(8):
+            changed = data[:at] + bytes([data[at] ^ 1 << bit]) + data[at + 1 :]
+            assert count_in(changed) == (3 if is_offset_or_epoch else at // size)
