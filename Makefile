@@ -6,6 +6,7 @@ BIN    := $(VENV)/bin
 DEFAULT_BUILD  := build/default
 COMPILED_BUILD := build/compiled
 COMPILED_SIM   := build/sim
+SANITIZED      := build/sanitized
 PROTOC         := build/protoc
 SITE_TOOLS     := build/mkdocs
 HELM           := build/helm
@@ -32,12 +33,12 @@ UNTIMED  := $(addprefix tests/unit/,broker/coordinator broker/log broker/mainten
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test test-long console package compiled test-compiled fuzz sim mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-smoke bench-tiered profile proto docs site coverage lock format clean
+.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-smoke bench-tiered profile proto docs site coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
 
-BUILD_INPUTS := pyproject.toml setup.py $(wildcard cluster/records/*.[ch])
+BUILD_INPUTS := pyproject.toml setup.py $(wildcard cluster/*/*.[ch])
 
 # $(call install,ARGUMENTS OF PIP)
 define install
@@ -144,6 +145,14 @@ fuzz: $(VENV)/development      ## run the property tests with new examples for F
 	@end=$$(($$(date +%s) + 60 * $(or $(FOR),5))); while [ $$(date +%s) -lt $$end ]; do \
 		$(BIN)/pytest -n auto -m hypothesis --hypothesis-profile fuzz tests/unit || exit 1; done
 
+sanitize: $(VENV)/development  ## the tests of the C modules under AddressSanitizer and UBSan (Linux, gcc); FUZZ=1 uses new examples
+	@rm -rf $(SANITIZED) && mkdir -p $(SANITIZED) && cp -r cluster $(SANITIZED) && rm -f $(SANITIZED)/cluster/*/*.so
+	@for source in $(SANITIZED)/cluster/*/*.c; do gcc -g -O1 -Wall -shared -fPIC -fsanitize=address,undefined -fno-sanitize-recover=all \
+		-I "$$($(BIN)/python -c 'import sysconfig; print(sysconfig.get_path("include"))')" $$source -o $${source%.c}.so || exit 1; done
+	LD_PRELOAD=$$(gcc -print-file-name=libasan.so) ASAN_OPTIONS=detect_leaks=0:malloc_context_size=0 PYTHONMALLOC=malloc PYTHONPATH=$(abspath $(SANITIZED)) \
+		$(BIN)/pytest -s --import-mode=append $(if $(FUZZ),--hypothesis-profile fuzz) tests/unit/cluster/wire/test_layouts.py \
+		$(addprefix tests/unit/cluster/records/test_,batch.py codec.py survey.py) tests/unit/broker/log/cleaner/test_offset_map.py
+
 sim: $(VENV)/development $(if $(COMPILED),$(COMPILED_SIM)/ready) ## simulated clusters under faults; SEED=n replays one, HOURS=h runs until the ledger has h hours, JOBS=n COMPILED=1
 	@$(if $(COMPILED),cd $(COMPILED_SIM) &&) $(SIMULATE) --jobs $(or $(JOBS),1) $(SIM)
 	@$(if $(HOURS)$(SEED),,$(BIN)/pytest -n $(or $(JOBS),1) tests/sim --ignore tests/sim/test_mutants.py)
@@ -225,4 +234,4 @@ format: $(VENV)/development    ## format the code
 	if command -v npx >/dev/null; then $(BIOME) check --write; fi
 
 clean:           ## remove the virtual environment and test artifacts
-	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build *.egg-info cluster/records/*.so
+	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build *.egg-info cluster/*/*.so

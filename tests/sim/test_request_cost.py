@@ -1,0 +1,53 @@
+"""Small requests fill a broker's core with Python calls, so their number must not grow unnoticed."""
+
+import asyncio
+import sys
+from collections import Counter
+
+import pytest
+
+from client.producer.producer import Producer
+from cluster.wire.layouts import HAS_C_MESSAGES
+from tests.sim.loop import PROCESS
+from tests.sim.tiered_cluster import TieredCluster
+
+REQUESTS = 200
+
+
+async def count_calls(work):
+    """Return the calls of the product's functions in one second, by process and function."""
+    calls = Counter()
+
+    def on_event(frame, event, _):
+        if event == "call" and frame.f_globals.get("__name__", "cluster.").startswith(("broker.", "cluster.")):
+            calls[getattr(PROCESS.get(), "name", ""), frame.f_code.co_qualname] += 1
+
+    sys.setprofile(on_event)
+    try:
+        await asyncio.gather(asyncio.sleep(1), *work)
+    finally:
+        sys.setprofile(None)
+    return calls
+
+
+@pytest.mark.skipif(not HAS_C_MESSAGES, reason="the limits are those of the default build")
+@pytest.mark.parametrize(("clients", "leader_max", "follower_max"), [(1, 180, 38), (20, 118, 14)])
+def test_the_calls_for_a_produce_request(clients, leader_max, follower_max):
+    async def story(cluster):
+        await cluster.create(remote_storage_enable="false", segment_bytes=2**30)
+        producers = [cluster.client(Producer, linger_ms=0) for _ in range(clients)]
+
+        async def write(producer, count):
+            for number in range(count):
+                await cluster.write([number], producer=producer, batch=1)
+
+        await asyncio.gather(*(write(each, 2) for each in producers))
+        idle = await count_calls([])
+        calls = await count_calls([write(each, REQUESTS // clients) for each in producers]) - idle
+        leader = cluster.state().leader
+        assert calls[f"broker-{leader}", "ProduceApi.produce"] == REQUESTS
+        for node in cluster.state().replicas:
+            own = Counter({name: n / REQUESTS for (process, name), n in calls.items() if process == f"broker-{node}"})
+            assert own.total() <= (leader_max if node == leader else follower_max), own.most_common(30)
+
+    TieredCluster().run(story)
