@@ -43,6 +43,7 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     "ObjectCache": {
         "size_bytes": lambda it: it.size_bytes - sum(each.size for each in it._cached.values()),
         "_load_bytes": lambda it: it._load_bytes,
+        "_load_count": lambda it: it._load_count,
     },
     "OffsetStore": {
         "count": lambda it: it.count - sum(len(each) for topics in it._groups.values() for each in topics.values())
