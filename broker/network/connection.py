@@ -13,6 +13,7 @@ none. Source: the protocol guide; KIP-511 (unsupported versions).
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, Protocol, cast
 
@@ -178,6 +179,9 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._serve()
 
     def connection_lost(self, exc: Exception | None) -> None:
+        transport, self._transport = self._transport, None
+        if transport is not None and not self._closing and (tls := transport.get_extra_info("ssl_object")):
+            self._take_rest(tls.read)
         self._closing = True
         self._delivered.clear()
         self._set_unsent(0)
@@ -187,7 +191,6 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._responses.close()
         while self._close_callbacks:
             self._close_callbacks.popitem()[1]()
-        self._transport = None
         self._received = ReceiveBuffer(0)
         self._owner.on_close(self)
 
@@ -306,6 +309,18 @@ class ClientConnection(asyncio.BufferedProtocol):
             return False
         received.keep(position, need)
         return position < end and need == 0
+
+    def _take_rest(self, decrypt: Callable[[int, memoryview], int]) -> None:
+        """Dispatch the requests that the TLS layer still holds after the client has closed.
+
+        uvloop reads some hundred kilobytes ahead, even while reading is paused, and drops them at the end of the
+        stream. A producer with `acks=0` would lose its last records.
+        """
+        received = self._received
+        with suppress(OSError):
+            while not self._is_blocked() and (space := received.free_space()) and (size := decrypt(len(space), space)):
+                received.end += size
+                self._serve()
 
     def _pause_reading(self) -> None:
         if not self._reading_paused and self._transport is not None:

@@ -1,7 +1,9 @@
 """One client connection: response order, limits and malformed input."""
 
 import asyncio
+import io
 import logging
+import ssl
 from itertools import product
 
 import pytest
@@ -20,6 +22,7 @@ from tests.unit.broker.api.rig import turn
 from tests.unit.broker.network.wire_rig import (
     LIMITS,
     Client,
+    Transport,
     fetch,
     frames,
     heartbeat,
@@ -541,3 +544,26 @@ async def test_a_rejected_connection_reads_nothing() -> None:
 
 def test_the_limits_of_these_tests_are_smaller_than_a_long_frame() -> None:
     assert LIMITS.queued_bytes <= RECEIVE_SIZE < LIMITS.request_bytes
+
+
+@pytest.mark.parametrize("is_aborted", [False, True])
+@on_loop
+async def test_requests_that_tls_still_holds_are_served_if_it_was_the_client_that_closed(monkeypatch, is_aborted):
+    payloads = [bytes([number]) * 200_000 for number in range(3)]
+    held = io.BytesIO(b"".join(produce(1, each, acks=0) + heartbeat(2) for each in payloads))
+
+    class Tls:
+        def read(self, _size, buffer):
+            if count := held.readinto(buffer):
+                return count
+            raise ssl.SSLWantReadError
+
+    monkeypatch.setattr(Transport, "get_extra_info", lambda _, name: Tls() if name == "ssl_object" else None)
+    client = Client()
+    client.send(held.read(1000))
+    if is_aborted:
+        client.connection.abort()
+    client.lose()
+    assert client.handlers.payloads == ([] if is_aborted else payloads)
+    assert not client.received
+    assert not client.owner.open
