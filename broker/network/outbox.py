@@ -7,11 +7,15 @@ first is written, because a write wakes a client, which may take the processor a
 import asyncio
 from typing import Protocol
 
+from cluster.net.failures import report_failure
+
 
 class Sender(Protocol):
     def encode_delivered(self) -> None: ...
 
     def go_on(self) -> None: ...
+
+    def abort(self) -> None: ...
 
 
 class Outbox:
@@ -27,6 +31,18 @@ class Outbox:
     def _send(self) -> None:
         senders, self._senders = self._senders, []
         for sender in senders:
-            sender.encode_delivered()
+            try:
+                sender.encode_delivered()
+            except Exception as error:
+                _close(sender, error)
         for sender in senders:
-            sender.go_on()
+            try:
+                sender.go_on()
+            except Exception as error:
+                _close(sender, error)
+
+
+def _close(sender: Sender, error: Exception) -> None:
+    """An unexpected error costs one connection. The others must still get their responses."""
+    report_failure(f"a response to {sender!r}", error)
+    sender.abort()

@@ -567,3 +567,16 @@ async def test_requests_that_tls_still_holds_are_served_if_it_was_the_client_tha
     assert client.handlers.payloads == ([] if is_aborted else payloads)
     assert not client.received
     assert not client.owner.open
+
+
+@on_loop
+async def test_a_failure_while_responding_costs_no_other_connection_its_response():
+    failing, other = Client(), Client()
+    other.owner.outbox = failing.owner.outbox
+    for client in (failing, other):
+        client.send(sync_group(1))
+        client.handlers.held[0].finish()
+    failing.transport.write = lambda _: 1 / 0
+    await turn()
+    assert other.answered == [1]
+    assert failing.transport.closed
