@@ -282,6 +282,10 @@ class Connection:
         _, buffers = self._encode(request, version)
         self._send(buffers, None)
 
+    async def round_trip(self) -> None:
+        """Wait until the broker has read all earlier requests. Raises ClientError."""
+        await self.call(_versions_request())
+
     def abort(self, reason: str = "this client closed the connection") -> None:
         """Close the connection and fail the requests in flight with `reason`. Idempotent."""
         self._fail(reason)
@@ -420,8 +424,7 @@ class Connection:
             error = int.from_bytes(frame[_ERROR_CODE_OFFSET : _ERROR_CODE_OFFSET + 2], "big", signed=True)
             return decode_response(ApiVersionsResponse, 0 if error == ErrorCode.UNSUPPORTED_VERSION else version, frame)
 
-        request = ApiVersionsRequest(client_software_name="blumfeld-python", client_software_version=VERSION)
-        response: ApiVersionsResponse = await self._start(request, version, None, decode)
+        response: ApiVersionsResponse = await self._start(_versions_request(), version, None, decode)
         return response
 
     # Authentication.
@@ -604,6 +607,10 @@ class Connection:
             pending.timer.cancel()
             error = disconnected(self._subject, f"{reason}; {pending.label} got no response{hint}", advice)
             _set_exception(pending.future, error if auth_error is None else auth_error.with_message(auth_error.message))
+
+
+def _versions_request() -> ApiVersionsRequest:
+    return ApiVersionsRequest(client_software_name="blumfeld-python", client_software_version=VERSION)
 
 
 def _set_exception(future: "asyncio.Future[Any]", error: ClientError) -> None:

@@ -302,6 +302,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
             # Delivery callbacks and other tasks may have sent more.
             while self.counters.pending:
                 await self._sender.flush(deadline.remaining_ms())
+            await self._sender.wait_until_read(deadline.cap(EXIT_FLUSH_MS))
         except ClientError:
             # The unsent records are failed below.
             pass

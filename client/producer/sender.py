@@ -18,6 +18,7 @@ from weakref import WeakKeyDictionary
 from client.config import ProducerConfig
 from client.errors import AuthenticationError, ClientError, failure, timed_out
 from client.network.client import Cluster
+from client.network.connection import Connection
 from client.network.problem_log import log
 from client.network.retry import STALE_METADATA, TRANSIENT, Deadline, backoff_ms
 from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, ProducerId
@@ -73,6 +74,8 @@ class Sender:
         self._outcomes: dict[int, asyncio.Future[BatchAck]] = {}
         self._buffer_waiters: deque[asyncio.Future[None]] = deque()
         self._in_flight: dict[int, int] = {}
+        #: For each broker, the connection that got the last request with acks=0.
+        self._unanswered: dict[int, Connection] = {}
         self._connecting: dict[int, asyncio.Task[None]] = {}
         self._not_before_ms: dict[int, int] = {}
         self._producer_id_task: asyncio.Task[None] | None = None
@@ -121,6 +124,14 @@ class Sender:
                 f"{self.counters.pending} records are not acknowledged after {timeout_ms} ms",
                 "allow more time",
             )
+
+    async def wait_until_read(self, timeout_ms: int) -> None:
+        """Let the brokers read the requests with acks=0, because closing a connection drops its unsent bytes."""
+        if self._unanswered:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(timeout_ms / 1000):
+                    trips = [connection.round_trip() for connection in self._unanswered.values()]
+                    await asyncio.gather(*trips, return_exceptions=True)
 
     @contextmanager
     def without_linger(self) -> Iterator[None]:
@@ -318,6 +329,7 @@ class Sender:
             try:
                 if self._config.acks == 0:
                     connection.send_without_response(request, version_max=version_max)
+                    self._unanswered[node_id] = connection
                     for batch in batches:
                         self._acknowledge(batch, BatchAck(NO_OFFSET, -1))
                     continue

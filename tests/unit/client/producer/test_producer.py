@@ -421,3 +421,13 @@ def test_the_work_for_a_record_does_not_grow_with_the_partitions(monkeypatch: py
         assert len(checks) < 50
 
     run(scenario)
+
+
+def test_closing_with_acks_0_does_not_drop_what_the_socket_has_not_taken():
+    async def scenario(fake, producer):
+        fake.add_topic("t", 1)
+        await producer.send("t", bytes(12_000_000))
+        await producer.close()
+        assert any(isinstance(request, ProduceRequest) for _, request in fake.requests)
+
+    run(scenario, acks="0", max_request_size=16_000_000)
