@@ -8,6 +8,7 @@ import asyncio
 from contextlib import suppress
 from itertools import count
 
+from broker.maintenance.repair.loop import UNUSABLE_COPY
 from client.errors import ClientError
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
@@ -148,7 +149,7 @@ class StoredTopics:
         return remote.start_offset if topic and (remote := topic.partitions[0].remote) else 0
 
     async def _give_up(self, client, ledger, files):
-        """Give up what a broker reports as lost, but only after a fault that has left no copy."""
+        """Give up what a broker reports as lost or advises to force, but only after a fault that has left no copy."""
         while True:
             await asyncio.sleep(client.random.uniform(0.2, 1.5))
             lost = [
@@ -156,7 +157,7 @@ class StoredTopics:
                 for node, broker in self._observer.brokers.items()
                 if broker.server._repair is not None and ledger.partition in files.without_copy
                 for each in broker.server._repair.damaged_ranges()
-                if each.is_lost and each.partition == ledger.partition
+                if each.partition == ledger.partition and (each.is_lost or _advises_force(broker.server._repair, each))
             ]
             if lost:
                 node, (_, first, end, _) = client.random.choice(lost)
@@ -166,6 +167,10 @@ class StoredTopics:
                     connection = await client.connection(Endpoint(f"node-{node}", CLIENT_PORT))
                     _checked((await connection.call(request)).topics[0].partitions[0])
                     self._observer.count("offsets given up")
+
+
+def _advises_force(repair, damaged):
+    return any(case.advice == UNUSABLE_COPY and damaged in case.without_copy for case in repair._cases.values())
 
 
 async def _create(client, plan):

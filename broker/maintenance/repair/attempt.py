@@ -36,6 +36,8 @@ class RepairAttempt:
         #: The offsets of which no copy was found, and the sizes of the copies that were written.
         self.without_copy: list[DamagedRange] = []
         self.copied: list[int] = []
+        #: Whether some of those offsets have a copy, on a replica that is compacted differently and incomplete too.
+        self.has_unusable_copy = False
 
     async def run(self) -> None:
         """Raises LogChanged and OSError."""
@@ -67,6 +69,7 @@ class RepairAttempt:
             missing = await self._missing_of(damage, list(sources.histories), runner)
             if missing is None and await self._copy_from_one_replica(segment, damage, runner):
                 return
+            self.has_unusable_copy |= missing is None
             first_offset = max(damage.first_offset, self._log.log_start_offset)
             self.without_copy += missing or [DamagedRange(self._log.partition, first_offset, damage.next_offset, False)]
 
@@ -111,7 +114,7 @@ class RepairAttempt:
                 and await self._missing_of(damage, [broker], runner) is None
                 and await self._rewrite(segments, broker)
             ):
-                self.without_copy.clear()
+                self.without_copy, self.has_unusable_copy = [], False
                 return True
         return False
 

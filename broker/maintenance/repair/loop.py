@@ -43,6 +43,10 @@ RETRY_MS = 1000
 HAND_OVER_MS: Final = 500
 #: The number of damaged files of one log that are logged individually at a time.
 _LOGGED_MAX: Final = 5
+UNUSABLE_COPY: Final = (
+    "each replica with a copy is compacted differently and lacks other offsets. If that lasts, only "
+    "`blumfeld topic give-up --force` makes the log readable"
+)
 
 
 @dataclass(slots=True)
@@ -54,6 +58,8 @@ class _Case:
     logged: set[Damage] = field(default_factory=set)
     #: The offsets of which the last attempt has found no copy.
     without_copy: list[DamagedRange] = field(default_factory=list)
+    #: What was logged about them.
+    advice: str = ""
     #: `_replay_inputs` after the last replay. A replay is not repeated while they are the same.
     replayed: object = None
 
@@ -255,11 +261,13 @@ class LogRepair:
                 deleted[-1],
             )
         without_copy = joined(each for each in attempt.without_copy if each.next_offset not in deleted)
-        advice = f"waiting for brokers {sources.silent}" if sources.silent else "see `blumfeld topic give-up --help`"
-        for each in [each for each in without_copy if each not in case.without_copy][:_LOGGED_MAX]:
+        advice = UNUSABLE_COPY if attempt.has_unusable_copy else "see `blumfeld topic give-up --help`"
+        advice = f"waiting for brokers {sources.silent}" if sources.silent else advice
+        logged = case.without_copy if advice == case.advice else []
+        for each in [each for each in without_copy if each not in logged][:_LOGGED_MAX]:
             offsets = offsets_text(each.first_offset, each.next_offset)
             log.error("%s: no intact replica of %s was found: %s", each.partition, offsets, advice)
-        case.without_copy, case.hand_over_ms = without_copy, None
+        case.without_copy, case.advice, case.hand_over_ms = without_copy, advice, None
 
     def _runner(self, partition_log: PartitionLog, segments: Sequence[Segment]) -> StepRunner:
         return StepRunner(partition_log, segments, self._flusher, self._clock)

@@ -238,7 +238,9 @@ def delete_records(name: str, partitions: tuple[int, ...], before: str, target: 
 @topic.command("give-up")
 @click.argument("name")
 @_PARTITIONS
-@click.option("--force", is_flag=True, help="Even if a replica that may be intact does not respond. It loses them too.")
+@click.option(
+    "--force", is_flag=True, help="Even if a replica may have them, but is down or damaged. It loses them too."
+)
 @click.option("--dry-run", is_flag=True, help="Only list the offsets.")
 @target_options
 def give_up(name: str, partitions: tuple[int, ...], force: bool, dry_run: bool, target: Target) -> None:

@@ -33,19 +33,54 @@ async def replayed(broker):
     return committed(broker.log)
 
 
+def compacted_differently(passes):
+    written = replicas_on([Medium(0)] * 2, "compact")
+    for broker, count in zip(written, passes, strict=True):
+        broker.start()
+        for number in range(6):
+            write_round(broker, number)
+            if number >= 6 - count:
+                broker.log.roll()
+                broker.compact(NOW + 2 * number * DAY_MS)
+        assert bool(broker.log.purge.offset) == (count > 1)
+    return written
+
+
+@pytest.mark.long
+def test_damaged_replicas_whose_copies_cannot_be_combined_name_the_cure_and_it_works(caplog):
+    async def scene():
+        written, stuck = compacted_differently((0, 4)), 0
+        all_committed, offsets = set(committed(written[0].log)), [batch_offsets(each)[::4] for each in written]
+        for broker in written:
+            broker.stop()
+        for pair in product(*offsets):
+            caplog.clear()
+            brokers = replicas_on([each.medium for each in written], "compact")
+            for broker, offset in zip(brokers, pair, strict=True):
+                broker.flip(offset, within=30)
+                broker.start()
+            await asyncio.sleep(8)
+            ranges = [(broker, each) for broker in brokers for each in broker.repair.damaged_ranges()]
+            if not all(each.is_lost for _, each in ranges):
+                stuck += 1
+                assert "give-up --force" in caplog.text, pair
+            for broker, each in ranges:
+                broker.repair.give_up(*each[:3])
+            await asyncio.sleep(4)
+            for broker in brokers:
+                assert not broker.log.damage(), pair
+                assert set(committed(broker.log)) <= all_committed, pair
+                broker.kill()
+        assert stuck
+
+    run(scene, limit_s=10_000)
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("passes", list(product((0, 1, 4), repeat=2)), ids=str)
 def test_a_repair_between_replicas_that_are_compacted_differently_revives_nothing(passes):
     async def scene():
-        written = replicas_on([Medium(0)] * 2, "compact")
-        for broker, count in zip(written, passes, strict=True):
-            broker.start()
-            for number in range(6):
-                write_round(broker, number)
-                if number >= 6 - count:
-                    broker.log.roll()
-                    broker.compact(NOW + 2 * number * DAY_MS)
-            assert bool(broker.log.purge.offset) == (count > 1)
+        written = compacted_differently(passes)
         expected = latest_values(committed(written[0].log))
         harms = [lambda each, at=at: each.flip(at, within=30) for at in batch_offsets(written[0])]
         harms += [lambda each, at=at: each.remove(base_offset=at) for at in written[0].base_offsets]
