@@ -7,8 +7,9 @@ import statistics
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
@@ -237,13 +238,18 @@ def distant(gigabytes: float) -> None:
 @click.option("--gigabytes", default=10.0, show_default=True)
 def recover(gigabytes: float) -> None:
     """Replace a broker and restore the cluster, with a tenth of the records and with all."""
-    with tempfile.TemporaryDirectory() as store, with_topic(BlumfeldServers, {URL_KEY: store}) as (cluster, topic):
-        origin = ""
-        for added, total in ((gigabytes / 10, gigabytes / 10), (gigabytes * 9 / 10, gigabytes)):
-            fill(cluster, topic, added)
-            origin = origin or next(Path(store).iterdir()).name
-            print_rounds(f"{total:g} GB: a wiped broker", [wiped_broker_s(cluster, topic) for _ in range(ROUNDS)], "s")
-            print_rounds(f"{total:g} GB: a restore", [restore_s(store, origin, topic) for _ in range(ROUNDS)], "s")
+    with ExitStack() as stack:
+        trials: dict[str, Callable[[], float]] = {}
+        for size in (gigabytes / 10, gigabytes):
+            store = stack.enter_context(tempfile.TemporaryDirectory())
+            cluster, topic = stack.enter_context(with_topic(BlumfeldServers, {URL_KEY: store}))
+            fill(cluster, topic, size)
+            trials[f"{size:g} GB: a wiped broker"] = partial(wiped_broker_s, cluster, topic)
+            trials[f"{size:g} GB: a restore"] = partial(restore_s, store, next(Path(store).iterdir()).name, topic)
+        # The sizes take turns, so that other work on the machine slows both alike.
+        rounds = [{title: trial() for title, trial in trials.items()} for _ in range(ROUNDS)]
+        for title in trials:
+            print_rounds(title, [each[title] for each in rounds], "s")
 
 
 if __name__ == "__main__":
