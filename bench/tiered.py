@@ -21,6 +21,7 @@ import usage
 from clusters import BlumfeldServers, Cluster, Kafka
 from confluent_kafka import Producer
 from local import BLUMFELD
+from results import COMPILING_MAX
 from slow_proxy import slow_proxy
 
 from blumfeld.sync import Admin
@@ -35,8 +36,6 @@ WRITE_BYTES_PER_S = 30e6
 ROUNDS = 3
 DELAY_S = 0.05
 PARALLEL_DOWNLOADS = 8
-#: A cluster is warm once Java's JIT compiler takes less than this share of its processor time in `ROUNDS` replays.
-COMPILING_SHARE_MAX = 0.05
 TIERED = {
     "remote.storage.enable": "true",
     "segment.bytes": "100000000",
@@ -207,10 +206,10 @@ def replay(gigabytes: float, warm_up_s: float) -> None:
             deadline, earlier = time.monotonic() + warm_up_s, 1
             replay_mb_per_s(cluster, topic, gigabytes)
             rates, share = replay_rounds(cluster, topic, gigabytes)
-            while share >= COMPILING_SHARE_MAX and time.monotonic() < deadline:
+            while share >= COMPILING_MAX and time.monotonic() < deadline:
                 rates, share = replay_rounds(cluster, topic, gigabytes)
                 earlier += ROUNDS
-            verdict = "" if share < COMPILING_SHARE_MAX else " (not warm: raise --warm-up)"
+            verdict = "" if share < COMPILING_MAX else " (not warm: raise --warm-up)"
             print_rounds(f"{cluster.name}, from round {earlier + 1}, JIT compiler {share:.1%}{verdict}", rates, "MB/s")
 
 
