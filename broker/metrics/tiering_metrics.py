@@ -25,12 +25,11 @@ def tiering_metrics(replicas: ReplicaManager, tiering: Tiering | None) -> Iterat
         ("due_bytes", "Bytes of led partitions whose upload is due.", sum(each.due_bytes for each in led)),
     ):
         yield gauge(f"blumfeld_tiered_{name}", help, value)
+    outdated = int(tiering is not None and bool(tiering.export_problem))
+    yield gauge("blumfeld_store_outdated", "1 while metadata, offsets or schemas in the store are outdated.", outdated)
     if tiering is None:
         return
-    cache, is_outdated = tiering.cache, int(bool(tiering.export_problem))
-    yield gauge(
-        "blumfeld_store_outdated", "1 while metadata, offsets or schemas in the store are outdated.", is_outdated
-    )
+    cache = tiering.cache
     yield gauge("blumfeld_store_cache_bytes", "Bytes from the object store that are kept in memory.", cache.size_bytes)
     for name, help, value in (
         ("uploaded_bytes", "Bytes of records that were written to the object store.", tiering.uploader.uploaded_bytes),
