@@ -5,13 +5,13 @@ window therefore shrinks while acknowledgements take much longer than the shorte
 otherwise.
 """
 
-import math
 from typing import Final
 
 #: An acknowledgement is late if it takes this much longer than two round trips.
 QUEUE_DELAY_MS: Final = 10
 #: The shortest round trip counts for one to two such periods, because the network may change.
 PERIOD_MS: Final = 30_000
+_UNKNOWN_MS: Final = 10**8
 
 
 class SendWindow:
@@ -23,13 +23,13 @@ class SendWindow:
         self.limit_bytes = bytes_max
         self._period_end_ms = 0
         #: The shortest round trips of this period and of the previous one.
-        self._shortest_ms = self._shortest_before_ms = math.inf
+        self._shortest_ms = self._shortest_before_ms = _UNKNOWN_MS
 
     def on_acknowledged(self, size: int, sent_ms: int, now_ms: int, *, includes_sync: bool) -> None:
         """With `includes_sync`, the bytes have waited for the follower's disk, which a smaller window would slow."""
         if now_ms >= self._period_end_ms:
             self._period_end_ms = now_ms + PERIOD_MS
-            self._shortest_before_ms, self._shortest_ms = self._shortest_ms, math.inf
+            self._shortest_before_ms, self._shortest_ms = self._shortest_ms, _UNKNOWN_MS
         delay_ms = now_ms - sent_ms
         if delay_ms < self._shortest_ms:
             self._shortest_ms = delay_ms
