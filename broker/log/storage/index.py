@@ -9,7 +9,7 @@ i32) and (timestamp i64, relative offset i32), big endian.
 from struct import Struct
 from typing import Final, Literal, Protocol
 
-from cluster.records.batch import BatchHeader
+from cluster.records.batch import NO_TIMESTAMP, BatchHeader
 from cluster.seams import File
 
 OFFSET_ENTRY: Final = Struct(">ii")
@@ -88,11 +88,15 @@ class IndexCheck:
         self._offsets = MemoryEntries(OFFSET_ENTRY, offset_index)
         self._times = MemoryEntries(TIME_ENTRY, time_index)
         self._offsets_matched = self._times_matched = 0
+        self._max_timestamp = NO_TIMESTAMP
 
     def on_batch(self, position: int, header: BatchHeader) -> None:
         relative = header.last_offset - self._base_offset
         self._offsets_matched += _has_entry(self._offsets, self._offsets_matched, (relative, position))
-        self._times_matched += _has_entry(self._times, self._times_matched, (header.latest_timestamp, relative))
+        # An entry names the first batch with its timestamp.
+        if header.latest_timestamp > self._max_timestamp:
+            self._max_timestamp = header.latest_timestamp
+            self._times_matched += _has_entry(self._times, self._times_matched, (header.latest_timestamp, relative))
 
     @property
     def all_matched(self) -> bool:

@@ -13,6 +13,7 @@ import pytest
 from broker.log import names
 from broker.log.config import LogConfig
 from broker.log.log_dir import WrongDirectory
+from broker.log.storage.index import IndexCheck
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log import logs
 from tests.unit.broker.maintenance.histories import answers, copy_of, put, replicas_on, with_history
@@ -125,7 +126,7 @@ def test_no_two_damaged_files_of_a_segment_change_what_readers_get(policy):
 
 
 @pytest.mark.long
-def test_no_bit_of_a_time_index_changes_a_lookup_although_timestamps_repeat(tmp_path):
+def test_no_bit_of_a_time_index_changes_a_lookup_or_escapes_the_scrubber_although_timestamps_repeat(tmp_path):
     times = [0, 1, 1, 2, 1, 3, 2, 3]
     broker = logs.Broker(tmp_path, LogConfig(index_interval_bytes=1))
     for each in times:
@@ -138,4 +139,9 @@ def test_no_bit_of_a_time_index_changes_a_lookup_although_timestamps_repeat(tmp_
         path.write_bytes((int.from_bytes(content) ^ 1 << bit).to_bytes(len(content)))
         broker.log.files.close()
         assert broker.log.offset_for_timestamp(logs.NOW + time).offset == times.index(time), bit
+    for flipped in (0, *(1 << bit for bit in range(8 * len(content)))):
+        check = IndexCheck(0, b"", (int.from_bytes(content) ^ flipped).to_bytes(len(content)))
+        for position, header in broker.log.segments.first.walk(0, 0):
+            check.on_batch(position, header)
+        assert check.all_matched == (not flipped)
     broker.kill()
