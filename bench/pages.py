@@ -76,7 +76,7 @@ def summary(results: Results) -> str:
     for row in rates:
         if row.workload in _HEADLINES or row is lowest:
             name = _HEADLINES.get(row.workload) or results.about[row.workload]
-            name += " (the lowest ratio of all rates)" * (row is lowest)
+            name += " (the lowest ratio of all measured rates)" * (row is lowest)
             if not results.is_warm(row.workload):
                 name += f" (Kafka's warm-up: {results.warm_up(row.workload)})"
             lines.append((name, *_medians(row, UNITS[row.figure].split()[0]), f"{row.ratio:.2f}"))

@@ -73,7 +73,7 @@ def test_the_summary_has_the_headlines_the_lowest_ratio_and_the_start() -> None:
     found.put("start", "new", {"Ours": [{"first_record_s": 1}], "Theirs": [{"first_record_s": 12}]}, [])
     assert pages.summary(found).splitlines()[4:] == [
         "| writing records of about 2 KB | 200 records/s | 100 records/s | 2.00 |",
-        "| cold-read (the lowest ratio of all rates) | 90.0 MB/s | 100 MB/s | 0.90 |",
+        "| cold-read (the lowest ratio of all measured rates) | 90.0 MB/s | 100 MB/s | 0.90 |",
         "| from the start to the first acknowledged record | 1.00 s | 12.0 s |  |",
     ]
 
