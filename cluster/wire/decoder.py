@@ -164,7 +164,7 @@ class _Generator:
             case Variable():
                 self._read_variable(target, wire_type, nullable=nullable)
             case ArrayOf():
-                self._read_array(target, wire_type.element, nullable=nullable)
+                self._read_array(target, wire_type, nullable=nullable)
             case type():
                 self._read_nested(target, wire_type, nullable=nullable)
             case _:
@@ -209,9 +209,9 @@ class _Generator:
         source.line(f"if {length} < 0: {target} = None")
         source.line(f"else: {read}")
 
-    def _read_array(self, target: str, element: WireType, *, nullable: bool) -> None:
-        source = self._source
-        length = self._read_length(Fixed("i", 4), nullable=nullable)
+    def _read_array(self, target: str, wire_type: ArrayOf, *, nullable: bool) -> None:
+        source, element = self._source, wire_type.element
+        length = self._read_length(wire_type.length, nullable=nullable)
         size_min = self._size_min(element)
         source.line(
             f"if {length}{f' * {size_min}' if size_min > 1 else ''} > end - position: "

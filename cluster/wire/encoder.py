@@ -167,7 +167,7 @@ class _Generator:
             case Variable():
                 self._write_variable(value, wire_type, nullable=nullable)
             case ArrayOf():
-                self._write_array(value, wire_type.element, nullable=nullable)
+                self._write_array(value, wire_type, nullable=nullable)
             case type():
                 self._write_nested(value, wire_type, nullable=nullable)
             case _:
@@ -224,8 +224,8 @@ class _Generator:
         else:
             source.line(f"{self._put}({content})")
 
-    def _write_array(self, value: str, element: WireType, *, nullable: bool) -> None:
-        source = self._source
+    def _write_array(self, value: str, wire_type: ArrayOf, *, nullable: bool) -> None:
+        source, element = self._source, wire_type.element
         array, length, item = source.name("array"), source.name("length"), source.name("item")
         source.line(f"{array} = {value}")
         measured = f"{length} = len({array}){' + 1' if self._flexible else ''}"
@@ -237,7 +237,7 @@ class _Generator:
         if isinstance(element, Fixed) and len(element.code) == 1:
             self._write_integers(array, length, element.code)
             return
-        self._write_length(length, "i")
+        self._write_length(length, wire_type.length.code)
         with source.block(f"for {item} in {array}:"):
             if isinstance(element, type):
                 self._write_struct(item, element)
