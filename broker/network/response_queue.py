@@ -125,11 +125,7 @@ class ResponseQueue:
             if buffers is None:
                 return
             if isinstance(buffers, list):
-                if len(slots) == 1 == len(buffers):
-                    self._pop()
-                    transport.write(buffers[0])
-                else:
-                    self._write_from_memory(transport)
+                self._write_from_memory(transport)
                 continue
             if self._files is None:
                 self._files = PayloadWriter(transport)

@@ -99,7 +99,7 @@ def check_batches(
         checked.append((position, header))
     if config.compression_type is not None and _needs_recompression(checked, config.compression_type):
         buffer, checked = _recompress(buffer, checked, payloads, config)
-    return tuple.__new__(CheckedBatches, (buffer, checked, append_time))
+    return CheckedBatches(buffer, checked, append_time)
 
 
 def _reject_malformed(buffer: Buffer, intact_size: int, config: LogConfig, origin: AppendOrigin) -> NoReturn:

@@ -241,8 +241,7 @@ class ProducerStates:
         entry = self._entry_for(producer_id, header.producer_epoch)
         timestamp = entry.last_timestamp = header.latest_timestamp
         batches = entry.batches
-        # `tuple.__new__` is twice as fast as the NamedTuple constructor, and this runs for every batch.
-        batches.append(tuple.__new__(ProducerBatch, (header.last_sequence, base_offset + delta, delta, timestamp)))
+        batches.append(ProducerBatch(header.last_sequence, base_offset + delta, delta, timestamp))
         if len(batches) > WINDOW:
             del batches[0]
         if header.attributes & TRANSACTIONAL_BIT and entry.txn_first_offset == NO_TXN:

@@ -153,7 +153,7 @@ class LogReader:
         for base_offset, batches in self._recent:
             if pieces or base_offset == offset:
                 pieces.append(batches)
-        return tuple.__new__(RecordsToSend, (b"".join(pieces), log_end_offset)) if pieces else None
+        return RecordsToSend(b"".join(pieces), log_end_offset) if pieces else None
 
     def read_to_send(
         self, offset: int, max_bytes: int, limit_offset: int, log_end_offset: int, *, min_one_batch: bool, verify: bool
