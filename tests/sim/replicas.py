@@ -15,7 +15,7 @@ from broker.log.partition_log import PartitionLog
 from cluster.ids import TopicIdPartition
 from cluster.records.batch import NO_PRODUCER_ID, BatchHeader, checksum_matches, parse_header
 from cluster.topic_names import CONSUMER_OFFSETS
-from tests.sim.disk import Medium
+from tests.sim.disk import Inode, Medium
 from tests.sim.loop import Violation
 
 
@@ -23,7 +23,7 @@ def stored_entry(medium: Medium, name):
     """Return the entry of a log in the durable content of the catalog's second file, which is written last."""
     inode = medium.root.durable.get(names.CATALOGS[-1])
     with suppress(ValueError):
-        return None if inode is None else parse(bytes(inode.durable))[0].logs.get(str(name))
+        return parse(bytes(inode.durable))[0].logs.get(str(name)) if isinstance(inode, Inode) else None
     return None
 
 
