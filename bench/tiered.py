@@ -23,6 +23,7 @@ from confluent_kafka import Producer
 from local import BLUMFELD
 from results import COMPILING_MAX
 from slow_proxy import slow_proxy
+from warm_up import LIMIT_S
 
 from blumfeld.sync import Admin
 from cluster.bucket.bucket import Bucket
@@ -197,7 +198,7 @@ def write(duration_s: float) -> None:
 
 @main.command()
 @click.option("--gigabytes", default=1.0, show_default=True)
-@click.option("--warm-up", "warm_up_s", default=120.0, show_default=True, help="The limit in seconds.")
+@click.option("--warm-up", "warm_up_s", default=LIMIT_S, show_default=True, help="The limit in seconds.")
 def replay(gigabytes: float, warm_up_s: float) -> None:
     """Read one partition from a directory, beside Apache Kafka with its LocalTieredStorage."""
     for kind, settings, key in ((BlumfeldServers, {}, URL_KEY), (Kafka, KAFKA_SETTINGS, "rsm.config.dir")):
