@@ -4,6 +4,7 @@
 #
 # Uses this machine's Docker engine, or starts a private one. Uses the image python:3.11-slim, or builds a substitute
 # if no registry is reachable. PYTHON is an interpreter with confluent-kafka (default .venv/bin/python).
+# IMAGE_PYTHON is the interpreter for the substitute (default PYTHON), which must be built from source.
 # BLUMFELD_COMPILE=1 tests the compiled build, which takes minutes to build.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -55,7 +56,7 @@ fi
 
 if ! docker image inspect "$BASE" >/dev/null 2>&1 && ! timeout 60 docker pull -q "$BASE" >/dev/null 2>&1; then
   BASE=blumfeld-base
-  quietly base.log deploy/base-image.sh "$BASE" "$PYTHON"
+  quietly base.log deploy/base-image.sh "$BASE" "${IMAGE_PYTHON:-$PYTHON}"
   echo "$SECONDS s  no registry answers: the base image is made from this machine"
 fi
 read -r PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT < <("$PYTHON" -c '
