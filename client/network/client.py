@@ -548,20 +548,21 @@ class Cluster:
     async def _connect_to_any(self, endpoints: list[Endpoint]) -> Connection:
         """Return the first connection that opens. Addresses are tried in order; a slow attempt overlaps the next."""
         untried = list(endpoints)
-        pending: set[asyncio.Task[Connection]] = set()
+        pending: list[asyncio.Task[Connection]] = []
         failures: list[BaseException] = []
         loop = asyncio.get_running_loop()
         stagger_ms = min(_CONNECT_STAGGER_MS_MAX, self.config.socket_connection_setup_timeout_ms // 4)
         try:
             while untried or pending:
                 if untried:
-                    pending.add(loop.create_task(self._connection_to(untried.pop(0), Channel.MAIN)))
-                done, pending = await asyncio.wait(
+                    pending.append(loop.create_task(self._connection_to(untried.pop(0), Channel.MAIN)))
+                await asyncio.wait(
                     pending,
                     timeout=stagger_ms / 1000 if untried else None,
                     return_when=asyncio.FIRST_COMPLETED,
                 )
-                for task in done:
+                for task in [each for each in pending if each.done()]:
+                    pending.remove(task)
                     error = task.exception()
                     if error is None:
                         return task.result()
@@ -570,6 +571,7 @@ class Cluster:
                         raise error
                     failures.append(error)
         finally:
+            # This also keeps asyncio from logging the error of an attempt that has already failed.
             for task in pending:
                 task.cancel()
         raise _unreachable_error(endpoints, failures)

@@ -1,6 +1,7 @@
 """Tests for cluster access: bootstrap, the connection pool, metadata and retries."""
 
 import asyncio
+import gc
 import itertools
 from collections.abc import Awaitable, Callable
 
@@ -58,6 +59,30 @@ def test_a_silent_bootstrap_server_does_not_hold_up_the_others() -> None:
             await cluster.close()
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("succeeds", list(itertools.product((False, True), repeat=3))[1:])
+def test_of_simultaneous_connections_the_first_address_wins_and_no_failure_is_logged(succeeds, caplog) -> None:
+    async def main() -> None:
+        cluster = cluster_of("127.0.0.1:1,127.0.0.1:2,127.0.0.1:3", socket_connection_setup_timeout_ms=4)
+        endpoints, all_started = list(cluster.config.bootstrap_servers), asyncio.Event()
+
+        async def connect(endpoint, _channel):
+            if endpoint == endpoints[-1]:
+                asyncio.get_running_loop().call_soon(all_started.set)
+            await all_started.wait()
+            if not succeeds[endpoints.index(endpoint)]:
+                raise ClientError(ErrorCode.NETWORK_EXCEPTION, "refused")
+            return endpoint
+
+        cluster._connection_to = connect
+        assert await cluster._connect_to_any(endpoints) == endpoints[succeeds.index(True)]
+
+    gc.collect()
+    caplog.clear()
+    asyncio.run(main())
+    gc.collect()
+    assert not caplog.records
 
 
 def test_a_bootstrap_server_that_dies_before_its_first_response_is_replaced_by_another() -> None:
