@@ -245,10 +245,12 @@ class FollowerSession:
         """Truncate the log if `refusal` asks for that, and subscribe again."""
         partition.give_up(spans_in(refusal.removals))
         if refusal.diverging and partition.log.latest_epoch >= 0:
+            offset = _checked_offset(_truncation_offset(partition, refusal))
             try:
-                partition.truncate(_checked_offset(_truncation_offset(partition, refusal)))
+                partition.truncate(offset)
             except Unreadable as error:
                 self._on_damage(error)
+                partition.drop_deleted_records(refusal.log_start_offset, offset)
                 self._retry_later(partition.key)
                 return
             self.follow(partition)

@@ -329,6 +329,7 @@ class LeaderSession:
         if epoch == request.last_epoch and request.end_offset <= end_offset:
             return False
         refusal = Refusal(handle=request.handle, diverging=True, diverging_epoch=epoch, diverging_end_offset=end_offset)
+        refusal.log_start_offset = log.log_start_offset
         self._refusals.append(refusal)
         self._wake()
         return True

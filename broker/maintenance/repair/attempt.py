@@ -107,6 +107,7 @@ class RepairAttempt:
     async def _copy_from_one_replica(self, damaged: Segment, damage: Damage, runner: StepRunner) -> bool:
         for broker, history in self._sources.histories.items():
             end_offset = max(history.purge.offset, self._log.purge.offset, damaged.next_offset)
+            end_offset = min(end_offset, self._sources.own_tail_start(broker))
             segments = [each for each in self._log.segments if each.base_offset < min(end_offset, each.next_offset)]
             is_candidate = broker not in self._sources.compatible(damage.first_offset)
             if (

@@ -19,7 +19,7 @@ from cluster.seams import Buffer
 
 
 class Rewrite:
-    """Writes segments anew. With `only_from`, none of their own batches is used."""
+    """Writes segments anew. With `only_from`, their own batches are used only for a tail that it lacks."""
 
     def __init__(
         self, partition_log: PartitionLog, sources: Sources, runner: StepRunner, only_from: int | None
@@ -44,21 +44,27 @@ class Rewrite:
             self._replay = partition_log.replay_towards(old.base_offset)
             await self._runner.run(self._replay.run(old.base_offset))
             self._replay.aborted.clear()
-        whole = [Damage(0, old.size, old.base_offset, end_offset)]
-        for item in self._kept_batches(old) if self._only_from is None else whole:
+        own_start = old.base_offset
+        if self._only_from is not None:
+            own_start = min(end_offset, self._sources.own_tail_start(self._only_from))
+            if not await self._fill(writer, Damage(0, 0, old.base_offset, own_start)):
+                return False
+        for item in self._kept_batches(old, own_start) if own_start < end_offset else ():
             if isinstance(item, Batch):
                 await self._add(writer, item.data)
             elif not isinstance(item, Damage):
                 await self._runner.step(item)
-            elif not await self._fill(writer, item):
-                return False
+            elif self._only_from is None:
+                await self._fill(writer, item)
+            else:
+                writer.add_hole(item.first_offset, item.next_offset)
         if writer.next_offset < end_offset == partition_log.log_end_offset:
             # Readers reach the log end offset only through a batch that ends there.
             writer.add(
                 build_empty_batch(end_offset - 1, end_offset, max(partition_log.epochs.epoch_of(end_offset - 1), 0))
             )
         # The markers in a hole are known from the old index alone, which holds if compaction has not thinned it out.
-        aborted = old.txn_index.entries()
+        aborted = old.txn_index.entries() if own_start == old.base_offset else None
         written = self._replay.aborted if self._replay is not None else []
         if any(_span_with(self._spans, each.last_offset) for each in (*(aborted or ()), *written)):
             # Such a marker is gone or has moved. A consumer that waits for it would skip committed records.
@@ -70,11 +76,13 @@ class Rewrite:
         await self._runner.run(writer.finish(end_offset))
         return True
 
-    def _kept_batches(self, old: Segment) -> Iterator[Batch | Damage | Step]:
+    def _kept_batches(self, old: Segment, first_offset: int) -> Iterator[Batch | Damage | Step]:
         """Like `read_batches`, with the offsets to remove as damage: other replicas have ended their transactions."""
-        to_remove, offset = given_up_in(self._log, self._log.to_remove), old.base_offset
+        to_remove, offset = given_up_in(self._log, self._log.to_remove), first_offset
         for item in read_batches(old, self._log.epochs):
             if isinstance(item, Batch):
+                if item.header.base_offset < first_offset:
+                    continue
                 span = _span_with(to_remove, item.header.last_offset)
                 if span is None:
                     yield item

@@ -68,6 +68,18 @@ class Sources:
         purges = {broker: history.purge.offset for broker, history in self.histories.items()}
         return [broker for broker, other in purges.items() if other == own or max(own, other) <= first]
 
+    def own_tail_start(self, broker: int) -> int:
+        """Return the offset from which on this log keeps its batches if it takes all earlier ones from `broker`.
+
+        That replica lacks the tail, because it lags or because one of the logs has diverged.
+        """
+        log, history = self._log, self.histories[broker]
+        offset = self._common_end(history)
+        # A later leader's records replace this log's tail, so that replica may have been compacted with them.
+        is_later = any(span.leader_epoch > log.latest_epoch for span in history.spans)
+        may_keep = log.purge.offset <= offset and (history.purge.offset <= offset or is_later)
+        return offset if may_keep else log.log_end_offset
+
     async def are_unchanged(self, brokers: set[int], first_offset: int) -> bool:
         """Return whether none of `brokers` has removed tombstones from `first_offset` on since this attempt began."""
         for broker in sorted(brokers):

@@ -104,6 +104,19 @@ def with_history(policy, count=3):
     return brokers, older
 
 
+def compacted_differently(passes):
+    written = replicas_on([Medium(0)] * 2, "compact")
+    for broker, count in zip(written, passes, strict=True):
+        broker.start()
+        for number in range(6):
+            write_round(broker, number)
+            if number >= 6 - count:
+                broker.log.roll()
+                broker.compact(NOW + 2 * number * DAY_MS)
+        assert bool(broker.log.purge.offset) == (count > 1)
+    return written
+
+
 def fetch(log, offset):
     """Return the records of one batch that a read_committed consumer gets at `offset`, and the next offset."""
     piece = log.read(offset, 1, log.last_stable_offset(log.log_end_offset))

@@ -7,15 +7,13 @@ import pytest
 
 from cluster.records.batch import iterate_batches
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import Medium
-from tests.unit.broker.log.logs import NOW, read_bytes
+from tests.unit.broker.log.logs import read_bytes
 from tests.unit.broker.maintenance.histories import (
-    DAY_MS,
     committed,
+    compacted_differently,
     latest_values,
     replicas_on,
     with_history,
-    write_round,
 )
 from tests.unit.broker.maintenance.rig import NAME
 
@@ -31,19 +29,6 @@ async def replayed(broker):
     broker.start()
     await asyncio.sleep(0.1)
     return committed(broker.log)
-
-
-def compacted_differently(passes):
-    written = replicas_on([Medium(0)] * 2, "compact")
-    for broker, count in zip(written, passes, strict=True):
-        broker.start()
-        for number in range(6):
-            write_round(broker, number)
-            if number >= 6 - count:
-                broker.log.roll()
-                broker.compact(NOW + 2 * number * DAY_MS)
-        assert bool(broker.log.purge.offset) == (count > 1)
-    return written
 
 
 @pytest.mark.long
@@ -96,6 +81,33 @@ def test_a_repair_between_replicas_that_are_compacted_differently_revives_nothin
             assert not damaged.log.damage()
             damaged.kill()
             other.kill()
+
+    run(scene, limit_s=10_000)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("passes", [(0, 4), (4, 0)], ids=str)
+def test_a_lagging_replica_is_copied_from_only_if_it_has_all_that_either_has_purged(passes):
+    async def scene():
+        written = compacted_differently(passes)
+        for broker in written:
+            write_round(broker, 6)
+        expected, purged = latest_values(committed(written[0].log)), max(each.log.purge.offset for each in written)
+        ends = [offset for offset in batch_offsets(written[1]) if offset >= max(11, written[1].log.clean_end_offset)]
+        for broker in written:
+            broker.stop()
+        for end in ends:
+            damaged, lagging = replicas_on([each.medium for each in written], "compact")
+            damaged.flip(0, within=30)
+            lagging.start()
+            lagging.log.truncate_to(end)
+            damaged.start()
+            await asyncio.sleep(7)
+            assert end < purged or not damaged.log.damage(), end
+            if not damaged.log.damage():
+                assert latest_values(committed(damaged.log)) == latest_values(await replayed(damaged)) == expected, end
+            damaged.kill()
+            lagging.kill()
 
     run(scene, limit_s=10_000)
 
