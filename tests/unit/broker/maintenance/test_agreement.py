@@ -14,6 +14,7 @@ from tests.unit.broker.maintenance.histories import (
     latest_values,
     replicas_on,
     with_history,
+    write_round,
 )
 from tests.unit.broker.maintenance.rig import NAME
 
