@@ -7,6 +7,7 @@ appends the pushed batches, and acknowledges each partition that grew.
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from broker.log.config import LONG_MAX
 from broker.log.producers.snapshot import parse_snapshot
 from broker.log.producers.state import ProducerStates
 from broker.replication.frames import (
@@ -98,7 +99,10 @@ class FollowerSession:
         if existing is not None and existing.leader_epoch == role.leader_epoch:
             return
         self.unfollow(partition.key)
-        subscription = _Subscription(self._next_handle, partition, role.leader_epoch)
+        self._request(partition, role.leader_epoch, partition.log.latest_epoch, partition.log.log_end_offset)
+
+    def _request(self, partition: Partition, leader_epoch: int, last_epoch: int, end_offset: int) -> None:
+        subscription = _Subscription(self._next_handle, partition, leader_epoch)
         self._next_handle += 1
         self._by_handle[subscription.handle] = subscription
         self._by_key[partition.key] = subscription
@@ -107,9 +111,9 @@ class FollowerSession:
             handle=subscription.handle,
             topic_id=partition.topic_id,
             partition=partition.partition,
-            leader_epoch=role.leader_epoch,
-            end_offset=log.log_end_offset,
-            last_epoch=log.latest_epoch,
+            leader_epoch=leader_epoch,
+            end_offset=end_offset,
+            last_epoch=last_epoch,
             acked_offset=partition.acknowledgeable_end_offset,
             removals=removals_of(log),
             claimed_start_offset=max(log.log_start_offset, log.unconfirmed_start_offset),
@@ -237,30 +241,50 @@ class FollowerSession:
         if not self._is_current(subscription):
             return
         try:
-            self._resolve(partition, refusal)
+            self._resolve(partition, subscription.leader_epoch, refusal)
         except WouldBlock as blocked:
             self._retry_after(partition.key, blocked.job)
 
-    def _resolve(self, partition: Partition, refusal: Refusal) -> None:
+    def _resolve(self, partition: Partition, leader_epoch: int, refusal: Refusal) -> None:
         """Truncate the log if `refusal` asks for that, and subscribe again."""
         partition.give_up(spans_in(refusal.removals))
         if refusal.diverging and partition.log.latest_epoch >= 0:
-            offset = _checked_offset(_truncation_offset(partition, refusal))
-            try:
-                partition.truncate(offset)
-            except Unreadable as error:
-                self._on_damage(error)
-                partition.drop_deleted_records(refusal.log_start_offset, offset)
-                self._retry_later(partition.key)
-                return
-            self.follow(partition)
-        elif refusal.diverging or refusal.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-            start = refusal.diverging_end_offset if refusal.diverging else refusal.log_start_offset
-            purge, producers = purge_in(refusal.removals), _producers_in(refusal)
-            partition.truncate_fully(_checked_offset(start), may_block=False, purge=purge, producers=producers)
-            self.follow(partition)
+            self._truncate(partition, leader_epoch, refusal)
+        elif refusal.diverging:
+            self._start_anew(partition, refusal.diverging_end_offset, refusal)
+        elif refusal.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+            self._start_anew(partition, refusal.log_start_offset, refusal)
         else:
             self._retry_later(partition.key)
+
+    def _truncate(self, partition: Partition, leader_epoch: int, refusal: Refusal) -> None:
+        """Truncate to the lower of the two logs' end offsets for the epoch that the leader names (KIP-279).
+
+        The next subscription shows whether that was enough. Each round goes back at least one epoch. A truncation
+        within damaged offsets waits for their repair, but only for offsets that the leader has.
+        """
+        own_epoch, own_end_offset = partition.log.end_offset_for_epoch(refusal.diverging_epoch)
+        offset = _checked_offset(min(refusal.diverging_end_offset, own_end_offset))
+        try:
+            partition.truncate(offset)
+        except Unreadable as error:
+            self._on_damage(error)
+            if own_epoch < refusal.diverging_epoch:
+                # Go on with the next round. The leader rejects this end offset, and names its own for the epoch.
+                self._request(partition, leader_epoch, own_epoch, LONG_MAX)
+            elif offset <= refusal.log_start_offset:
+                self._start_anew(partition, refusal.log_start_offset, refusal)
+            else:
+                partition.append_from_leader(memoryview(b""), partition.high_watermark, refusal.log_start_offset)
+                self._retry_later(partition.key)
+        else:
+            self.follow(partition)
+
+    def _start_anew(self, partition: Partition, offset: int, refusal: Refusal) -> None:
+        purge = purge_in(refusal.removals)
+        producers = _producers_in(refusal) if offset == refusal.log_start_offset else None
+        partition.truncate_fully(_checked_offset(offset), may_block=False, purge=purge, producers=producers)
+        self.follow(partition)
 
 
 def _producers_in(refusal: Refusal) -> ProducerStates | None:
@@ -275,12 +299,3 @@ def _checked_offset(offset: int) -> int:
     if offset < 0:
         raise FrameError("the leader rejected a subscription without a truncation offset")
     return offset
-
-
-def _truncation_offset(partition: Partition, refusal: Refusal) -> int:
-    """Return the truncation offset: the lower of the two logs' end offsets for their last common epoch (KIP-279).
-
-    The next subscription shows whether that was enough. Each round goes back at least one epoch, so this terminates.
-    """
-    _, own_end_offset = partition.log.end_offset_for_epoch(refusal.diverging_epoch)
-    return min(refusal.diverging_end_offset, own_end_offset)

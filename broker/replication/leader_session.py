@@ -329,13 +329,14 @@ class LeaderSession:
         if epoch == request.last_epoch and request.end_offset <= end_offset:
             return False
         refusal = Refusal(handle=request.handle, diverging=True, diverging_epoch=epoch, diverging_end_offset=end_offset)
-        refusal.log_start_offset = log.log_start_offset
-        self._refusals.append(refusal)
-        self._wake()
+        self._send_refusal(refusal, partition)
         return True
 
     def _reject(self, handle: int, code: ErrorCode, partition: Partition | None = None) -> None:
-        refusal = Refusal(handle=handle, error_code=code, log_start_offset=-1)
+        self._send_refusal(Refusal(handle=handle, error_code=code, log_start_offset=-1), partition)
+
+    def _send_refusal(self, refusal: Refusal, partition: Partition | None) -> None:
+        """With `partition`, add what a follower needs to start its log anew."""
         if partition is not None:
             log = partition.log
             refusal.log_start_offset = log.log_start_offset

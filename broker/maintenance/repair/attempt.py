@@ -139,7 +139,7 @@ class RepairAttempt:
             purge = partition_log.purge
             if only_from is not None:
                 offset, stamp = self._sources.histories[only_from].purge
-                purge = Purge(min(offset, old[-1].next_offset), stamp)
+                purge = Purge(min(offset, old[-1].next_offset, self._sources.own_tail_start(only_from)), stamp)
             await self._install(old, writers, purge, has_given_up=rewrite.has_given_up)
         for first_offset, next_offset, size in rewrite.copied:
             self._on_copied(first_offset, next_offset, size)
