@@ -1,8 +1,6 @@
 """A cluster of an earlier release is upgraded node by node under load, with its configuration unchanged."""
 
 import subprocess
-import tarfile
-from io import BytesIO
 from pathlib import Path
 
 import pytest
@@ -32,8 +30,8 @@ def extract(release, directory):
     archive = subprocess.run(["git", "archive", release, *PACKAGES], cwd=Path(__file__).parents[2], capture_output=True)
     if archive.returncode:
         pytest.skip(f"this checkout does not have commit {release}")
-    with tarfile.open(fileobj=BytesIO(archive.stdout)) as sources:
-        sources.extractall(directory, filter="data")
+    directory.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "-xf", "-"], cwd=directory, input=archive.stdout, check=True)
     with (directory / "broker" / "server.py").open("a") as source:
         source.write(f"print({OLD_CODE_MARK!r}, flush=True)\n")
     return directory
