@@ -21,7 +21,7 @@ from broker.log.storage.steps import Batch, Step, SyncDue, read_batches
 from broker.log.storage.writer import SegmentWriter
 from cluster.errors import KafkaError
 from cluster.records.batch import NO_TIMESTAMP, BatchHeader
-from cluster.records.record import decode_records, parse_end_txn_marker, records_payload
+from cluster.records.record import records_payload
 from cluster.seams import Buffer
 
 
@@ -147,9 +147,7 @@ class CompactionPass:
                     continue
                 if latest.full:
                     return
-                if header.is_control:
-                    _track_marker(transactions, header, data)
-                elif not transactions.on_data(header):
+                if not header.is_control and not transactions.on_data(header):
                     yield from self._map_keys(header, data)
                 latest.end_offset = header.next_offset
             # A segment that was copied from a compacted replica may end in a gap, and would stay dirty for ever.
@@ -199,12 +197,3 @@ class CompactionPass:
             if isinstance(item, Damage) and item.next_offset > self._log.log_start_offset:
                 raise LogCorrupt(segment.path(names.LOG_SUFFIX), item.start, item.first_offset, "the batch is corrupt")
             yield item
-
-
-def _track_marker(transactions: TransactionTracker, header: BatchHeader, data: Buffer) -> None:
-    if header.record_count:
-        try:
-            marker = parse_end_txn_marker(decode_records(data, header))
-        except KafkaError:
-            return
-        transactions.on_marker(header, marker)

@@ -8,30 +8,30 @@ from collections.abc import Iterable
 
 from broker.log.storage.txn_index import AbortedTxn
 from cluster.records.batch import BatchHeader
-from cluster.records.record import ControlType, EndTxnMarker
+from cluster.records.record import EndTxnMarker
 
 
 class TransactionTracker:
-    """Must see every batch in log order. `aborted` holds the aborted transactions of that part of the log."""
+    """Must see the batches in log order. `aborted` holds the aborted transactions of that part of the log.
+
+    Differs from Kafka: an aborted transaction ends at the offset in its index entry, whether or not its marker is seen.
+    A corrupt marker below the log start offset is never repaired, and its producer's later batches are not aborted.
+    """
 
     def __init__(self, aborted: Iterable[AbortedTxn]) -> None:
-        self._upcoming = deque(sorted(aborted, key=lambda entry: entry.first_offset))
-        #: For each producer id, its current aborted transaction and whether a batch of it was seen.
-        self._aborted: dict[int, tuple[AbortedTxn, bool]] = {}
-        #: Producers with a batch seen in a transaction that is committed or still open.
-        self._committed: set[int] = set()
+        #: For each producer id, the aborted transactions that end at or after the latest batch, in log order.
+        self._aborted: dict[int, deque[AbortedTxn]] = {}
+        for each in sorted(aborted, key=lambda entry: entry.last_offset):
+            self._aborted.setdefault(each.producer_id, deque()).append(each)
+        #: The producers that have a transactional batch after their latest marker.
+        self._with_batches: set[int] = set()
 
     def on_data(self, header: BatchHeader) -> bool:
         """Return whether the batch belongs to an aborted transaction."""
-        self._begin_up_to(header.last_offset)
         if not header.is_transactional:
             return False
-        current = self._aborted.get(header.producer_id)
-        if current is None:
-            self._committed.add(header.producer_id)
-            return False
-        self._aborted[header.producer_id] = (current[0], True)
-        return True
+        self._with_batches.add(header.producer_id)
+        return self._aborted_with(header) is not None
 
     def on_marker(self, header: BatchHeader, marker: EndTxnMarker | None) -> tuple[bool, AbortedTxn | None]:
         """Return (whether the marker is obsolete, the aborted transaction that must stay in the index).
@@ -39,17 +39,16 @@ class TransactionTracker:
         A marker is obsolete if no batch of its transaction remains. `marker` is None for a control record that does not
         end a transaction; such a record is kept.
         """
-        self._begin_up_to(header.last_offset)
         if marker is None:
             return False, None
-        if marker.control_type is ControlType.COMMIT:
-            is_needed = header.producer_id in self._committed
-            self._committed.discard(header.producer_id)
-            return not is_needed, None
-        aborted, is_needed = self._aborted.pop(header.producer_id, (None, False))
-        return not is_needed, aborted if is_needed else None
+        if header.producer_id not in self._with_batches:
+            return True, None
+        self._with_batches.remove(header.producer_id)
+        return False, self._aborted_with(header)
 
-    def _begin_up_to(self, offset: int) -> None:
-        while self._upcoming and self._upcoming[0].first_offset <= offset:
-            aborted = self._upcoming.popleft()
-            self._aborted.setdefault(aborted.producer_id, (aborted, False))
+    def _aborted_with(self, header: BatchHeader) -> AbortedTxn | None:
+        """Return the aborted transaction that a batch or a marker belongs to."""
+        aborted = self._aborted.get(header.producer_id)
+        while aborted and aborted[0].last_offset < header.base_offset:
+            aborted.popleft()
+        return aborted[0] if aborted and aborted[0].first_offset <= header.last_offset else None
