@@ -40,17 +40,22 @@ def first_since(segments: SegmentList, timestamp: int, log_start_offset: int) ->
 
 def largest(segments: SegmentList, log_start_offset: int) -> TimestampOffset | None:
     """Return the first record with the largest timestamp among the batches at or above `log_start_offset`."""
-    newest: Segment | None = None
-    for segment in segments.from_offset(log_start_offset):
-        if segment.size and (newest is None or segment.max_timestamp > newest.max_timestamp):
-            newest = segment
-    if newest is None or newest.max_timestamp == NO_TIMESTAMP:
-        return None
-    found = newest.locate(newest.offset_of_max_timestamp)
-    if found is None or found[1].last_offset < log_start_offset:
-        # That record is below the log start offset, so search the rest of the segment.
-        return _largest_in(newest, log_start_offset)
-    return _largest_of_batch(newest, *found)
+    best: TimestampOffset | None = None
+    # A segment's max timestamp may be that of a deleted record, so it is only an upper bound.
+    candidates = [each for each in segments.from_offset(log_start_offset) if each.size]
+    for segment in sorted(candidates, key=lambda each: -each.max_timestamp):
+        if segment.max_timestamp == NO_TIMESTAMP:
+            break
+        if best is not None and (segment.max_timestamp, -segment.base_offset) < _rank(best):
+            break
+        found = _largest_in(segment, log_start_offset)
+        if found is not None and (best is None or _rank(found) > _rank(best)):
+            best = found
+    return best
+
+
+def _rank(found: TimestampOffset) -> tuple[int, int]:
+    return found.timestamp, -found.offset
 
 
 def aborted_transactions(segments: SegmentList, first_offset: int, end_offset: int) -> list[AbortedTxn]:
@@ -90,12 +95,11 @@ def _check_ended_before(segments: SegmentList, unknown: Segment, first_offset: i
 
 
 def _largest_in(segment: Segment, log_start_offset: int) -> TimestampOffset | None:
-    best: tuple[int, BatchHeader] | None = None
-    for position, header in segment.walk(0, segment.base_offset):
-        if header.last_offset >= log_start_offset and (
-            best is None or header.latest_timestamp > best[1].latest_timestamp
-        ):
-            best = (position, header)
+    """Deleted batches are not searched, because damage among them is never repaired."""
+    offset = segment.offset_of_max_timestamp
+    best = segment.locate(offset) if offset >= log_start_offset else None
+    if best is None and (first := segment.locate(max(log_start_offset, segment.base_offset))) is not None:
+        best = max(segment.walk(first[0], first[1].base_offset), key=lambda each: each[1].latest_timestamp)
     return _largest_of_batch(segment, *best) if best is not None else None
 
 

@@ -1,0 +1,62 @@
+"""Deleted records stay in the first segment, where damage is never repaired. No answer may depend on them."""
+
+from contextlib import suppress
+
+import pytest
+
+from broker.log.config import LogConfig
+from broker.log.storage.damage import locate_damage
+from broker.log.storage.scan import LogCorrupt
+from cluster.records.batch import iterate_batches
+from tests.unit.broker.log.logs import NOW, Broker, plain
+
+#: The positions in a batch of its magic, and of a byte that only the checksum covers.
+MAGIC, RECORD = 16, 63
+
+
+def written(root, *segments):
+    """Return a broker whose log has a batch for each timestamp of each segment."""
+    broker = Broker(root, LogConfig())
+    for timestamps in segments:
+        broker.log.roll()
+        for timestamp in timestamps:
+            broker.log.append_as_leader(plain(b"value", timestamp=NOW + timestamp), 0, NOW)
+    broker.flush()
+    return broker
+
+
+def flip(broker, offset, within):
+    file = broker.files(".log")[0]
+    content = bytearray(file.read_bytes())
+    (position,) = [at for at, header in iterate_batches(content) if header.base_offset == offset]
+    content[position + within] ^= 1
+    file.write_bytes(content)
+
+
+@pytest.mark.parametrize("within", [MAGIC, RECORD])
+@pytest.mark.parametrize("corrupt_offset", [0, 1, 2])
+def test_the_largest_timestamp_is_found_after_a_corrupt_deleted_batch(tmp_path, corrupt_offset, within):
+    broker = written(tmp_path, (1, 9, 2, 3, 5, 4))
+    log = broker.log
+    log.increment_log_start_offset(3)
+    flip(broker, corrupt_offset, within)
+    with suppress(LogCorrupt):
+        log.offset_of_max_timestamp()
+    list(locate_damage(log.segments.first, log.epochs))
+    assert log.damage() == []
+    assert log.offset_of_max_timestamp()[:2] == (4, NOW + 5)
+
+
+@pytest.mark.parametrize(
+    ("segments", "expected"),
+    [
+        ([(9, 1), (5, 2)], (2, NOW + 5)),
+        ([(9, 5), (5, 2)], (1, NOW + 5)),
+        ([(9, 6), (5, 2)], (1, NOW + 6)),
+        ([(9, 1), (2,), (5,)], (3, NOW + 5)),
+    ],
+)
+def test_a_deleted_record_does_not_hide_the_largest_timestamp_of_a_later_segment(tmp_path, segments, expected):
+    log = written(tmp_path, *segments).log
+    log.increment_log_start_offset(1)
+    assert log.offset_of_max_timestamp()[:2] == expected
