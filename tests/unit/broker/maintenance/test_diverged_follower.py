@@ -1,15 +1,20 @@
 """A follower whose log is both damaged and diverged: neither its repair nor its truncation waits for the other."""
 
 import asyncio
+from contextlib import suppress
 from itertools import product
 
 import pytest
 
+from broker.log.catalog.entry import Span
+from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
+from broker.log.cleaner.offset_map import OffsetMap
+from cluster.seams import WouldBlock
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium
 from tests.unit.broker.api.rig import cluster_image, partition_image
-from tests.unit.broker.log.cleaner.compacted import keyed
-from tests.unit.broker.log.logs import NOW
+from tests.unit.broker.log.cleaner.compacted import carry_out, keyed
+from tests.unit.broker.log.logs import NOW, read_bytes
 from tests.unit.broker.maintenance.histories import (
     DAY_MS,
     committed,
@@ -40,10 +45,10 @@ def diverged(passes, leader_rounds):
     return follower, leader, end
 
 
-def start(*brokers):
+def start(*brokers, policy="compact,delete"):
     state = partition_image(leader=2, epoch=20, replicas=(1, 2), isr=(2,))
     for broker in brokers:
-        broker.image = cluster_image({"t": [state]}, topic_configs={"t": {"cleanup.policy": "compact,delete"}})
+        broker.image = cluster_image({"t": [state]}, topic_configs={"t": {"cleanup.policy": policy}})
         broker.start()
 
 
@@ -127,5 +132,80 @@ def test_a_repair_does_not_hide_that_compaction_has_used_records_that_an_unclean
         follower.kill()
         start(follower)
         await assert_catches_up(follower, leader)
+
+    run(scene)
+
+
+def superseded_on_one_of_two():
+    """Return a replica whose last record supersedes a value in its first segment, and one without that record."""
+    ahead, behind = brokers = replicas_on([Medium(0)] * 2, "compact")
+    for broker in brokers:
+        broker.start()
+        for keys in ([b"superseded"], [b"a"], [b"b", b"c"], [b"c"]):
+            broker.append(
+                stamped(keyed(*[(key, b"v" * (600 // len(keys))) for key in keys]), broker.log.log_end_offset, 0)
+            )
+    ahead.append(stamped(keyed((b"superseded", b"diverged")), 5, 0))
+    ahead.log.roll()
+    return ahead, behind
+
+
+async def repair_after_a_pass(follower):
+    follower.compact()
+    restart_without(follower, 2)
+    await asyncio.sleep(5)
+
+
+async def interrupt_a_pass(follower):
+    log = follower.log
+    dirty = dirty_part_of(log, now_ms=NOW, high_watermark=log.log_end_offset)
+    for step in CompactionPass(log, dirty, OffsetMap.of_size(1 << 16), NOW).steps():
+        carry_out(follower.logs.disk, step)
+        if log.segments.first.version:
+            break
+
+
+async def fetch_the_compacted_log(follower):
+    follower.compact()
+    batches = read_bytes(follower.log)
+    follower.replicas.partition(*NAME).truncate_fully(0)
+    follower.append(batches)
+
+
+@pytest.mark.parametrize("policy", ["compact", "delete"])
+@pytest.mark.parametrize("history", [repair_after_a_pass, interrupt_a_pass, fetch_the_compacted_log])
+def test_a_value_is_fetched_again_if_its_successor_is_truncated_above_the_clean_end(history, policy):
+    async def scene():
+        follower, leader = superseded_on_one_of_two()
+        leader.stop()
+        start(leader)
+        await history(follower)
+        assert 0 not in follower.offsets()
+        assert follower.log.clean_end_offset <= leader.log.log_end_offset
+        follower.stop()
+        start(follower, policy=policy)
+        await assert_catches_up(follower, leader)
+
+    run(scene)
+
+
+@pytest.mark.parametrize("is_given_up", [False, True])
+def test_a_repaired_log_that_was_never_compacted_is_only_truncated(is_given_up):
+    async def scene():
+        follower, _ = brokers = superseded_on_one_of_two()
+        for broker in brokers:
+            broker.stop()
+        follower.remove(".log", base_offset=1)
+        start(*brokers, policy="delete")
+        partition = follower.replicas.partition(*NAME)
+        if is_given_up:
+            partition.give_up([Span(0, 1, 2)])
+        await asyncio.sleep(5)
+        assert not follower.log.damage()
+        with suppress(WouldBlock):
+            partition.truncate(5)
+        await asyncio.sleep(1)
+        partition.truncate(5)
+        assert follower.offsets() == ([0, 2, 3, 4] if is_given_up else [0, 1, 2, 3, 4])
 
     run(scene)
