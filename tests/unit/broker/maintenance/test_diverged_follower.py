@@ -9,6 +9,7 @@ import pytest
 from broker.log.catalog.entry import Span
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
+from cluster.metadata.remote_log import RemoteLog
 from cluster.seams import WouldBlock
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium
@@ -207,5 +208,31 @@ def test_a_repaired_log_that_was_never_compacted_is_only_truncated(is_given_up):
         await asyncio.sleep(1)
         partition.truncate(5)
         assert follower.offsets() == ([0, 2, 3, 4] if is_given_up else [0, 1, 2, 3, 4])
+
+    run(scene)
+
+
+@pytest.mark.parametrize("leader_epochs", [(0, 0, 0, 2), (0, 0, 2, 2)], ids=str)
+def test_it_gets_the_producer_state_of_evicted_batches_if_it_starts_anew(leader_epochs):
+    async def scene():
+        follower, leader = brokers = replicas_on([Medium(0)] * 2, "delete")
+        for broker, epochs in zip(brokers, ((0, 0, 1), leader_epochs), strict=True):
+            broker.start()
+            for offset, epoch in enumerate(epochs):
+                batch = keyed((b"k", b"v"), producer_id=7 if offset < 2 else 8 + epoch, sequence=offset)
+                broker.append(stamped(batch, offset, epoch))
+            broker.stop()
+        follower.remove(".log", base_offset=0)
+        start(*brokers, policy="delete")
+        partitions = [broker.replicas.partition(*NAME) for broker in (leader, follower)]
+        partitions[0].tiers.remote = RemoteLog(sequence=1)
+        leader.log.increment_log_start_offset(2)
+        for _ in range(4):
+            Stream(*partitions, leader_id=2, follower_id=1).follow().pump()
+            follower.logs.files.settle_all()
+        assert (follower.log.log_start_offset, follower.offsets()) == (2, [2, 3])
+        assert follower.log.knows_producers
+        assert follower.log.producers.entries.keys() == leader.log.producers.entries.keys()
+        assert follower.log.producers.entries[7].batches == leader.log.producers.entries[7].batches
 
     run(scene)
