@@ -17,7 +17,7 @@ from broker.log.storage.segment import Segment, SegmentState
 from broker.log.storage.steps import SyncDue
 from broker.log.storage.writer import SegmentWriter
 from broker.maintenance.repair.ranges import DamagedRange, offsets_text
-from broker.maintenance.repair.rewrite import Rewrite
+from broker.maintenance.repair.rewrite import Rewrite, SoleSource
 from broker.maintenance.repair.sources import Sources, Unavailable, given_up_in
 from broker.maintenance.step_runner import LogChanged, StepRunner
 
@@ -106,20 +106,20 @@ class RepairAttempt:
 
     async def _copy_from_one_replica(self, damaged: Segment, damage: Damage, runner: StepRunner) -> bool:
         for broker, history in self._sources.histories.items():
+            is_compatible = broker in self._sources.compatible(damage.first_offset)
+            if is_compatible or await self._missing_of(damage, [broker], runner) is not None:
+                continue
+            # Appends and deletions move the tail's start. The segments, their batches and the purge must agree on it.
+            source = SoleSource(broker, self._sources.own_tail_start(broker))
             end_offset = max(history.purge.offset, self._log.purge.offset, damaged.next_offset)
-            end_offset = min(end_offset, self._sources.own_tail_start(broker))
+            end_offset = min(end_offset, source.own_tail_start)
             segments = [each for each in self._log.segments if each.base_offset < min(end_offset, each.next_offset)]
-            is_candidate = broker not in self._sources.compatible(damage.first_offset)
-            if (
-                is_candidate
-                and await self._missing_of(damage, [broker], runner) is None
-                and await self._rewrite(segments, broker)
-            ):
+            if damaged in segments and await self._rewrite(segments, source):
                 self.without_copy, self.has_unusable_copy = [], False
                 return True
         return False
 
-    async def _rewrite(self, old: list[Segment], only_from: int | None) -> list[Segment]:
+    async def _rewrite(self, old: list[Segment], only_from: SoleSource | None) -> list[Segment]:
         """Replace `old` and return the new segments. With `only_from`, return none unless that replica has all."""
         partition_log = self._log
         # The markers for offsets that are given up depend on the whole log.
@@ -138,8 +138,8 @@ class RepairAttempt:
             runner.check()
             purge = partition_log.purge
             if only_from is not None:
-                offset, stamp = self._sources.histories[only_from].purge
-                purge = Purge(min(offset, old[-1].next_offset, self._sources.own_tail_start(only_from)), stamp)
+                offset, stamp = self._sources.histories[only_from.broker].purge
+                purge = Purge(min(offset, old[-1].next_offset, only_from.own_tail_start), stamp)
             await self._install(old, writers, purge, has_given_up=rewrite.has_given_up)
         for first_offset, next_offset, size in rewrite.copied:
             self._on_copied(first_offset, next_offset, size)

@@ -1,6 +1,7 @@
 """Writes the segments of a repair: from intact batches, copies of other replicas, gaps and holes."""
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from broker.log.catalog.entry import Damage, Span
 from broker.log.lost_markers import LostMarkers
@@ -18,11 +19,18 @@ from cluster.records.record import build_empty_batch
 from cluster.seams import Buffer
 
 
+class SoleSource(NamedTuple):
+    """The replica from which all offsets below `own_tail_start` are copied."""
+
+    broker: int
+    own_tail_start: int
+
+
 class Rewrite:
     """Writes segments anew. With `only_from`, their own batches are used only for a tail that it lacks."""
 
     def __init__(
-        self, partition_log: PartitionLog, sources: Sources, runner: StepRunner, only_from: int | None
+        self, partition_log: PartitionLog, sources: Sources, runner: StepRunner, only_from: SoleSource | None
     ) -> None:
         self._log = partition_log
         self._sources = sources
@@ -46,7 +54,7 @@ class Rewrite:
             self._replay.aborted.clear()
         own_start = old.base_offset
         if self._only_from is not None:
-            own_start = min(end_offset, self._sources.own_tail_start(self._only_from))
+            own_start = min(end_offset, self._only_from.own_tail_start)
             if not await self._fill(writer, Damage(0, 0, old.base_offset, own_start)):
                 return False
         for item in self._kept_batches(old, own_start) if own_start < end_offset else ():
@@ -98,7 +106,7 @@ class Rewrite:
 
     async def _fill(self, writer: SegmentWriter, damage: Damage) -> bool:
         offset = damage.first_offset
-        brokers = self._sources.compatible(offset) if self._only_from is None else [self._only_from]
+        brokers = self._sources.compatible(offset) if self._only_from is None else [self._only_from.broker]
         while (first_offset := max(offset, self._log.log_start_offset)) < damage.next_offset:
             piece, sender = await self._sources.piece(offset, damage.next_offset, brokers)
             self._runner.check()

@@ -236,3 +236,18 @@ def test_it_gets_the_producer_state_of_evicted_batches_if_it_starts_anew(leader_
         assert follower.log.producers.entries[7].batches == leader.log.producers.entries[7].batches
 
     run(scene)
+
+
+@pytest.mark.parametrize("delay_ms", range(8))
+def test_it_catches_up_if_its_records_are_deleted_during_a_repair(delay_ms):
+    async def scene():
+        follower, leader, _ = diverged((0, 4), 2)
+        follower.remove(".log", base_offset=0)
+        start(follower, leader)
+        await asyncio.sleep((delay_ms + 0.5) / 1000)
+        for broker in (follower, leader):
+            broker.log.increment_log_start_offset(follower.log.log_end_offset)
+            await asyncio.sleep(0.001)
+        await assert_catches_up(follower, leader)
+
+    run(scene)
