@@ -16,12 +16,12 @@ from broker.log.files import FileCache
 from broker.log.log_dir import read_stray_entry
 from broker.log.opening import importer
 from broker.log.opening.recovery import load_log
+from broker.log.opening.remains import intact_batches
 from broker.log.storage.damage import locate_damage
 from broker.log.storage.steps import Batch, read_batches
 from cluster.ids import TopicPartition
 from cluster.seams import Disk
 from cluster.storage import read_optional_file
-from node.salvage.remains import intact_batches
 from node.salvage.scratch_disk import ScratchDisk, scratch_copy
 
 

@@ -19,6 +19,7 @@ from broker.log.checkpoints import CHECKPOINT_SIZE_MAX, parse_epochs, parse_offs
 from broker.log.epochs import LeaderEpochs
 from broker.log.opening import earlier_files
 from broker.log.opening.earlier_files import Listed
+from broker.log.opening.remains import intact_batches
 from broker.log.storage.gap_index import GAP_ENTRY, gap_entry
 from broker.log.storage.index import OFFSET_ENTRY, TIME_ENTRY, MemoryEntries, floor_by_first
 from broker.log.storage.removal import unlink_present
@@ -313,7 +314,7 @@ class _Import:
             if all(each is None or stored.epoch_of(each.last_offset) == each.leader_epoch for each in headers):
                 epochs, from_offset = stored, entry.recovery_point
         for row in entry.segments if from_offset < entry.known_end_offset else ():
-            for _, header in self._headers(row.base_offset, from_offset) if row.next_offset >= from_offset else ():
+            for header in self._all_headers(row.base_offset, from_offset) if row.next_offset >= from_offset else ():
                 if header.base_offset >= from_offset and header.leader_epoch > epochs.latest:
                     epochs.assign(header.leader_epoch, header.base_offset)
         return epochs
@@ -339,6 +340,16 @@ class _Import:
                         start = next((at for at, first in islice(batches, 1) if first.last_offset < near_offset), 0)
             with suppress(LogCorrupt):
                 yield from scan_batches(file, start, size, expected_offset=base, gap_index=None, verify=False)
+
+    def _all_headers(self, base: int, near_offset: int) -> Iterator[BatchHeader]:
+        """Like `_headers`, but go on with the intact batches after a malformed one."""
+        end = 0
+        for position, header in self._headers(base, near_offset):
+            end = position + header.size
+            yield header
+        if end < self._sizes.get(base, 0):
+            with closing(self._disk.open(self._path(base))) as file:
+                yield from (each.header for each in intact_batches(file, end, base, None, has_gaps=True))
 
     def _offsets_with(self, suffix: str) -> list[int]:
         return sorted(offset for offset, each in self._found if each == suffix)

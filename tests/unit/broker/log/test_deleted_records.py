@@ -4,11 +4,12 @@ from contextlib import suppress
 
 import pytest
 
+from broker.log import names
 from broker.log.config import LogConfig
 from broker.log.storage.damage import locate_damage
 from broker.log.storage.scan import LogCorrupt
 from cluster.records.batch import iterate_batches
-from tests.unit.broker.log.logs import NOW, Broker, plain
+from tests.unit.broker.log.logs import NOW, Broker, plain, read_bytes, remove_catalog
 
 #: The positions in a batch of its magic, and of a byte that only the checksum covers.
 MAGIC, RECORD = 16, 63
@@ -60,3 +61,22 @@ def test_a_deleted_record_does_not_hide_the_largest_timestamp_of_a_later_segment
     log = written(tmp_path, *segments).log
     log.increment_log_start_offset(1)
     assert log.offset_of_max_timestamp()[:2] == expected
+
+
+@pytest.mark.parametrize("corrupt_offset", [0, 1])
+def test_an_import_finds_the_leader_epochs_after_a_corrupt_deleted_batch(tmp_path, corrupt_offset):
+    """With a wrong epoch, the intact batches would count as corrupt, and no other replica's copy would fit."""
+    broker = Broker(tmp_path, LogConfig())
+    for epoch in (0, 0, 0, 1, 1, 2):
+        broker.log.append_as_leader(plain(b"value"), epoch, NOW)
+    broker.log.increment_log_start_offset(2)
+    expected = read_bytes(broker.log)
+    broker.stop()
+    flip(broker, corrupt_offset, MAGIC)
+    remove_catalog(tmp_path)
+    (broker.folder / names.LEADER_EPOCH_CHECKPOINT).unlink()
+    log = broker.start()
+    log.trust_unconfirmed_start()
+    list(locate_damage(log.segments.first, log.epochs))
+    assert log.epochs.entries == [(0, 2), (1, 3), (2, 5)]
+    assert read_bytes(log) == expected

@@ -1,6 +1,6 @@
-"""Finds the intact batches that a broker would cut off, because they follow damage in bytes not known to be synced.
+"""Finds the intact batches after damage in bytes that no catalog describes. All functions block.
 
-A broker fetches those again from the leader. In the last copy of a log they are all that is left.
+An import needs their leader epochs. In the last copy of a log, they are all that is left of what a start would cut off.
 """
 
 from collections.abc import Iterator
