@@ -475,6 +475,11 @@ class Segment:
         """Whether no byte of the segment can be read."""
         return bool(self.damage) and self.damage[0].size == self.size
 
+    @property
+    def intact_size(self) -> int:
+        """The size without the known damage."""
+        return self.size - sum([each.size for each in self.damage])
+
     def damage_at(self, position: int) -> Damage | None:
         for damage in self.damage:
             if damage.start <= position < max(damage.end, damage.start + 1):

@@ -80,3 +80,17 @@ def test_an_import_finds_the_leader_epochs_after_a_corrupt_deleted_batch(tmp_pat
     list(locate_damage(log.segments.first, log.epochs))
     assert log.epochs.entries == [(0, 2), (1, 3), (2, 5)]
     assert read_bytes(log) == expected
+
+
+@pytest.mark.parametrize("holes", [[1], [1, 3]])
+def test_a_segment_of_which_compaction_left_only_holes_does_not_hold_up_retention(tmp_path, holes):
+    log = written(tmp_path, range(6), (6,)).log
+    log.increment_log_start_offset(5)
+    writer = log.stage_segment(0)
+    for offset in holes:
+        writer.add_hole(offset, offset + 1)
+    list(writer.finish(6))
+    log.replace_segments([log.segments.first], [writer.segment]).finish()
+    log.update_config(LogConfig(retention_ms=1000))
+    log.delete_old_segments(NOW + 2000, log.log_end_offset)
+    assert log.log_start_offset == 7
