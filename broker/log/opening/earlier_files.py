@@ -87,7 +87,9 @@ def finish_swaps(disk: Disk, directory: str) -> None:
 def _end_offset(disk: Disk, path: str, offset: int) -> int:
     file = disk.open(path)
     try:
-        for _, header in scan_batches(file, 0, file.size(), expected_offset=offset, gap_index=None, verify=False):
+        for _, header in scan_batches(
+            file, 0, file.size(), expected_offset=offset, gap_index=None, verify=False, leader_epoch_min=-1
+        ):
             offset = header.next_offset
     except LogCorrupt:
         offset += 1

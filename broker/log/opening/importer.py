@@ -339,7 +339,9 @@ class _Import:
                         )
                         start = next((at for at, first in islice(batches, 1) if first.last_offset < near_offset), 0)
             with suppress(LogCorrupt):
-                yield from scan_batches(file, start, size, expected_offset=base, gap_index=None, verify=False)
+                yield from scan_batches(
+                    file, start, size, expected_offset=base, gap_index=None, verify=False, leader_epoch_min=-1
+                )
 
     def _all_headers(self, base: int, near_offset: int) -> Iterator[BatchHeader]:
         """Like `_headers`, but go on with the intact batches after a malformed one."""

@@ -62,17 +62,20 @@ def scan_batches(
     expected_offset: int,
     gap_index: GapIndex | None,
     verify: bool,
-    leader_epoch_min: int = -1,
+    leader_epoch_min: int | None = None,
     chunk_size: int = WALK_CHUNK,
 ) -> Iterator[tuple[int, BatchHeader]]:
     """Yield (position, header) for every batch in `file[start:end]`. A batch must begin at `start`.
 
     Offsets must continue from `expected_offset` except where `gap_index` has an entry. Without an index, any gap is
-    accepted. Leader epochs must not decrease. With `verify` every checksum is checked. Raises LogCorrupt at the first
-    batch that breaks these rules or extends past `end`; the batches yielded before it are valid.
+    accepted. With `verify` every checksum is checked. Raises LogCorrupt at the first batch that breaks these rules or
+    extends past `end`; the batches yielded before it are valid.
+
+    With `leader_epoch_min`, leader epochs must not decrease. That rule is only for batches whose epochs the catalog
+    lacks, because an epoch that is too high makes the next batch fail, which may be intact.
     """
     position = start
-    epoch = leader_epoch_min
+    epoch = -1 if leader_epoch_min is None else leader_epoch_min
     chunk = b""
     chunk_start = start
     gaps: Gaps | None = None
@@ -103,7 +106,8 @@ def scan_batches(
                 raise LogCorrupt(file.path, position, expected_offset, "the checksum does not match")
         yield position, header
         expected_offset = header.next_offset
-        epoch = header.leader_epoch
+        if leader_epoch_min is not None:
+            epoch = header.leader_epoch
         position += size
 
 
