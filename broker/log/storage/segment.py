@@ -472,8 +472,8 @@ class Segment:
 
     @property
     def is_lost(self) -> bool:
-        """Whether no byte of the segment can be read."""
-        return bool(self.damage) and self.damage[0].size == self.size
+        """Whether no byte of the segment can be read, and no gap at its end remains to be passed."""
+        return bool(self.damage) and (self.damage[0].size, self.damage[0].next_offset) == (self.size, self.next_offset)
 
     @property
     def intact_size(self) -> int:

@@ -7,6 +7,7 @@ from itertools import product
 
 import pytest
 
+from cluster.records.batch import CRC_START, HEADER_SIZE
 from cluster.records.record import ControlType
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium
@@ -33,7 +34,7 @@ def append(broker, steps):
 
 
 def written(steps, *, is_compacted):
-    """Return the media of two stopped replicas whose only sealed segment has `steps`, and the offsets of its batches."""
+    """Return the media of two stopped replicas whose sealed segment has `steps`, and the offsets of its batches."""
     brokers = replicas_on([Medium(0)] * 2, "compact,delete")
     for broker in brokers:
         broker.start()
@@ -47,20 +48,19 @@ def written(steps, *, is_compacted):
     return [broker.medium for broker in brokers], offsets
 
 
-async def trial(media, start_offset, damaged, ending):
+async def trial(media, start_offset, damaged_offset, ending, within=30):
     brokers = harmed, intact = replicas_on(media, "compact,delete")
 
     async def compare(after):
         await settle(brokers)
-        where = f"start {start_offset}, damaged {damaged}, after {after}"
+        where = f"start {start_offset}, damaged {damaged_offset}, after {after}"
         assert committed(harmed.log) == committed(intact.log), where
         assert harmed.repair.damaged_ranges() == [], where
 
     for broker in brokers:
         broker.start()
         broker.log.increment_log_start_offset(start_offset)
-    for offset in damaged:
-        harmed.flip(offset, within=30)
+    harmed.flip(damaged_offset, within)
     await compare("the damage")
     # The second pass removes the markers and tombstones to which the first has given a delete horizon.
     for days in (0, 2, 4):
@@ -78,10 +78,35 @@ async def trial(media, start_offset, damaged, ending):
         broker.kill()
 
 
-def test_compaction_keeps_the_committed_records_after_an_abort_whose_marker_is_deleted_and_corrupt():
+@pytest.mark.parametrize("within", range(CRC_START))
+def test_no_damaged_field_of_a_deleted_abort_marker_changes_what_readers_get(within):
     async def scene():
         media, _ = written(ONE_PRODUCER, is_compacted=False)
-        await trial(media, 2, [1], "n7 c7")
+        await trial(media, 2, 1, "n7 c7", within)
+
+    run(scene)
+
+
+def test_the_gap_index_of_a_segment_with_only_a_hole_is_made_again():
+    async def scene():
+        brokers = harmed, intact = replicas_on([Medium(0)] * 2, "compact,delete")
+        for broker in brokers:
+            broker.start()
+            for steps in ("k7 k7 k7", "c7 " + "k7 " * 11 + "c7"):
+                append(broker, steps)
+                broker.log.roll()
+            broker.log.increment_log_start_offset(2)
+        harmed.flip(0, within=30)
+        await settle(brokers)
+        for broker in brokers:
+            broker.compact()
+        assert [(hole.size, hole.next_offset) for hole in harmed.log.segments.first.holes] == [(HEADER_SIZE, 1)]
+        assert harmed.log.segments.first.size == HEADER_SIZE
+        harmed.stop()
+        harmed.remove(".gapindex", base_offset=0)
+        harmed.start()
+        await settle(brokers)
+        assert committed(harmed.log) == committed(intact.log) != []
 
     run(scene)
 
@@ -94,6 +119,6 @@ def test_no_corrupt_batch_on_either_side_of_any_log_start_offset_changes_what_re
     async def scene():
         media, offsets = written(steps, is_compacted=is_compacted)
         for start_offset, offset in product(range(1, offsets[-1] + 1), offsets):
-            await trial(media, start_offset, [offset], "c8 n7 c7" if offset % 2 else "a8 n7 c7")
+            await trial(media, start_offset, offset, "c8 n7 c7" if offset % 2 else "a8 n7 c7")
 
     run(scene, limit_s=1_000_000)
