@@ -39,7 +39,7 @@ def first_since(segments: SegmentList, timestamp: int, log_start_offset: int) ->
 
 
 def largest(segments: SegmentList, log_start_offset: int) -> TimestampOffset | None:
-    """Return the first record with the largest timestamp among the batches at or above `log_start_offset`."""
+    """Return the first record with the largest timestamp among those at or above `log_start_offset`."""
     best: TimestampOffset | None = None
     # A segment's max timestamp may be that of a deleted record, so it is only an upper bound.
     candidates = [each for each in segments.from_offset(log_start_offset) if each.size]
@@ -98,20 +98,27 @@ def _largest_in(segment: Segment, log_start_offset: int) -> TimestampOffset | No
     """Deleted batches are not searched, because damage among them is never repaired."""
     offset = segment.offset_of_max_timestamp
     best = segment.locate(offset) if offset >= log_start_offset else None
-    if best is None and (first := segment.locate(max(log_start_offset, segment.base_offset))) is not None:
-        best = max(segment.walk(first[0], first[1].base_offset), key=lambda each: each[1].latest_timestamp)
-    return _largest_of_batch(segment, *best) if best is not None else None
+    if best is not None and best[1].base_offset >= log_start_offset:
+        return _largest_of_batch(segment, *best, log_start_offset)
+    first = segment.locate(max(log_start_offset, segment.base_offset))
+    if first is None:
+        return None
+    # The timestamp in the header of the first batch may be that of a deleted record.
+    later = segment.walk(first[0] + first[1].size, first[1].next_offset)
+    best = max(later, key=lambda each: each[1].latest_timestamp, default=first)
+    found = [_largest_of_batch(segment, *each, log_start_offset) for each in (first, best)]
+    return max([each for each in found if each is not None], key=_rank, default=None)
 
 
-def _largest_of_batch(segment: Segment, position: int, header: BatchHeader) -> TimestampOffset | None:
+def _largest_of_batch(segment: Segment, position: int, header: BatchHeader, offset_min: int) -> TimestampOffset | None:
     if header.timestamp_type is TimestampType.LOG_APPEND_TIME:
-        return TimestampOffset(header.base_offset, header.max_timestamp)
+        return TimestampOffset(max(header.base_offset, offset_min), header.max_timestamp)
     records = _readable_records(segment, position, header)
     if not records:
         return TimestampOffset(header.last_offset, header.latest_timestamp)
     # Use the records' timestamps. In logs of release 66422b8, the header's value came from the producer unchecked.
-    newest = max(records, key=lambda record: record.timestamp)
-    return TimestampOffset(newest.offset, newest.timestamp)
+    newest = max([each for each in records if each.offset >= offset_min], key=lambda each: each.timestamp, default=None)
+    return None if newest is None else TimestampOffset(newest.offset, newest.timestamp)
 
 
 def _readable_records(segment: Segment, position: int, header: BatchHeader) -> list[Record]:

@@ -1,6 +1,7 @@
 """Deleted records stay in the first segment, where damage is never repaired. No answer may depend on them."""
 
 from contextlib import suppress
+from itertools import product
 
 import pytest
 
@@ -9,6 +10,7 @@ from broker.log.config import LogConfig
 from broker.log.storage.damage import locate_damage
 from broker.log.storage.scan import LogCorrupt
 from cluster.records.batch import iterate_batches
+from cluster.records.record import NewRecord, build_batch
 from tests.unit.broker.log.logs import NOW, Broker, plain, read_bytes, remove_catalog
 
 #: The positions in a batch of its magic, and of a byte that only the checksum covers.
@@ -48,19 +50,19 @@ def test_the_largest_timestamp_is_found_after_a_corrupt_deleted_batch(tmp_path, 
     assert log.offset_of_max_timestamp()[:2] == (4, NOW + 5)
 
 
-@pytest.mark.parametrize(
-    ("segments", "expected"),
-    [
-        ([(9, 1), (5, 2)], (2, NOW + 5)),
-        ([(9, 5), (5, 2)], (1, NOW + 5)),
-        ([(9, 6), (5, 2)], (1, NOW + 6)),
-        ([(9, 1), (2,), (5,)], (3, NOW + 5)),
-    ],
-)
-def test_a_deleted_record_does_not_hide_the_largest_timestamp_of_a_later_segment(tmp_path, segments, expected):
-    log = written(tmp_path, *segments).log
-    log.increment_log_start_offset(1)
-    assert log.offset_of_max_timestamp()[:2] == expected
+@pytest.mark.parametrize("has_two_segments", [False, True])
+def test_the_largest_timestamp_is_that_of_the_first_such_record_that_is_not_deleted(tmp_path, has_two_segments):
+    log = Broker(tmp_path, LogConfig()).log
+    for times in product(range(3), repeat=4):
+        log.truncate_fully_and_start_at(0)
+        for pair in (times[:2], times[2:]):
+            log.append_as_leader(build_batch([NewRecord(None, b"v", NOW + time) for time in pair]), 0, NOW)
+            if has_two_segments:
+                log.roll()
+        for start in range(4):
+            log.increment_log_start_offset(start)
+            largest = max(times[start:])
+            assert log.offset_of_max_timestamp()[:2] == (times.index(largest, start), NOW + largest), (times, start)
 
 
 @pytest.mark.parametrize("corrupt_offset", [0, 1])
