@@ -530,18 +530,20 @@ class Segment:
 
         Unlike a lookup, this passes over wrong index entries instead of rebuilding the index, which damage prevents.
         """
-        entries = MemoryEntries(OFFSET_ENTRY, self.index_contents()[0])
-        return self._last_valid_start(entries, floor_by_first(entries, offset - self.base_offset - 1))
+        return self._last_valid_start(offset, self.size)
 
     def indexed_start_before(self, position: int) -> tuple[int, int]:
         """Like `indexed_start`, for a batch that starts before `position`."""
-        entries = MemoryEntries(OFFSET_ENTRY, self.index_contents()[0])
-        return self._last_valid_start(entries, floor_by_second(entries, position - 1))
+        return self._last_valid_start(self.next_offset, position)
 
-    def _last_valid_start(self, entries: Entries, number: int) -> tuple[int, int]:
+    def _last_valid_start(self, end_offset: int, end_position: int) -> tuple[int, int]:
+        entries, relative_end = MemoryEntries(OFFSET_ENTRY, self.index_contents()[0]), end_offset - self.base_offset
+        number = min(floor_by_first(entries, relative_end - 1), floor_by_second(entries, end_position - 1))
         for candidate in range(number, -1, -1):
-            position = entries[candidate][1]
-            header = self._header_for_entry(entries[candidate])
+            relative, position = entries[candidate]
+            # A corrupt entry breaks the order, so the entries before it may be valid and still too late.
+            is_early_enough = relative < relative_end and position < end_position
+            header = self._header_for_entry((relative, position)) if is_early_enough else None
             if header is not None and self.intact_until(position) > position:
                 try:
                     next(self.walk(position, header.base_offset))

@@ -56,6 +56,23 @@ def put(medium, path, content):
     folder.sync(folder.made)
 
 
+def flipped(content, rng, within=None):
+    used = min(len(content.rstrip(b"\0")), within or len(content))
+    at = rng.randrange(used or 1)
+    return content[:at] + bytes(byte ^ 1 << rng.randrange(8) for byte in content[at : at + 1]) + content[at + 1 :]
+
+
+HARMS = {
+    "deleted": lambda content, older, rng: None,
+    "emptied": lambda content, older, rng: b"",
+    "cut": lambda content, older, rng: content[: len(content.rstrip(b"\0")) // 2],
+    "older": lambda content, older, rng: older or content,
+    "one bit": lambda content, older, rng: flipped(content, rng),
+    # In a log file, these are the bytes that no checksum covers.
+    "one early bit": lambda content, older, rng: flipped(content, rng, 17),
+}
+
+
 def write_round(broker, number):
     """Append, in a new leader epoch, a tombstone and transactions that overlap, span segments, commit and abort."""
 

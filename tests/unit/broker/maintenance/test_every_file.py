@@ -13,27 +13,11 @@ import pytest
 from broker.log import names
 from broker.log.config import LogConfig
 from broker.log.log_dir import WrongDirectory
+from broker.log.storage.damage import read_copy
 from broker.log.storage.index import IndexCheck
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log import logs
-from tests.unit.broker.maintenance.histories import answers, copy_of, put, replicas_on, with_history
-
-
-def flipped(content, rng, within=None):
-    used = min(len(content.rstrip(b"\0")), within or len(content))
-    at = rng.randrange(used or 1)
-    return content[:at] + bytes(byte ^ 1 << rng.randrange(8) for byte in content[at : at + 1]) + content[at + 1 :]
-
-
-HARMS = {
-    "deleted": lambda content, older, rng: None,
-    "emptied": lambda content, older, rng: b"",
-    "cut": lambda content, older, rng: content[: len(content.rstrip(b"\0")) // 2],
-    "older": lambda content, older, rng: older or content,
-    "one bit": lambda content, older, rng: flipped(content, rng),
-    # In a log file, these are the bytes that no checksum covers.
-    "one early bit": lambda content, older, rng: flipped(content, rng, 17),
-}
+from tests.unit.broker.maintenance.histories import HARMS, answers, copy_of, put, replicas_on, with_history
 
 
 async def trial(media, older, policy, expected, paths, harm, *, victims, is_running):
@@ -144,4 +128,23 @@ def test_no_bit_of_a_time_index_changes_a_lookup_or_escapes_the_scrubber_althoug
         for position, header in broker.log.segments.first.walk(0, 0):
             check.on_batch(position, header)
         assert check.all_matched == (not flipped)
+    broker.kill()
+
+
+@pytest.mark.long
+def test_no_bit_of_an_offset_index_changes_a_copy_for_another_replica_or_hides_damage(tmp_path):
+    broker, offsets = logs.Broker(tmp_path, LogConfig(index_interval_bytes=1)), range(6)
+    log = broker.log
+    for _ in offsets:
+        log.append_as_leader(logs.plain(b"v"), 0, logs.NOW)
+    log.roll()
+    broker.flush()
+    segment, path = log.segments.first, broker.files(".index")[0]
+    content, positions = path.read_bytes(), [position for position, _ in segment.walk(0, 0)]
+    copies = [read_copy(log.segments, log.epochs, offset, offset + 1) for offset in offsets]
+    assert all(copy.batches for copy in copies)
+    for bit, offset in product(range(8 * len(content)), offsets):
+        path.write_bytes((int.from_bytes(content) ^ 1 << bit).to_bytes(len(content)))
+        assert read_copy(log.segments, log.epochs, offset, offset + 1) == copies[offset], (bit, offset)
+        assert segment.indexed_start_before(positions[offset])[0] <= positions[offset], (bit, offset)
     broker.kill()
