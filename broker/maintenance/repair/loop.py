@@ -60,7 +60,7 @@ class _Case:
     without_copy: list[DamagedRange] = field(default_factory=list)
     #: What was logged about them.
     advice: str = ""
-    #: `_replay_inputs` after the last replay. A replay is not repeated while they are the same.
+    #: `_replay_inputs` of a replay that has changed nothing. It is not repeated while they are the same.
     replayed: object = None
 
 
@@ -226,7 +226,9 @@ class LogRepair:
             runner, inputs = self._runner(partition_log, tuple(partition_log.segments)), _replay_inputs(partition_log)
             await runner.settle()
             await runner.run(restore_derived_state(partition_log))
-            case.replayed = inputs if partition_log.damage() else None
+            # Damage that was found meanwhile may have been the obstacle, and may be repaired before the next round.
+            is_futile = partition_log.damage() and inputs == _replay_inputs(partition_log)
+            case.replayed = inputs if is_futile else None
             partition.on_producers_restored()
         if case.without_copy and all(each.is_lost for each in case.without_copy):
             partition_log.accept_incomplete_producers()

@@ -2,6 +2,9 @@
 
 import pytest
 
+from broker.log.integrity import restore_derived_state
+from broker.log.storage.damage import locate_damage
+from broker.maintenance.repair import loop
 from cluster.records.record import ControlType
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium
@@ -66,6 +69,27 @@ def test_an_index_of_aborted_transactions_is_made_again_although_no_reader_has_f
         assert None in [segment.txn_index.entries() for segment in broker.log.segments]
         await settle([broker])
         assert committed(broker.log) == expected
+
+    run(scene)
+
+
+def test_an_index_of_aborted_transactions_is_made_again_although_damage_is_found_during_the_replay(monkeypatch):
+    async def scene():
+        brokers, _ = with_history("delete", 2)
+        log = brokers[0].log
+        expected, segment = committed(log), next(each for each in log.segments if each.txn_index.size)
+
+        def replay_that_meets_damage(log):
+            monkeypatch.undo()
+            brokers[0].flip(segment.last_batch.base_offset, within=30)
+            yield from locate_damage(segment, log.epochs)
+            yield from restore_derived_state(log)
+
+        monkeypatch.setattr(loop, "restore_derived_state", replay_that_meets_damage)
+        segment.txn_index.invalidate()
+        await settle(brokers)
+        assert brokers[0].repair.repaired_ranges == 1
+        assert committed(log) == expected
 
     run(scene)
 
