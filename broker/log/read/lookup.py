@@ -41,7 +41,7 @@ def first_since(segments: SegmentList, timestamp: int, log_start_offset: int) ->
 def largest(segments: SegmentList, log_start_offset: int) -> TimestampOffset | None:
     """Return the first record with the largest timestamp among those at or above `log_start_offset`."""
     best: TimestampOffset | None = None
-    # A segment's max timestamp may be that of a deleted record, so it is only an upper bound.
+    # A segment's max timestamp may be that of a deleted or truncated record, so it is only an upper bound.
     candidates = [each for each in segments.from_offset(log_start_offset) if each.size]
     for segment in sorted(candidates, key=lambda each: -each.max_timestamp):
         if segment.max_timestamp == NO_TIMESTAMP:
@@ -98,8 +98,10 @@ def _largest_in(segment: Segment, log_start_offset: int) -> TimestampOffset | No
     """Deleted batches are not searched, because damage among them is never repaired."""
     offset = segment.offset_of_max_timestamp
     best = segment.locate(offset) if offset >= log_start_offset else None
-    if best is not None and best[1].base_offset >= log_start_offset:
-        return _largest_of_batch(segment, *best, log_start_offset)
+    if best is not None:
+        position, header = best
+        if header.base_offset >= log_start_offset and header.latest_timestamp == segment.max_timestamp:
+            return _largest_of_batch(segment, position, header, log_start_offset)
     first = segment.locate(max(log_start_offset, segment.base_offset))
     if first is None:
         return None

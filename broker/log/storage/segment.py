@@ -718,7 +718,7 @@ class Segment:
         return self._complete_entries() if self._truncate_entries() else self.rebuild_indexes()
 
     def _truncate_entries(self) -> bool:
-        """Drop the index entries of truncated batches. Return False if the remaining ones do not match the batches."""
+        """Drop the index entries of truncated batches. Return False if the remaining ones cannot be completed."""
         offsets, times = self._entries_in_memory()
         count = len(offsets)
         while count and offsets[count - 1][1] >= self.size:
@@ -733,6 +733,9 @@ class Segment:
         offsets.truncate(count)
         times.truncate(time_count)
         if count and self._header_for_entry(offsets[count - 1]) is None:
+            return False
+        if any(each.end > (offsets[count - 1][1] if count else 0) for each in self.damage):
+            # The timestamps after the last entry cannot all be read, so the known maximum must be kept.
             return False
         if not count:
             return True  # the indexes will be built from the first batch

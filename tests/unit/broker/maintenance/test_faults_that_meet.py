@@ -1,5 +1,7 @@
 """Damage that meets a truncation, a compaction, a deletion or a crash."""
 
+from itertools import combinations
+
 import pytest
 
 from broker.log.integrity import restore_derived_state
@@ -9,7 +11,7 @@ from cluster.records.record import ControlType
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium
 from tests.unit.broker.log.cleaner.compacted import keyed
-from tests.unit.broker.log.logs import marker, read_bytes
+from tests.unit.broker.log.logs import NOW, marker, read_bytes
 from tests.unit.broker.maintenance.histories import committed, put, replicas_on, with_history
 from tests.unit.broker.maintenance.rig import NAME, assert_whole, settle, stamped, three_replicas
 
@@ -90,6 +92,31 @@ def test_an_index_of_aborted_transactions_is_made_again_although_damage_is_found
         await settle(brokers)
         assert brokers[0].repair.repaired_ranges == 1
         assert committed(log) == expected
+
+    run(scene)
+
+
+@pytest.mark.parametrize(("damaged", "end_offset"), list(combinations(range(7), 2)))
+def test_a_truncation_after_known_damage_changes_no_lookup_by_time(damaged, end_offset):
+    async def scene():
+        brokers, times = replicas_on([Medium(0)] * 2, "delete"), (1, 3, 2, 4, 6, 5, 9)
+        for broker in brokers:
+            broker.start()
+            for offset, time in enumerate(times):
+                broker.append(stamped(keyed((b"k", b"v"), timestamp=NOW + time), offset))
+        harmed, intact = brokers
+        harmed.flip(damaged, within=30)
+        list(locate_damage(harmed.log.segments.active, harmed.log.epochs))
+        harmed.replicas.on_repair_needed(harmed.log)
+        for broker in brokers:
+            broker.log.truncate_to(end_offset)
+            broker.append(stamped(keyed((b"k", b"v"), timestamp=NOW), end_offset))
+        await settle(brokers)
+        harmed.kill()
+        harmed.start()
+        assert harmed.log.offset_of_max_timestamp() == intact.log.offset_of_max_timestamp()
+        for time in times:
+            assert harmed.log.offset_for_timestamp(NOW + time) == intact.log.offset_for_timestamp(NOW + time), time
 
     run(scene)
 
