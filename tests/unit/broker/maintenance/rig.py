@@ -1,6 +1,7 @@
 """Replicas of one partition with their scrubbers and repairs, on simulated disks in virtual time."""
 
 import asyncio
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
@@ -55,7 +56,8 @@ class Calls:
         await asyncio.sleep(0.001)
         for broker in self._brokers:
             if broker.tasks and broker.image.brokers[broker.broker_id].node_endpoint == peer:
-                return await broker.net.handlers[method]("broker-0", request)
+                with suppress(ProcessExit):
+                    return await broker.net.handlers[method]("broker-0", request)
         raise Unavailable("down")
 
 
