@@ -325,7 +325,7 @@ class TieredLeader:
     def _local_segments(self, offset: int) -> list[SegmentInfo]:
         self._check()
         return [
-            SegmentInfo(each.base_offset, each.next_offset, each.intact_size, each.max_timestamp)
+            SegmentInfo(each.base_offset, each.next_offset, 0 if each.is_lost else each.size, each.max_timestamp)
             for each in self._log.segments.from_offset(offset)
         ]
 
