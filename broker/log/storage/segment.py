@@ -569,7 +569,7 @@ class Segment:
 
     @property
     def max_timestamp(self) -> int:
-        """The largest timestamp of any batch here; -1 when none has one."""
+        """The largest timestamp of any batch here, or -1. After a truncation near damage it is an upper bound."""
         if self._max_timestamp is None:
             self._load_max_timestamp()
         assert self._max_timestamp is not None
@@ -577,7 +577,7 @@ class Segment:
 
     @property
     def offset_of_max_timestamp(self) -> int:
-        """The last offset of the first batch with the largest timestamp."""
+        """The last offset of the first batch with `max_timestamp`. That batch may be truncated."""
         if self._max_timestamp is None:
             self._load_max_timestamp()
         return self._offset_of_max_timestamp
@@ -718,7 +718,7 @@ class Segment:
         return self._complete_entries() if self._truncate_entries() else self.rebuild_indexes()
 
     def _truncate_entries(self) -> bool:
-        """Drop the index entries of truncated batches. Return False if the remaining ones cannot be completed."""
+        """Drop the index entries of truncated batches. Return False if the remaining ones do not match the batches."""
         offsets, times = self._entries_in_memory()
         count = len(offsets)
         while count and offsets[count - 1][1] >= self.size:
@@ -734,9 +734,6 @@ class Segment:
         times.truncate(time_count)
         if count and self._header_for_entry(offsets[count - 1]) is None:
             return False
-        if any(each.end > (offsets[count - 1][1] if count else 0) for each in self.damage):
-            # The timestamps after the last entry cannot all be read, so the known maximum must be kept.
-            return False
         if not count:
             return True  # the indexes will be built from the first batch
         if not time_count:
@@ -750,14 +747,15 @@ class Segment:
     def _complete_entries(self) -> int:
         """Index the batches after the last index entry as if they were being appended. Return the next offset."""
         offsets, times = self._entries_in_memory()
-        self._max_timestamp = NO_TIMESTAMP
-        self._offset_of_max_timestamp = self.base_offset
-        if len(times):
-            self._max_timestamp, relative = times[len(times) - 1]
+        indexed = offsets[len(offsets) - 1][1] if len(offsets) else None
+        # The scan begins after all damage. It then misses timestamps, of which the known maximum is an upper bound.
+        skips_batches = any(each.end > (indexed or 0) for each in self.damage)
+        if self._max_timestamp is None or not skips_batches:
+            self._max_timestamp, relative = times.last() or (NO_TIMESTAMP, 0)
             self._offset_of_max_timestamp = self.base_offset + relative
+            self._is_max_timestamp_exact &= not skips_batches
         self.index_bytes = _larger_size(offsets, times)
         end = self.size
-        indexed = offsets[len(offsets) - 1][1] if len(offsets) else None
         start, next_offset = self._start_for(self.base_offset + RELATIVE_MAX)
         self._bytes_since_entry = 0
         try:
