@@ -227,7 +227,7 @@ class LogRepair:
             await runner.settle()
             await runner.run(restore_derived_state(partition_log))
             # Damage that was found meanwhile may have been the obstacle, and may be repaired before the next round.
-            is_futile = partition_log.damage() and inputs == _replay_inputs(partition_log)
+            is_futile = bool(partition_log.damage()) and inputs == _replay_inputs(partition_log)
             case.replayed = inputs if is_futile else None
             partition.on_producers_restored()
         if case.without_copy and all(each.is_lost for each in case.without_copy):

@@ -73,7 +73,7 @@ class Story:
         broker.append(batch)
 
     def truncate(self, broker):
-        """Truncate as a follower does."""
+        """Remove the uncommitted tail. Like a follower, start anew if only deleted damage is in the way."""
         try:
             broker.log.truncate_to(self.end_offset)
         except Unreadable:

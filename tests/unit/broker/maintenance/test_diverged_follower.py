@@ -212,6 +212,19 @@ def test_a_repaired_log_that_was_never_compacted_is_only_truncated(is_given_up):
     run(scene)
 
 
+def test_a_compacted_log_is_only_truncated_at_its_high_watermark():
+    async def scene():
+        follower, _ = superseded_on_one_of_two()
+        follower.compact()
+        committed_offsets = follower.offsets()
+        follower.log.append_as_follower(stamped(keyed((b"uncommitted", b"v")), 6, 0))
+        follower.logs.files.settle_all()
+        follower.replicas.partition(*NAME).truncate(6)
+        assert follower.offsets() == committed_offsets == [1, 2, 4, 5]
+
+    run(scene)
+
+
 @pytest.mark.parametrize("leader_epochs", [(0, 0, 0, 2), (0, 0, 2, 2)], ids=str)
 def test_it_gets_the_producer_state_of_evicted_batches_if_it_starts_anew(leader_epochs):
     async def scene():
