@@ -126,7 +126,7 @@ class _Recovery:
         self._removed: list[str] = []
         #: The segments with batches beyond their entry.
         self._scanned: list[Segment] = []
-        #: Whether a file is lost that may have had more batches than its entry says.
+        #: Whether batches beyond the entry are missing or cut off. After a crash, they may have been committed.
         self._has_lost_tail = False
 
     def run(self) -> LogParts:
@@ -143,13 +143,14 @@ class _Recovery:
         for row, following in zip(rows, [*(each.base_offset for each in rows[1:]), None], strict=True):
             segments.append(self._open(row, following))
             if segments.active.next_offset != following:
+                self._has_lost_tail |= following is not None
                 break
             if segments.active.active:
                 segments.active.seal()
         self._resume(segments.active)
         end_offset = segments.active.next_offset
         self._epochs.truncate_from_end(end_offset)
-        if self._has_lost_tail or end_offset < entry.high_watermark:
+        if (self._has_lost_tail and not self._is_clean) or end_offset < entry.high_watermark:
             entry = entry._replace(lost_until=max(entry.lost_until, entry.high_watermark, end_offset))
         return LogParts(
             entry=entry,
@@ -239,7 +240,7 @@ class _Recovery:
         """Add the committed offsets that followed the synced ones in a lost file, so that they are repaired too."""
         committed = self._entry.high_watermark
         end_offset = committed if following is None else min(committed, following)
-        self._has_lost_tail |= end_offset != following and not self._is_clean
+        self._has_lost_tail |= end_offset != following
         if end_offset <= row.next_offset:
             return row
         return row._replace(next_offset=end_offset, size=row.size + HEADER_SIZE, txn_index=None, timestamps=None)
@@ -272,4 +273,5 @@ class _Recovery:
                 if header.is_control:
                     segment.txn_index.invalidate()
                 segment.index_batch(header, header.last_offset)
+        self._has_lost_tail |= segment.file.size() > segment.size and segment.next_offset != following
         segment.end_scan(following)

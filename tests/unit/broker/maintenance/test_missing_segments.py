@@ -25,6 +25,7 @@ from tests.unit.broker.log.logs import (
     records_of,
     write_catalog,
 )
+from tests.unit.broker.maintenance.histories import HARMS, put
 from tests.unit.broker.maintenance.rig import BATCHES, NAME, assert_whole, settle, stamped, three_replicas
 
 END = 2 * BATCHES
@@ -205,6 +206,32 @@ def test_a_last_leader_whose_end_is_missing_is_not_elected_before_a_replica_that
             await settle(brokers)
             ends = {each.broker_id: end for each in brokers for end in each.replicas.leaderless.ends().values()}
             assert leader_after_crash(1, {1: ends[1], 2: ends[2]}, has_all_replicas=False) == (1, True)
+            assert leader_after_crash(1, ends, has_all_replicas=True) == (3, False)
+            first.kill()
+
+    run(scene)
+
+
+@pytest.mark.parametrize(
+    ("harm", "number"), [*product(("one bit", "one early bit", "cut"), (0, 1)), ("emptied", 0), ("deleted", 0)]
+)
+def test_a_last_leader_whose_start_cuts_off_its_end_is_not_elected_before_a_replica_that_may_have_more(harm, number):
+    async def scene():
+        brokers, _ = three_replicas()
+        first, _, ahead = brokers
+        for offset in (END, END + 1):
+            batch = stamped(plain(b"acknowledged"), offset, 7)
+            ahead.append(batch)
+            first.log.roll()
+            first.log.append_as_follower(batch)
+        first.kill()
+        path = f"{NAME}/{END + number:020d}.log"
+        put(first.medium, path, HARMS[harm](first.medium.content(path, 0), None, random.Random(0)))
+        first.image = cluster_image({"t": [replace(partition_image(leader=-1, isr=()), last_known_elr=(1,))]})
+        for _ in range(2):
+            first.start()
+            ends = {each.broker_id: end for each in brokers for end in each.replicas.leaderless.ends().values()}
+            assert leader_after_crash(1, {1: ends[1]}, has_all_replicas=False) == (1, True)
             assert leader_after_crash(1, ends, has_all_replicas=True) == (3, False)
             first.kill()
 
