@@ -27,7 +27,7 @@ OUTCOMES = (ControlType.COMMIT, ControlType.ABORT)
 SPARED = (names.META_PROPERTIES, names.LOCK, names.CATALOGS[0], names.DELETED_SUFFIX)
 
 
-class Story:
+class Replicas:
     """Three replicas, of which the last is never damaged, and what was written to them."""
 
     def __init__(self, seed):
@@ -161,8 +161,8 @@ class Story:
         await asyncio.sleep(self.random.choice((0.002, 0.01, 0.1, 6)))
 
     def check(self, broker):
-        """Return whether the replica could be read to its last stable offset."""
-        log, found = broker.log, []
+        """Assert the rule for what the replica serves. Return whether it could be read to its last stable offset."""
+        log, found, is_whole = broker.log, [], True
         offset = start_offset = log.log_start_offset
         stable_offset = log.last_stable_offset(self.end_offset)
         try:
@@ -177,7 +177,7 @@ class Story:
                 assert start_offset <= first.offset <= found[0][0], broker.broker_id
         except OSError as error:
             broker.replicas.on_storage_error(error)
-            stable_offset = None
+            is_whole = False
         if not log.knows_producers or log.log_end_offset > self.end_offset:
             return False
         assert set(found) <= set(self.committed), broker.broker_id
@@ -187,26 +187,26 @@ class Story:
         deleted = {key for at, key, value in latest.values() if value is None and at < offset}
         last_found = {record[1]: record[2] for record in found}
         assert not [key for key in deleted if last_found.get(key) is not None], broker.broker_id
-        return stable_offset is not None
+        return is_whole
 
 
 async def play(seed):
-    story = Story(seed)
-    steps = (story.write, story.write, story.compact, story.delete_records, story.wait)
-    steps += (story.restart, *story.random.sample((story.rot, story.harm, story.diverge), 2))
-    await story.write()
+    replicas = Replicas(seed)
+    steps = (replicas.write, replicas.write, replicas.compact, replicas.delete_records, replicas.wait)
+    steps += (replicas.restart, *replicas.random.sample((replicas.rot, replicas.harm, replicas.diverge), 2))
+    await replicas.write()
     for _ in range(STEPS):
-        await story.random.choice(steps)()
-        if story.random.random() < 0.3:
-            story.check(story.random.choice(story.brokers))
-    for producer in tuple(story.open):
-        await story.end(producer)
-    await story.send(-1)
-    for broker in story.brokers:
-        story.check(broker)
-    await settle(story.brokers)
-    for broker in story.brokers:
-        assert story.check(broker), broker.broker_id
+        await replicas.random.choice(steps)()
+        if replicas.random.random() < 0.3:
+            replicas.check(replicas.random.choice(replicas.brokers))
+    for producer in tuple(replicas.open):
+        await replicas.end(producer)
+    await replicas.send(-1)
+    for broker in replicas.brokers:
+        replicas.check(broker)
+    await settle(replicas.brokers)
+    for broker in replicas.brokers:
+        assert replicas.check(broker), broker.broker_id
         assert broker.repair.damaged_ranges() == []
         broker.kill()
 
