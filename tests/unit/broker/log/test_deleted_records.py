@@ -65,6 +65,12 @@ def test_the_largest_timestamp_is_that_of_the_first_such_record_that_is_not_dele
             assert log.offset_of_max_timestamp()[:2] == (times.index(largest, start), NOW + largest), (times, start)
 
 
+def test_a_deleted_record_does_not_hide_the_largest_timestamp_of_a_third_segment(tmp_path):
+    log = written(tmp_path, (9, 1), (2,), (5,)).log
+    log.increment_log_start_offset(1)
+    assert log.offset_of_max_timestamp()[:2] == (3, NOW + 5)
+
+
 @pytest.mark.parametrize("corrupt_offset", [0, 1])
 def test_an_import_finds_the_leader_epochs_after_a_corrupt_deleted_batch(tmp_path, corrupt_offset):
     """With a wrong epoch, the intact batches would count as corrupt, and no other replica's copy would fit."""
