@@ -15,9 +15,8 @@ from broker.log.integrity import lacks_derived_state
 from cluster.records.record import ControlType
 from cluster.seams import Unreadable
 from tests.fakes.virtual_loop import run
-from tests.sim.copiers import committed_records
 from tests.sim.disk import Medium
-from tests.unit.broker.log.cleaner.compacted import keyed
+from tests.unit.broker.log.cleaner.compacted import keyed, visible_in
 from tests.unit.broker.log.logs import NOW, marker
 from tests.unit.broker.maintenance.histories import DAY_MS, HARMS, put, replicas_on
 from tests.unit.broker.maintenance.rig import settle, stamped
@@ -167,10 +166,8 @@ class Replicas:
         stable_offset = log.last_stable_offset(self.end_offset)
         try:
             while (piece := log.read(offset, self.random.choice((1, 300, 5000)), stable_offset)).data:
-                aborted = log.aborted_transactions(offset, piece.next_offset)
-                found += [
-                    (each.offset, each.key, each.value) for each in committed_records(piece.data, aborted, offset)
-                ]
+                records = visible_in(piece.data, log.aborted_transactions(offset, piece.next_offset))
+                found += [(each.offset, each.key, each.value) for each in records if each.offset >= offset]
                 offset = piece.next_offset
             # All records have the same timestamp.
             for first in (log.offset_for_timestamp(NOW), log.offset_of_max_timestamp()) if found else ():

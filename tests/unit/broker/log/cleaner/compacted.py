@@ -85,8 +85,12 @@ def headers_of(log: PartitionLog) -> list[BatchHeader]:
 
 def visible_records(log: PartitionLog) -> list[Record]:
     """Return the records that a read_committed consumer sees, using the log's list of aborted transactions."""
-    data = read_bytes(log)
-    coming = log.aborted_transactions(log.log_start_offset, log.log_end_offset)
+    return visible_in(read_bytes(log), log.aborted_transactions(log.log_start_offset, log.log_end_offset))
+
+
+def visible_in(data, aborted_transactions):
+    """Return the records of `data` that a read_committed consumer keeps. The transactions must be in order."""
+    coming = list(aborted_transactions)
     aborted: set[int] = set()
     seen: list[Record] = []
     for position, header in iterate_batches(data):
