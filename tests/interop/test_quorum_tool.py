@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.e2e.harness import wait_for
 from tests.e2e.test_voters import served_nodes
 from tests.interop.clients import CLIENTS
 from tests.interop.programs import ProgramFailed, run_main
@@ -18,6 +19,8 @@ def test_a_controller_is_added_and_removed(tmp_path):
         nodes.start(1, "broker,controller")
         nodes.start(2, "controller", nodes.bootstrap_servers(1))
         nodes.wait_for_quorum(1, [1], observers=[2])
+        # An observer is listed before it has the cluster id, which the tool reads from this file.
+        wait_for(lambda: (tmp_path / "2/meta.properties").exists() or None, "the meta.properties of controller 2")
 
         def tool(*arguments):
             return run_main(QUORUM, "--bootstrap-server", nodes.client_address(1), *arguments).decode()
