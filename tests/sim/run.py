@@ -15,7 +15,9 @@ from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
+from unittest.mock import patch
 
+from broker.metadata.link import watch
 from client.verify.history import EXAMPLES_MAX, analyse
 from cluster.ids import TopicIdPartition
 from tests.sim.balancing import Balancing
@@ -66,13 +68,13 @@ class Result:
 
 def run(scenario: Scenario) -> Result:
     """Run one scenario to its end or to its first violation."""
-    with _undisturbed():
+    with _simulation_settings():
         return _run(scenario)
 
 
 def run_story(world: World, story: Coroutine[Any, Any, None]) -> None:
     """Run a test's own coroutine instead of a scenario's steps. Raises Violation."""
-    with _undisturbed():
+    with _simulation_settings():
         try:
             world.loop.run_until_complete(story)
         finally:
@@ -80,8 +82,9 @@ def run_story(world: World, story: Coroutine[Any, Any, None]) -> None:
 
 
 @contextmanager
-def _undisturbed() -> Iterator[None]:
-    with warnings.catch_warnings():
+def _simulation_settings() -> Iterator[None]:
+    # Small clusters have no large metadata updates, so lower the threshold to exercise decoding off the loop.
+    with warnings.catch_warnings(), patch.object(watch, "LARGE_UPDATE_BYTES", 512):
         # Their task was cancelled before its first step, or their process died.
         warnings.filterwarnings("ignore", "coroutine .* was never awaited", RuntimeWarning)
         # Garbage collection during a run is slow, and finalizers would make runs nondeterministic.

@@ -13,7 +13,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
-from broker.metadata.link import watch
 from broker.server import BrokerServer, StartRefused
 from cluster.bucket.bucket import Bucket
 from cluster.config.node import NodeConfig, node_config
@@ -40,9 +39,6 @@ CONTROLLER_PORT: Final = 9093
 CLUSTER_ID: Final = format_uuid(Uuid(b"simulated cluste"))
 #: The delay before a supervisor restarts a process.
 RESTART_S: Final = 0.5
-
-# Small clusters have no large metadata updates, so lower the threshold to exercise decoding off the loop.
-watch.LARGE_UPDATE_BYTES = 512
 
 log = logging.getLogger(__name__)
 
