@@ -99,7 +99,9 @@ class Rewriter:
             marker = parse_end_txn_marker(decode_records(data, header))
         except KafkaError:
             return data
-        is_obsolete, aborted = self._transactions.on_marker(header, marker)
+        if marker is None:  # a control record that ends no transaction
+            return data
+        is_obsolete, aborted = self._transactions.on_marker(header)
         if aborted is not None:
             self._aborted.append(aborted)
         if not is_obsolete:

@@ -8,7 +8,6 @@ from collections.abc import Iterable
 
 from broker.log.storage.txn_index import AbortedTxn
 from cluster.records.batch import BatchHeader
-from cluster.records.record import EndTxnMarker
 
 
 class TransactionTracker:
@@ -33,14 +32,11 @@ class TransactionTracker:
         self._with_batches.add(header.producer_id)
         return self._aborted_with(header) is not None
 
-    def on_marker(self, header: BatchHeader, marker: EndTxnMarker | None) -> tuple[bool, AbortedTxn | None]:
+    def on_marker(self, header: BatchHeader) -> tuple[bool, AbortedTxn | None]:
         """Return (whether the marker is obsolete, the aborted transaction that must stay in the index).
 
-        A marker is obsolete if no batch of its transaction remains. `marker` is None for a control record that does not
-        end a transaction; such a record is kept.
+        A marker is obsolete if no batch of its transaction remains.
         """
-        if marker is None:
-            return False, None
         if header.producer_id not in self._with_batches:
             return True, None
         self._with_batches.remove(header.producer_id)

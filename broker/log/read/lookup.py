@@ -107,8 +107,8 @@ def _largest_in(segment: Segment, log_start_offset: int) -> TimestampOffset | No
         return None
     # The timestamp in the header of the first batch may be that of a deleted record.
     later = segment.walk(first[0] + first[1].size, first[1].next_offset)
-    best = max(later, key=lambda each: each[1].latest_timestamp, default=first)
-    found = [_largest_of_batch(segment, *each, log_start_offset) for each in (first, best)]
+    best = max(later, key=lambda each: each[1].latest_timestamp, default=None)
+    found = [_largest_of_batch(segment, *each, log_start_offset) for each in (first, best) if each is not None]
     return max([each for each in found if each is not None], key=_rank, default=None)
 
 
