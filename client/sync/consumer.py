@@ -1,5 +1,6 @@
 """The blocking consumer. The loop prepares a poll's worth of records, which the caller's thread takes one by one."""
 
+import os
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from functools import partial
@@ -147,7 +148,8 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
         return self
 
     def __next__(self) -> ConsumerRecord[KeyT, ValueT]:
-        inner = self._inner
+        # This runs for each record, and `_inner` costs two more calls.
+        inner = self._client if self._process_id == os.getpid() else self._inner
         may_take = not inner._is_poll_due()
         while not inner._closed:
             if may_take and (record := inner._ready.take_one()) is not None:
