@@ -309,6 +309,12 @@ class Sender:
 
     def _send_to(self, node_id: int, partitions: list[TopicPartition], now_ms: int) -> None:
         """Send ready batches to one broker, up to the limit of requests in flight."""
+        if node_id in self._unanswered and not self._unanswered[node_id].is_open:
+            # With acks=0, a broker reports an error by closing the connection. The leader may have moved.
+            del self._unanswered[node_id]
+            self._cluster.request_refresh()
+            self._back_off(node_id)
+            return
         while self._in_flight.get(node_id, 0) < self._config.max_in_flight_requests_per_connection:
             connection = self._cluster.ready_connection(node_id)
             if connection is None or not connection.is_writable:

@@ -334,8 +334,9 @@ class FakeBroker:
             response = await handled if asyncio.iscoroutine(handled) else handled
         if step is InjectedFault.CLOSE_AFTER:
             return False
-        if not (isinstance(request, produce.ProduceRequest) and request.acks == 0):
-            writer.writelines(encode_response(response, version, header.correlation_id))
+        if isinstance(request, produce.ProduceRequest) and request.acks == 0:
+            return not any(each.error_code for topic in response.responses for each in topic.partition_responses)
+        writer.writelines(encode_response(response, version, header.correlation_id))
         return True
 
 

@@ -321,6 +321,24 @@ def test_acks_0_awaits_no_response_and_returns_no_offset() -> None:
     run(scenario, acks="0")
 
 
+@pytest.mark.parametrize("change", ["a new leader", "a new topic of the same name"])
+def test_acks_0_follows_a_change_that_the_broker_reports_by_closing_the_connection(change):
+    async def scenario(fake, producer):
+        log = fake.add_topic("orders").logs[0]
+        arrived = fake.appended
+        await producer.send_and_wait("orders", b"before")
+        await arrived.wait()
+        if change == "a new leader":
+            log.leader, log.leader_epoch = 2, 1
+        else:
+            fake.add_topic("orders").topic_id = b"n" * 16
+        while b"after" not in values(fake):
+            await producer.send_and_wait("orders", b"after")
+            await asyncio.sleep(0.01)
+
+    run(scenario, acks="0")
+
+
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
 def test_batches_are_compressed_as_configured(codec: str) -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
