@@ -151,7 +151,8 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
         # This runs for each record, and `_inner` costs two more calls.
         inner = self._client if self._process_id == os.getpid() else self._inner
         may_take = not inner._is_poll_due()
-        while not inner._closed:
+        # In a forked child, `close` stops only the facade.
+        while not inner._closed and not self._thread.is_stopped:
             if may_take and (record := inner._ready.take_one()) is not None:
                 return record
             self._check_not_in_listener("poll")

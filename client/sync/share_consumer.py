@@ -78,6 +78,8 @@ class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, 
     def next_record(self) -> ShareRecord[KeyT, ValueT] | None:
         """See `blumfeld.ShareConsumer.next_record`."""
         inner = self._inner
+        if self._thread.is_stopped:  # in a forked child, `close` stops only the facade
+            return None
         try:
             record = inner._take_fetched() or self._thread.wait(inner.next_record())
         except ValueError:

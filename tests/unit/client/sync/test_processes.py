@@ -128,6 +128,27 @@ def test_an_interrupt_of_close_says_how_many_records_are_dropped(fake):
     assert (done.stdout, "before 1 record was" in done.stderr) == ("REQUEST_TIMED_OUT\n", True)
 
 
+def test_a_forked_child_never_gets_the_records_that_are_ready_in_its_parent(fake):
+    program = """
+        with sync.Producer(settings) as producer:
+            producer.send("orders", b"first")
+            producer.send("orders", b"second")
+        consumer = sync.Consumer(bootstrap_servers=sys.argv[1], auto_offset_reset="earliest")
+        consumer.assign([("orders", 0)])
+        next(consumer)
+        if not os.fork():
+            try:
+                print(next(consumer))
+            except RuntimeError:
+                consumer.close()
+                print(list(consumer))
+            sys.exit(0)
+        os.wait()
+        print(next(consumer).value)
+    """
+    assert run(fake, program).stdout == "[]\nb'second'\n"
+
+
 def test_a_forked_child_gets_its_own_producer_and_is_told_why_it_cannot_use_a_consumer(fake):
     program = """
         producer = sync.Producer(settings)
