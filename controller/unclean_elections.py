@@ -35,8 +35,8 @@ PROPOSAL_TIMEOUT_MS: Final = 2000
 _UNCLEAN_ALLOWED: Final = f"no in-sync replica is alive, and {UNCLEAN_ELECTION} is true"
 _ALL_CRASHED: Final = "the last known leader is back after a crash of all eligible replicas"
 _WAITING: Final = (
-    "%s/%d stays without a leader, because no live replica has all committed records below offset %d: start or repair "
-    "the other replicas, or accept the loss with `blumfeld topic elect --unclean`"
+    "%s/%d stays without a leader, because records below offset %d may be committed, and no live replica has them all: "
+    "start or repair the other replicas, or accept a possible loss with `blumfeld topic elect --unclean`"
 )
 
 

@@ -61,7 +61,7 @@ def _log_end(partition: Partition | None, broker_id: int) -> LogEnd:
         return LogEnd(last_epoch=-1, end_offset=-1)
     log, state = partition.log, partition.image
     high_watermark = log.lost_until
-    if high_watermark == log.log_end_offset > 0 and state is not None and broker_id in state.last_known_elr:
+    if high_watermark == log.log_end_offset and state is not None and broker_id in state.last_known_elr:
         # The lost end of the last leader may have had more committed records, so the election must see all logs.
         high_watermark += 1
     # Not the latest epoch: a leader that wrote nothing has an epoch of its own, but no more records.

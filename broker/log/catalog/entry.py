@@ -96,6 +96,9 @@ class Span(NamedTuple):
     next_offset: int
 
 
+NOTHING_LOST: Final = -1
+
+
 class LogEntry(NamedTuple):
     topic_id: Uuid
     #: Never empty. The name of each file is durable, unless the log has no offsets.
@@ -113,8 +116,8 @@ class LogEntry(NamedTuple):
     #: The offsets that the operator has given up, and those among them that this replica may still have.
     given_up: tuple[Span, ...] = ()
     to_remove: tuple[Span, ...] = ()
-    #: If a start has found that the log lost its end, the offset that it had reached at least. 0 once it is in sync.
-    lost_until: int = 0
+    #: If a start has found that the log lost its end, the offset that it had reached at least, until it is in sync.
+    lost_until: int = NOTHING_LOST
     #: A higher start offset that the importer has read from a single file without a checksum, or 0. A follower forgets
     #: it. A leader applies it as far as a follower's files confirm it, or at once if it is the only replica.
     unconfirmed_start_offset: int = 0

@@ -175,7 +175,8 @@ class Broker:
         return self.logs.logs[NAME]
 
     def append(self, batches):
-        self.log.append_as_follower(batches)
+        if batches:
+            self.log.append_as_follower(batches)
         self.replicas.partition(*NAME).high_watermark = self.log.log_end_offset
         self.log.on_high_watermark(self.log.log_end_offset)
         self.logs.flush(self.log, self.log.flush_plan())
@@ -209,7 +210,7 @@ def stamped(batch, offset, epoch=0):
     return bytes(batch)
 
 
-def three_replicas(policy="delete", replicas=(1, 2, 3)):
+def three_replicas(policy="delete", replicas=(1, 2, 3), count=BATCHES):
     """Return brokers with equal logs, and their batches. Every third batch has a key that no later batch has."""
     brokers = []
     brokers += [
@@ -218,7 +219,7 @@ def three_replicas(policy="delete", replicas=(1, 2, 3)):
     ]
     batches = [
         stamped(plain(b"a" * 20, b"b" * 20, key=b"%02d" % (n if n % 3 == 0 else 99), timestamp=NOW + n), 2 * n, n // 7)
-        for n in range(BATCHES)
+        for n in range(count)
     ]
     for broker in brokers:
         broker.start()

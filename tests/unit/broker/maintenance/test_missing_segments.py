@@ -215,17 +215,20 @@ def test_a_last_leader_whose_end_is_missing_is_not_elected_before_a_replica_that
 @pytest.mark.parametrize(
     ("harm", "number"), [*product(("one bit", "one early bit", "cut"), (0, 1)), ("emptied", 0), ("deleted", 0)]
 )
-def test_a_last_leader_whose_start_cuts_off_its_end_is_not_elected_before_a_replica_that_may_have_more(harm, number):
+@pytest.mark.parametrize("synced_end", [0, END])
+def test_a_last_leader_whose_start_cuts_off_its_end_is_not_elected_before_a_replica_that_may_have_more(
+    harm, number, synced_end
+):
     async def scene():
-        brokers, _ = three_replicas()
+        brokers, _ = three_replicas(count=synced_end // 2)
         first, _, ahead = brokers
-        for offset in (END, END + 1):
+        for offset in (synced_end, synced_end + 1):
             batch = stamped(plain(b"acknowledged"), offset, 7)
             ahead.append(batch)
             first.log.roll()
             first.log.append_as_follower(batch)
         first.kill()
-        path = f"{NAME}/{END + number:020d}.log"
+        path = f"{NAME}/{synced_end + number:020d}.log"
         put(first.medium, path, HARMS[harm](first.medium.content(path, 0), None, random.Random(0)))
         first.image = cluster_image({"t": [replace(partition_image(leader=-1, isr=()), last_known_elr=(1,))]})
         for _ in range(2):
