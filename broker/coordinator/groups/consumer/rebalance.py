@@ -56,8 +56,6 @@ from cluster.wire.messages.internal_records import (
 _MEMBER_BYTES: Final = 64
 _TOPIC_BYTES: Final = 24
 _PARTITION_BYTES: Final = 4
-#: The most members that are removed in one step.
-_FENCED_MAX: Final = 500
 #: The resolved patterns, or a new target, may take at most the batch size limit divided by this number.
 _BATCH_SIZE_DIVISOR: Final = 4
 _LENGTH_BYTES: Final = 2
@@ -107,13 +105,6 @@ class Rebalance:
         for member_id, member in self.state.members.items():
             self.restart_session(now, member_id)
             self._watch_revocation(now, member_id, member)
-
-    def due_members(self, now: Now) -> dict[str, str]:
-        """Return timed-out members with the reason, at most as many as fit in one step, and clear their deadlines."""
-        due: dict[str, str] = {}
-        while len(due) < _FENCED_MAX and (expiry := self.timeouts.pop_due(now.monotonic_ms)) is not None:
-            due.setdefault(expiry.member_id, expiry.reason)
-        return {member_id: reason for member_id, reason in due.items() if member_id in self.state.members}
 
     # Changes.
 

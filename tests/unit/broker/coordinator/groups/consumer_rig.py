@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from broker.coordinator.effects import Caller, Effects, Now, Record
+from broker.coordinator.effects import Caller, Effects, Now, Record, size_bytes
 from broker.coordinator.groups.consumer.assignments import Assignment, assignment_of
 from broker.coordinator.groups.consumer.config import ConsumerConfig
 from broker.coordinator.groups.consumer.group import ConsumerGroup
@@ -265,6 +265,7 @@ class Rig:
     def _run(self, steps: Any) -> None:
         for effects in steps:
             assert isinstance(effects, Effects)
+            assert size_bytes(effects.records) <= self.context.config.batch_bytes_max
             self.log += effects.records
             for waiter, response in effects.replies:
                 waiter.respond(response)

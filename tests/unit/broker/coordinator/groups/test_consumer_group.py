@@ -505,6 +505,14 @@ class TestLargeGroups:
         assert response.error_code == ErrorCode.INVALID_REQUEST
         assert not rig.log
 
+    def test_members_that_expire_together_are_removed_in_batches_that_fit_the_log(self):
+        rig = Rig({"a": 1}, batch_bytes_max=10_000)
+        for number in range(200):
+            rig.join(f"m{number}", "a")
+        rig.fail_over()
+        rig.pass_ms(SESSION_MS)
+        assert rig.group().is_empty
+
     def test_an_assignment_too_large_for_the_log_is_not_made(self) -> None:
         rig = Rig({"a": 100, "b": 3000}, batch_bytes_max=10_000)
         rig.join("m1", "a")
