@@ -7,6 +7,7 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Final
 
+from broker.log.partition_log import PartitionLog
 from broker.replication.partition import Partition
 from cluster.ids import TopicIdPartition
 from cluster.metadata.image import PartitionImage
@@ -60,19 +61,33 @@ def _log_end(partition: Partition | None, broker_id: int) -> LogEnd:
     if partition is None:
         return LogEnd(last_epoch=-1, end_offset=-1)
     log, state = partition.log, partition.image
-    high_watermark = log.lost_until
-    if high_watermark == log.log_end_offset and state is not None and broker_id in state.last_known_elr:
+    is_last_leader = state is not None and broker_id in state.last_known_elr
+    end_offset = log.log_end_offset
+    # Only above the end is `lost_until` a former high watermark. Otherwise the log merely reached that offset.
+    high_watermark = log.lost_until if log.lost_until > end_offset else partition.high_watermark
+    if not is_last_leader:
+        # A corrupt end is no reason to lead, unless it is known to be committed: it may have no other copy.
+        end_offset = min(end_offset, max(_intact_end_offset(log), high_watermark))
+    elif log.lost_until == end_offset:
         # The lost end of the last leader may have had more committed records, so the election must see all logs.
-        high_watermark += 1
+        high_watermark = end_offset + 1
     # Not the latest epoch: a leader that wrote nothing has an epoch of its own, but no more records.
-    last_offset = max(log.log_end_offset - 1, log.log_start_offset)
-    last_epoch = log.epochs.epoch_of(last_offset) if log.log_end_offset else -1
+    last_epoch = log.epochs.epoch_of(max(end_offset - 1, log.log_start_offset)) if end_offset else -1
     previous_end_offset = next((start for epoch, start in reversed(log.epochs.entries) if epoch == last_epoch), 0)
     has_previous = previous_end_offset > log.log_start_offset
     return LogEnd(
         last_epoch=last_epoch,
-        end_offset=log.log_end_offset,
-        high_watermark=max(high_watermark, partition.high_watermark),
+        end_offset=end_offset,
+        high_watermark=high_watermark,
         previous_epoch=log.epochs.epoch_of(previous_end_offset - 1) if has_previous else 0,
         previous_end_offset=previous_end_offset if has_previous else 0,
     )
+
+
+def _intact_end_offset(log: PartitionLog) -> int:
+    """Return the log end offset without the damage at the end."""
+    end_offset = log.log_end_offset
+    for _, damage in reversed(log.damage()):
+        if damage.next_offset >= end_offset:
+            end_offset = damage.first_offset
+    return end_offset

@@ -241,6 +241,60 @@ def test_a_last_leader_whose_start_cuts_off_its_end_is_not_elected_before_a_repl
     run(scene)
 
 
+@pytest.mark.parametrize(
+    ("corrupt", "committed", "last_leader", "elected"),
+    [
+        ((0, 1), 0, 1, 1),
+        ((0, 1), 1, 1, 3),
+        ((0,), 0, 1, 3),
+        ((1,), 0, 1, 3),
+        ((0, 1), 0, 3, 3),
+    ],
+)
+def test_a_follower_is_not_elected_for_a_corrupt_end_unless_that_is_known_to_be_committed(
+    corrupt, committed, last_leader, elected
+):
+    async def scene():
+        brokers, _ = three_replicas()
+        ahead = brokers[2]
+        for offset in (END, END + 1):
+            ahead.log.append_as_follower(stamped(plain(b"one copy"), offset, (BATCHES - 1) // 7))
+        ahead.log.on_high_watermark(END + committed)
+        ahead.logs.flush(ahead.log, ahead.log.flush_plan())
+        write_catalog(ahead.logs)
+        for number in corrupt:
+            ahead.flip(END + number)
+        await settle(brokers)
+        state = replace(partition_image(leader=-1, isr=()), last_known_elr=(last_leader,))
+        for each in brokers:
+            each.kill()
+            each.image = cluster_image({"t": [state]})
+            each.start()
+        assert ahead.log.damage()
+        ends = {each.broker_id: end for each in brokers for end in each.replicas.leaderless.ends().values()}
+        assert leader_after_crash(last_leader, ends, has_all_replicas=True) == (elected, False)
+
+    run(scene)
+
+
+def test_a_follower_whose_file_is_cut_does_not_report_its_former_end_as_committed():
+    async def scene():
+        brokers, _ = three_replicas()
+        ahead = brokers[2]
+        ahead.log.append_as_follower(stamped(plain(b"one copy"), END, (BATCHES - 1) // 7))
+        ahead.logs.flush(ahead.log, ahead.log.flush_plan())
+        write_catalog(ahead.logs)
+        path = ahead.log.segments.active.path(".log")
+        ahead.kill()
+        put(ahead.medium, path, ahead.medium.content(path, 0)[:-1])
+        ahead.image = cluster_image({"t": [replace(partition_image(leader=-1, isr=()), last_known_elr=(1,))]})
+        ahead.start()
+        (end,) = ahead.replicas.leaderless.ends().values()
+        assert (end.end_offset, end.high_watermark) == (END, END)
+
+    run(scene)
+
+
 def test_a_missing_end_is_not_copied_from_a_replica_that_has_diverged_before_it():
     async def scene():
         brokers, expected = three_replicas()
