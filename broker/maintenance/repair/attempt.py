@@ -44,8 +44,9 @@ class RepairAttempt:
         to_remove = self._log.to_remove
         spans = given_up_in(self._log, to_remove)
         for segment in tuple(self._log.segments):
+            # Given-up batches are removed even if they are corrupt: an older copy of the file may have them intact.
             must_rewrite = segment.state is SegmentState.UNLINKED or any(
-                _has_intact_offsets(segment, span.first_offset, span.next_offset) for span in spans
+                span.first_offset < segment.next_offset and segment.base_offset < span.next_offset for span in spans
             )
             if (must_rewrite or segment.damage) and self._log.segments.has(segment):
                 await self._repair(segment, must_rewrite=must_rewrite)
@@ -167,9 +168,3 @@ class RepairAttempt:
         log.warning(
             "%s: %s are repaired from another replica", self._log.partition, offsets_text(first_offset, next_offset)
         )
-
-
-def _has_intact_offsets(segment: Segment, first_offset: int, next_offset: int) -> bool:
-    first_offset, next_offset = max(first_offset, segment.base_offset), min(next_offset, segment.next_offset)
-    is_damaged = any(each.first_offset <= first_offset and next_offset <= each.next_offset for each in segment.damage)
-    return first_offset < next_offset and not is_damaged
