@@ -502,6 +502,32 @@ def test_a_transaction_whose_marker_is_missing_and_deleted_does_not_stay_open(st
     run(scene)
 
 
+def test_given_up_offsets_do_not_return_with_an_older_copy_of_their_file():
+    async def scene():
+        brokers, _ = three_replicas()
+        follower = brokers[2]
+        path = follower.log.segments.floor(4).path(".log")
+        intact = follower.medium.content(path, 0)
+        for each in brokers:
+            each.flip(4)
+        await settle(brokers)
+        follower.repair.give_up(NAME, 4, 6)
+        # The follower then waits for broker 1, which decides how transactions end.
+        await asyncio.sleep(0.1)
+        assert follower.log.damage()
+        assert not follower.log.to_remove
+        write_catalog(follower.logs)
+        follower.kill()
+        put(follower.medium, path, intact)
+        follower.medium.find(path).rot.clear()
+        follower.start()
+        await settle(brokers)
+        for each in brokers:
+            assert each.offsets() == [offset for offset in range(END) if offset not in (4, 5)]
+
+    run(scene)
+
+
 def test_giving_up_corrupt_offsets_after_a_crash_costs_no_other_records():
     async def scene():
         (broker,), _ = three_replicas(replicas=(1,))
