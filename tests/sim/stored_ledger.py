@@ -83,12 +83,13 @@ class StoredLedger:
     def check_replicas(self, replicas):
         """Judge all replicas at rest. `replicas` has the log start offset and the records of each broker."""
         common_start = max(start_offset for start_offset, _ in replicas.values())
-        views = {}
         for node, (start_offset, records) in replicas.items():
-            where = f"broker {node}"
-            self.check_start(where, start_offset)
-            self.check_read(where, records, start_offset, max(self.at, default=-1) + 1)
-            left = self._latest_values(where, records) if self.plan.is_compacted else records
+            self.check_start(f"broker {node}", start_offset)
+            self.check_read(f"broker {node}", records, start_offset, max(self.at, default=-1) + 1)
+        # A replica may have shown the offset of a write without a response, so all views are taken afterwards.
+        views = {}
+        for node, (_, records) in replicas.items():
+            left = self._latest_values(f"broker {node}", records) if self.plan.is_compacted else records
             views[node] = {record.offset for record in left if record.offset >= common_start}
         shared = set.intersection(*views.values())
         if extra := {node: sorted(view - shared) for node, view in views.items() if view != shared}:
