@@ -43,7 +43,11 @@ async def give_up(target: Target, name: str, partitions: Sequence[int], *, force
                 if (node_id, damage) in await _damage(admin, name, partitions):
                     raise
         deadline = Deadline(SystemClock(), target.timeout_ms)
-        while set(found).intersection(remaining := await _damage(admin, name, partitions)):
+        while True:
+            remaining = await _damage(admin, name, partitions)
+            # A replica's report may change while the replica waits for the gap that another one writes.
+            if not any(_overlap(old, new) for _, old in found for _, new in remaining):
+                break
             if not deadline.remaining_ms():
                 raise CommandFailed("the brokers are still rewriting their segments: see blumfeld cluster status")
             await asyncio.sleep(_CHECK_INTERVAL_MS / 1000)
@@ -52,6 +56,11 @@ async def give_up(target: Target, name: str, partitions: Sequence[int], *, force
     if remaining:
         node_id, damage = remaining[0]
         raise CommandFailed(f"{damage} are still unavailable on broker {node_id}: run this command again")
+
+
+def _overlap(one: DamagedOffsets, other: DamagedOffsets) -> bool:
+    shares_offsets = one.first_offset <= other.last_offset and other.first_offset <= one.last_offset
+    return one.partition == other.partition and shares_offsets
 
 
 async def _damage(admin: Admin, name: str, partitions: Sequence[int]) -> list[tuple[int, DamagedOffsets]]:

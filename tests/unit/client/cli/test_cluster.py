@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -235,6 +236,17 @@ def test_offsets_that_a_replica_cannot_serve_are_reported(is_lost: bool, outlook
     assert replace(health(), log_dirs={2: [log_dir]}).problems() == [
         f"offsets 3 to 9 of t/0 are corrupt or missing on broker 2: {outlook}"
     ]
+
+
+@pytest.mark.parametrize("change", [{}, {"is_lost": False}, {"first_offset": 5}])
+def test_give_up_waits_while_a_replica_still_reports_some_of_the_offsets(fake, run, monkeypatch, change):
+    fake.add_topic("t")
+    damage = DamagedOffsets(partition=TopicPartition("t", 0), first_offset=3, last_offset=9, is_lost=True)
+    reports = AsyncMock(side_effect=[[(2, damage)], [(2, replace(damage, **change))], []])
+    monkeypatch.setattr("client.cli.topic.damage._damage", reports)
+    monkeypatch.setattr("client.admin.admin.Admin.give_up_damaged", AsyncMock())
+    result = run("topic", "give-up", "t")
+    assert (result.exit_code, result.stdout, reports.await_count) == (0, "gave up offsets 3 to 9 of t/0\n", 3)
 
 
 def test_nothing_is_taken_from_a_bootstrap_server_that_is_cut_off(fake: FakeCluster, run: Run) -> None:
