@@ -216,7 +216,8 @@ def test_a_foreground_up_and_its_console_follow_when_its_only_node_is_replaced(t
             blumfeld("node", "add", "2", *directory)
             blumfeld("node", "remove", "1", *directory)
             wait_for_nodes((2, "in service", "active"))
-            assert console.get("status")["bootstrap_servers"] == load(tmp_path).bootstrap_servers
+            servers = load(tmp_path).bootstrap_servers
+            wait_for(lambda: console.get("status")["bootstrap_servers"] == servers or None, "the new bootstrap servers")
             up.terminate()
             assert "node 1 was stopped by `blumfeld node remove`" in up.stdout.read()
             assert load(tmp_path).node(2).pid is None
