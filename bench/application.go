@@ -33,6 +33,7 @@ var (
 	codec     = flag.String("codec", "", "none or zstd, instead of the default, snappy")
 	leaderAck = flag.Bool("leader-ack", false, "acks=1, which rules out idempotence")
 	callers   = flag.Int("callers", 0, "clients that each wait for the answer to one record; 0 is one that never waits")
+	untimed   = flag.Int("untimed", 30, "records that each client writes before timing starts")
 	seconds   = flag.Float64("seconds", 2.5, "how long to write")
 	maxBytes  = flag.Int64("max-bytes", 1<<62, "stop writing after so many bytes of values")
 	read      = flag.Int64("read", 0, "read so many records from the beginning, instead of writing")
@@ -81,8 +82,8 @@ func prepare(done *tally) func() {
 	clients := make([]*kgo.Client, max(*callers, 1))
 	for at := range clients {
 		clients[at] = connect(producerOptions()...)
-		// Use enough keys to reach every leader, so that connections and the producer id exist before timing starts.
-		first := make([]*kgo.Record, 30)
+		// The first writes make the connections, the producer id and some files of each partition.
+		first := make([]*kgo.Record, *untimed)
 		for number := range first {
 			first[number] = take(pool, number)
 		}

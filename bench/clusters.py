@@ -1,11 +1,10 @@
-"""Starts, pauses, kills and monitors the two three-node clusters that are compared, through one interface."""
+"""Starts, kills and monitors the two three-node clusters that are compared, through one interface."""
 
 import json
 import os
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 from abc import ABC, abstractmethod
@@ -17,7 +16,6 @@ from typing import Protocol
 
 import tools
 import usage
-from confluent_kafka import ElectionType
 from confluent_kafka.admin import AdminClient
 from local import BLUMFELD, LocalCluster, local_cluster
 
@@ -268,32 +266,9 @@ def pids(cluster: Cluster) -> tuple[int, ...]:
     return usage.processes_of(cluster.process_groups().values())
 
 
-def pause(cluster: Cluster) -> None:
-    """Suspend all processes of the cluster."""
-    _signal(cluster, signal.SIGSTOP)
-
-
-def resume(cluster: Cluster) -> None:
-    """Let a suspended cluster go on. Return when its replicas are in sync, and the preferred ones lead again."""
-    _signal(cluster, signal.SIGCONT)
-    # Resumed nodes briefly consider each other dead.
-    time.sleep(2)
-    wait_in_sync(cluster)
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0, **security(cluster)})
-    admin.elect_leaders(ElectionType.PREFERRED).result(30)
-
-
 def kill(cluster: Cluster, node: int) -> None:
     """Send SIGKILL to all processes of a node."""
     os.killpg(cluster.process_groups()[node], signal.SIGKILL)
-
-
-def _signal(cluster: Cluster, number: signal.Signals) -> None:
-    for group in cluster.process_groups().values():
-        try:
-            os.killpg(group, number)
-        except ProcessLookupError:
-            print(f"a node of {cluster.name} is gone", file=sys.stderr)
 
 
 def wait_in_sync(cluster: Cluster, topic: str | None = None, timeout_s: float = 60.0) -> None:
@@ -322,7 +297,7 @@ def _all_in_sync(admin: AdminClient, topic: str | None) -> bool:
 
 
 def discard(cluster: Cluster, topic: str, timeout_s: float = 60.0) -> None:
-    """Discard a deleted topic's data. Nodes keep its files for a minute, during which they would be written to disk."""
+    """Discard a deleted topic's data. Nodes keep its files for a while, during which they would be written to disk."""
     deadline = time.monotonic() + timeout_s
     while not all(directory.name.endswith("-delete") for directory in _folders_of(cluster.folder, topic)):
         if time.monotonic() > deadline:
@@ -331,6 +306,15 @@ def discard(cluster: Cluster, topic: str, timeout_s: float = 60.0) -> None:
     for records in segment_files(cluster, topic):
         with suppress(FileNotFoundError):
             os.truncate(records, 0)
+
+
+def wait_for_removals(cluster: Cluster, timeout_s: float = 120.0) -> None:
+    """Wait until the nodes have removed the directories of all deleted topics, which would slow the next run down."""
+    deadline = time.monotonic() + timeout_s
+    while any(directory.name.endswith("-delete") for directory in _folders_of(cluster.folder, "*")):
+        if time.monotonic() > deadline:
+            raise RuntimeError(f"{cluster.name}: deleted topics were not removed within {timeout_s:.0f} s")
+        time.sleep(0.25)
 
 
 def segment_files(cluster: Cluster, topic: str) -> Iterator[Path]:

@@ -1,4 +1,4 @@
-"""Compares Blumfeld with Apache Kafka: the same clients on the same machine, one cluster at a time.
+"""Compares Blumfeld with Apache Kafka: the same clients on the same machine, on each cluster in turn.
 
     make bench                                    everything, the most important workloads first
     make bench PICK=main                          only those
@@ -18,8 +18,8 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, nullcontext
 from functools import partial
 from pathlib import Path
 from zlib import crc32
@@ -34,7 +34,7 @@ import sustained
 import tools
 import usage
 import warm_up
-from clusters import OPENERS, BlumfeldServers, Cluster, Kafka, Opener
+from clusters import OPENERS, BlumfeldServers, Kafka, Opener
 from disturbance import STOLEN, STOLEN_MAX, least_disturbed
 from local import BLUMFELD
 from results import COMPILING, Figures, Results
@@ -46,13 +46,19 @@ RESULTS = FOLDER / "results.json"
 
 #: The duration of a normal run and of a quick run.
 FULL_S, QUICK_S = 2.5, 1.5
-ROUNDS = 3
+ROUNDS, _START_ROUNDS = 5, 3
 #: The default duration of a sustained workload.
 SUSTAINED_S = 60
 #: The duration of a run that warms up Apache Kafka. It is longer than a normal one, to spend less time between runs.
 _WARM_UP_RUN_S = 10
 _ATTEMPTS = 2
 _SUSTAINED = tuple(workload.name for workload in sustained.WORKLOADS)
+#: With the defaults, retention would not run once in a minute, and each run would wait a minute for removals.
+_SERVER_SETTINGS = {
+    "log.retention.check.interval.ms": "5000",
+    "log.cleaner.backoff.ms": "2000",
+    "log.segment.delete.delay.ms": "1000",
+}
 #: What a build is made of.
 _PRODUCT = ("blumfeld", "broker", "client", "cluster", "controller", "node", "pyproject.toml", "setup.py")
 
@@ -73,57 +79,57 @@ class Session:
                 self._compare(due, tls=tls)
 
     def _compare(self, workloads: Sequence[Workload], *, tls: bool) -> None:
-        """One Apache Kafka runs all workloads, and is suspended between them. Blumfeld is started for each."""
-        servers = partial(clusters.servers, tls=tls, settings=sustained.SERVER_SETTINGS)
+        """One Apache Kafka runs all workloads. Blumfeld is started for each."""
+        servers = partial(clusters.servers, tls=tls, settings=_SERVER_SETTINGS)
         openers: dict[str, Opener] = {OURS: partial(servers, BlumfeldServers)}
         with ExitStack() as stack:
             if THEIRS in self._options.clusters:
-                openers[THEIRS] = partial(_resumed, stack.enter_context(servers(Kafka)))
+                openers[THEIRS] = partial(nullcontext, stack.enter_context(servers(Kafka)))
             for workload in workloads:
                 self._record(workload.name, partial(self._rounds, workload, openers))
 
-    def _start_rounds(self, name: str) -> list[Figures]:
-        run = partial(START.run, OPENERS[name])
-        return [_run_and_report(_title(START.name, name), run) for _ in range(self._options.rounds or ROUNDS)]
+    def _start_rounds(self) -> dict[str, list[Figures]]:
+        rounds = range(self._options.rounds or _START_ROUNDS)
+        return {
+            name: [_run_and_report(_title(START.name, name), partial(START.run, OPENERS[name])) for _ in rounds]
+            for name in self._options.clusters
+        }
 
-    def _rounds(self, workload: Workload, openers: dict[str, Opener], name: str) -> list[Figures]:
-        options, title = self._options, _title(workload.name, name)
+    def _rounds(self, workload: Workload, openers: dict[str, Opener]) -> dict[str, list[Figures]]:
+        options, is_sustained = self._options, workload.name in _SUSTAINED
         short_s = QUICK_S if options.quick else FULL_S
-        with openers[name]() as cluster:
-            clusters.wait_in_sync(cluster)
+        with ExitStack() as stack:
+            running = {name: stack.enter_context(openers[name]()) for name in options.clusters}
+            for cluster in running.values():
+                clusters.wait_in_sync(cluster)
 
-            def run(seconds: float, remark: str = "") -> Figures:
-                return _run_and_report(title + remark, partial(workload.run, cluster, seconds))
+            def run(name: str, seconds: float, remark: str = "") -> Figures:
+                for each in running.values():
+                    clusters.wait_for_removals(each)
+                title = _title(workload.name, name) + remark
+                return _run_and_report(title, partial(workload.run, running[name], seconds))
 
-            warm = partial(run, _WARM_UP_RUN_S if name == THEIRS and options.warm_up else short_s, " warming up:")
-            if workload.name in _SUSTAINED:
-                measure, rounds = partial(run, options.duration), 1
-            else:
-                measure, rounds = partial(least_disturbed, partial(run, short_s)), ROUNDS
-            return warm_up.warm_rounds(warm, measure, options.rounds or rounds, options.warm_up)
+            def warm(name: str) -> Figures:
+                return run(name, _WARM_UP_RUN_S if name == THEIRS and options.warm_up else short_s, " warming up:")
 
-    def _record(self, workload: str, measure: Callable[[str], list[Figures]]) -> None:
+            def measure(name: str) -> Figures:
+                return run(name, options.duration) if is_sustained else least_disturbed(partial(run, name, short_s))
+
+            rounds = options.rounds or (1 if is_sustained else ROUNDS)
+            return warm_up.warm_rounds(options.clusters, warm, measure, rounds, options.warm_up)
+
+    def _record(self, workload: str, measure: Callable[[], dict[str, list[Figures]]]) -> None:
         """Measure a workload on all clusters, and save the results. A failure is reported, and ends nothing."""
         rounds, failures = {}, []
-        for name in self._options.clusters:
-            for _ in range(_ATTEMPTS):
-                try:
-                    rounds[name] = measure(name)
-                    break
-                except Exception as error:
-                    failures.append(f"{name}: {error}")
-                    progress(f"{_title(workload, name)} FAILED: {error}")
+        for attempt in range(1, _ATTEMPTS + 1):
+            try:
+                rounds = measure()
+                break
+            except Exception as error:
+                failures.append(f"attempt {attempt}: {error}")
+                progress(f"{workload} FAILED: {error}")
         self._found.put(workload, descriptions(self._options.duration)[workload], rounds, failures)
         results.save(self._found, RESULTS)
-
-
-@contextmanager
-def _resumed(cluster: Cluster) -> Iterator[Cluster]:
-    try:
-        clusters.resume(cluster)
-        yield cluster
-    finally:
-        clusters.pause(cluster)
 
 
 def _title(workload: str, cluster: str) -> str:
@@ -183,7 +189,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     """Parse the options. `picked` holds the names of the workloads to run."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas; or main")
-    parser.add_argument("--rounds", type=int, help=f"how often each is measured ({ROUNDS}; a sustained one once)")
+    parser.add_argument("--rounds", type=int, help=f"({ROUNDS}; the start {_START_ROUNDS}; a sustained load 1)")
     parser.add_argument("--duration", type=int, default=SUSTAINED_S, help="seconds of a sustained run (%(default)s)")
     parser.add_argument("--warm-up", type=int, help=f"the limit of each warm-up in seconds ({warm_up.LIMIT_S})")
     parser.add_argument("--quick", action="store_true", help="one short round, by default of the ordinary ones")

@@ -15,11 +15,8 @@ from clusters import Cluster
 from results import COMPILING, Figures
 from workloads import CpuUsage, new_topic
 
-#: With the defaults, retention would not run once in a minute.
-SERVER_SETTINGS = {"log.retention.check.interval.ms": "5000", "log.cleaner.backoff.ms": "2000"}
-_BULK = {"segment.bytes": "100000000", "retention.bytes": "200000000", "file.delete.delay.ms": "1000"}
-_TABLE = {"cleanup.policy": "compact", "segment.bytes": "8000000", "file.delete.delay.ms": "1000"}
-_COLD = {"file.delete.delay.ms": "1000"}
+_BULK = {"segment.bytes": "100000000", "retention.bytes": "200000000"}
+_TABLE = {"cleanup.policy": "compact", "segment.bytes": "8000000"}
 #: The size of the cold log: this much for each second of a run, up to the limit.
 _COLD_MB_S, _COLD_MB_MAX = 20, 1000
 #: The limit for writing the cold log, and for reading it once.
@@ -78,7 +75,7 @@ WORKLOADS = (
 @contextmanager
 def _cold_log(cluster: Cluster, seconds: float) -> Iterator[Callable[[], Figures]]:
     """Write a topic, and yield a function that reads it from the disk again and again for `seconds`."""
-    with new_topic(cluster, 6, _COLD) as topic:
+    with new_topic(cluster, 6) as topic:
         size_bytes = int(min(_COLD_MB_S * seconds, _COLD_MB_MAX) * 1e6)
         options = ("-size=2000", "-codec=none", f"-seconds={_PASS_S_MAX}", f"-max-bytes={size_bytes}")
         with application.connected(cluster, topic, *options) as write:

@@ -21,9 +21,10 @@ import usage
 from clusters import BlumfeldServers, Cluster, Kafka
 from confluent_kafka import Producer
 from local import BLUMFELD
-from results import COMPILING_MAX
+from results import COMPILING, COMPILING_MAX, WARM_UP_S, Figures
 from slow_proxy import slow_proxy
-from warm_up import LIMIT_S
+from warm_up import LIMIT_S, warm_rounds
+from workloads import CpuUsage
 
 from blumfeld.sync import Admin
 from cluster.bucket.bucket import Bucket
@@ -114,14 +115,6 @@ def replay_mb_per_s(cluster: Cluster, topic: str, gigabytes: float) -> float:
     return records.megabytes / load.read(cluster.bootstrap, topic, records)
 
 
-def replay_rounds(cluster: Cluster, topic: str, gigabytes: float) -> tuple[list[float], float]:
-    """Return the rate of each round, and the JIT compiler's share of the nodes' processor time."""
-    pids = clusters.pids(cluster)
-    cpu_s, compiling_s = usage.cpu_s(pids), usage.compiling_s(pids)
-    rates = [replay_mb_per_s(cluster, topic, gigabytes) for _ in range(ROUNDS)]
-    return rates, (usage.compiling_s(pids) - compiling_s) / (usage.cpu_s(pids) - cpu_s)
-
-
 async def download_mb_per_s(url: str) -> float:
     """Download all parts of all segments, whole and several at once."""
     bucket = Bucket(CloudStore(parse_store_url(url, (KEY_ID, SECRET)), 60_000), url, 60_000)
@@ -201,17 +194,24 @@ def write(duration_s: float) -> None:
 @click.option("--warm-up", "warm_up_s", default=LIMIT_S, show_default=True, help="The limit in seconds.")
 def replay(gigabytes: float, warm_up_s: float) -> None:
     """Read one partition from a directory, beside Apache Kafka with its LocalTieredStorage."""
-    for kind, settings, key in ((BlumfeldServers, {}, URL_KEY), (Kafka, KAFKA_SETTINGS, "rsm.config.dir")):
-        with tempfile.TemporaryDirectory() as store, with_topic(kind, settings | {key: store}) as (cluster, topic):
+    with ExitStack() as stack:
+        filled = {}
+        for kind, settings, key in ((Kafka, KAFKA_SETTINGS, "rsm.config.dir"), (BlumfeldServers, {}, URL_KEY)):
+            store = stack.enter_context(tempfile.TemporaryDirectory())
+            cluster, topic = stack.enter_context(with_topic(kind, settings | {key: store}))
             fill(cluster, topic, gigabytes)
-            deadline, earlier = time.monotonic() + warm_up_s, 1
-            replay_mb_per_s(cluster, topic, gigabytes)
-            rates, share = replay_rounds(cluster, topic, gigabytes)
-            while share >= COMPILING_MAX and time.monotonic() < deadline:
-                rates, share = replay_rounds(cluster, topic, gigabytes)
-                earlier += ROUNDS
+            filled[cluster.name] = cluster, topic
+
+        def run(name: str) -> Figures:
+            cluster, topic = filled[name]
+            used = CpuUsage(cluster)
+            return {"mb_s": replay_mb_per_s(cluster, topic, gigabytes), COMPILING: used.compiling_share()}
+
+        for name, rounds in warm_rounds(list(filled), run, run, ROUNDS, warm_up_s).items():
+            share = statistics.median(each[COMPILING] for each in rounds)
             verdict = "" if share < COMPILING_MAX else " (not warm: raise --warm-up)"
-            print_rounds(f"{cluster.name}, from round {earlier + 1}, JIT compiler {share:.1%}{verdict}", rates, "MB/s")
+            title = f"{name}, after {rounds[0][WARM_UP_S]:.0f} s, JIT compiler {share:.1%}{verdict}"
+            print_rounds(title, [each["mb_s"] for each in rounds], "MB/s")
 
 
 @main.command()

@@ -1,7 +1,7 @@
-"""Decides which runs of a workload count: the first ones in which the JIT compiler is nearly idle."""
+"""Decides which runs of a workload count: the first rounds in which the JIT compiler is nearly idle."""
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from statistics import median
 
 from results import COMPILING, COMPILING_MAX, WARM_UP_S, Figures
@@ -10,22 +10,27 @@ LIMIT_S = 600
 
 
 def warm_rounds(
-    warm_up: Callable[[], Figures],
-    measure: Callable[[], Figures],
+    clusters: Sequence[str],
+    warm_up: Callable[[str], Figures],
+    measure: Callable[[str], Figures],
     rounds: int,
     limit_s: float,
     now_s: Callable[[], float] = time.monotonic,
-) -> list[Figures]:
-    """Repeat `warm_up` until the cluster is warm, and then `measure` until it was so in the last `rounds` runs.
+) -> dict[str, list[Figures]]:
+    """Repeat `warm_up` until each cluster is warm, and then `measure` until all were so in the last `rounds` rounds.
 
-    Runs that start after `limit_s` count in any case. The choice does not depend on the measured results.
+    A round has one run of each cluster, so that a change in the speed of the machine affects all of them. Rounds that
+    start after `limit_s` count in any case. The choice does not depend on the measured results.
     """
     started_s = now_s()
-    while warm_up()[COMPILING] >= COMPILING_MAX and now_s() - started_s < limit_s:
-        pass
-    last: list[Figures] = []
+    for name in clusters:
+        while warm_up(name)[COMPILING] >= COMPILING_MAX and now_s() - started_s < limit_s:
+            pass
+    last: list[dict[str, Figures]] = []
     while True:
-        last = [*last, {WARM_UP_S: now_s() - started_s, **measure()}][-rounds:]
-        is_warm = median(each[COMPILING] for each in last) < COMPILING_MAX
-        if len(last) == rounds and (is_warm or last[0][WARM_UP_S] >= limit_s):
-            return last
+        elapsed_s = now_s() - started_s
+        last = [*last, {name: {WARM_UP_S: elapsed_s, **measure(name)} for name in clusters}][-rounds:]
+        runs = {name: [each[name] for each in last] for name in clusters}
+        is_warm = all(median(run[COMPILING] for run in each) < COMPILING_MAX for each in runs.values())
+        if len(last) == rounds and (is_warm or last[0][clusters[0]][WARM_UP_S] >= limit_s):
+            return runs

@@ -41,6 +41,8 @@ LOW_LATENCY: Settings = {"linger.ms": 0, "max.in.flight": 5, "acks": "all"}
 _MIN_RUN_S = 1.0
 #: The limit on uncompressed values per run. With three replicas of more data, the disk would be the bottleneck.
 _STORED_MB_MAX = 400
+#: The records for each partition that are written before timing starts. Their keys reach 99 % of the partitions.
+_UNTIMED_RECORDS = 5
 #: The MB of values that a read workload reads again and again.
 _READ_MB = 250
 #: The number of attempts to find a large enough record count. Each uses up to 20 times as many as the last.
@@ -83,9 +85,10 @@ class Application:
         # Every codec compresses these records to less than half their size.
         stored_mb = _STORED_MB_MAX if "-codec=none" in self.options else 2 * _STORED_MB_MAX
         limits = (f"-seconds={seconds}", f"-max-bytes={stored_mb * 10**6}")
+        untimed = f"-untimed={_UNTIMED_RECORDS * self.partitions}"
         with (
             new_topic(cluster, self.partitions) as topic,
-            application.connected(cluster, topic, *limits, *self.options) as work,
+            application.connected(cluster, topic, *limits, untimed, *self.options) as work,
         ):
             yield work
 

@@ -26,20 +26,20 @@ def test_the_main_workloads_run_first_and_every_workload_has_a_table():
 
 
 def test_an_interrupted_run_keeps_its_complete_workloads_and_their_failures(monkeypatch):
-    outcomes = [RuntimeError("slow"), 1, 2, 3, SystemExit()]
+    outcomes = [RuntimeError("slow"), 1, SystemExit()]
 
     def rounds(*_):
         if isinstance(outcome := outcomes.pop(0), BaseException):
             raise outcome
-        return [{"mb_s": outcome}]
+        return {OURS: [{"mb_s": outcome}]}
 
     monkeypatch.setattr(compare.Session, "_rounds", rounds)
     options = compare.parse(["--pick=app-2"])
     with pytest.raises(SystemExit):
         compare.Session(options, compare.first_results(options)).run()
     saved = compare.first_results(compare.parse(["--add"]))
-    assert saved.rounds == {"app-200b": {THEIRS: [{"mb_s": 1}], OURS: [{"mb_s": 2}]}}
-    assert saved.failures == [f"app-200b, {THEIRS}: slow"]
+    assert saved.rounds == {"app-200b": {OURS: [{"mb_s": 1}]}}
+    assert saved.failures == ["app-200b, attempt 1: slow"]
 
 
 def test_nothing_is_added_to_the_results_of_another_setup():

@@ -24,6 +24,21 @@ def test_the_first_three_rounds_count_that_are_warm_or_past_the_limit(percentage
         made.append(kind)
         return {COMPILING: percentages[len(made) - 1] / 100}
 
-    rounds = warm_rounds(lambda: run("w"), lambda: run("m"), 3, limit_s, lambda: 10 * len(made))
+    rounds = warm_rounds(["a"], lambda _: run("w"), lambda _: run("m"), 3, limit_s, lambda: 10 * len(made))["a"]
     assert "".join(made) == runs
     assert [each[WARM_UP_S] for each in rounds] == [10 * number for number in range(len(runs))][-3:]
+
+
+def test_the_clusters_take_turns_and_the_same_rounds_count_for_both():
+    made = []
+
+    def run(name):
+        made.append(name)
+        return {COMPILING: 0.09 if len(made) in (1, 4, 6) else 0, "number": len(made)}
+
+    rounds = warm_rounds("ab", run, lambda name: run(name.upper()), 3, 600, lambda: 0)
+    assert "".join(made) == "aab" + "AB" * 4
+    assert {name: [run["number"] for run in runs] for name, runs in rounds.items()} == {
+        "a": [6, 8, 10],
+        "b": [7, 9, 11],
+    }
