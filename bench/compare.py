@@ -89,11 +89,10 @@ class Session:
                 self._record(workload.name, partial(self._rounds, workload, openers))
 
     def _start_rounds(self) -> dict[str, list[Figures]]:
-        rounds = range(self._options.rounds or _START_ROUNDS)
-        return {
-            name: [_run_and_report(_title(START.name, name), partial(START.run, OPENERS[name])) for _ in rounds]
-            for name in self._options.clusters
-        }
+        runs: dict[str, list[Figures]] = {name: [] for name in self._options.clusters}
+        for name in self._options.clusters * (self._options.rounds or _START_ROUNDS):
+            runs[name].append(_run_and_report(_title(START.name, name), partial(START.run, OPENERS[name])))
+        return runs
 
     def _rounds(self, workload: Workload, openers: dict[str, Opener]) -> dict[str, list[Figures]]:
         options, is_sustained = self._options, workload.name in _SUSTAINED
@@ -127,7 +126,7 @@ class Session:
                 break
             except Exception as error:
                 failures.append(f"attempt {attempt}: {error}")
-                progress(f"{workload} FAILED: {error}")
+                progress(f"FAILED: {workload}, {failures[-1]}")
         self._found.put(workload, descriptions(self._options.duration)[workload], rounds, failures)
         results.save(self._found, RESULTS)
 
@@ -139,7 +138,10 @@ def _title(workload: str, cluster: str) -> str:
 def _run_and_report(title: str, run: Callable[[], Figures]) -> Figures:
     """Run a workload and print its figures, which include the CPU time stolen by the hypervisor."""
     before = usage.machine_ticks()
-    figures = run()
+    try:
+        figures = run()
+    except Exception as error:
+        raise RuntimeError(f"{' '.join(title.split())} failed: {error}") from error
     after = usage.machine_ticks()
     stolen = (after.stolen - before.stolen) / max(1, after.wanted - before.wanted)
     remark = f" (disturbed: the host took {stolen:.0%} of the processor time)" if stolen > STOLEN_MAX else ""
@@ -189,7 +191,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     """Parse the options. `picked` holds the names of the workloads to run."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas; or main")
-    parser.add_argument("--rounds", type=int, help=f"({ROUNDS}; the start {_START_ROUNDS}; a sustained load 1)")
+    parser.add_argument("--rounds", type=int, help=f"how many count ({ROUNDS}; start {_START_ROUNDS}; sustained 1)")
     parser.add_argument("--duration", type=int, default=SUSTAINED_S, help="seconds of a sustained run (%(default)s)")
     parser.add_argument("--warm-up", type=int, help=f"the limit of each warm-up in seconds ({warm_up.LIMIT_S})")
     parser.add_argument("--quick", action="store_true", help="one short round, by default of the ordinary ones")
@@ -215,7 +217,6 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         options.rounds = options.rounds or 1
         beginnings = beginnings or tuple(workload.name for workload in ORDINARY)
     options.picked = [name for name in plan.ORDER if name.startswith(beginnings or "")]
-    # Apache Kafka comes first, so that its warm-up does not separate the rounds of the two.
     options.clusters = [name for name in (THEIRS, OURS) if name.lower().endswith(options.only or "")]
     return options
 

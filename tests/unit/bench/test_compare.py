@@ -1,6 +1,7 @@
 """What a run of `make bench` measures, and what it keeps."""
 
 from contextlib import nullcontext
+from types import SimpleNamespace
 
 import compare
 import pages
@@ -46,3 +47,26 @@ def test_nothing_is_added_to_the_results_of_another_setup():
     results.save(results.Results((OURS, THEIRS), releases="releases", setup="yesterday"), compare.RESULTS)
     with pytest.raises(SystemExit, match="cannot add"):
         compare.first_results(compare.parse(["--add"]))
+
+
+def test_a_failed_run_names_its_cluster(monkeypatch):
+    def fail(cluster, seconds):
+        raise RuntimeError("7 records failed")
+
+    monkeypatch.setattr(compare.clusters, "wait_in_sync", lambda _: None)
+    monkeypatch.setattr(compare.clusters, "wait_for_removals", lambda _: None)
+    monkeypatch.setattr(compare.usage, "machine_ticks", lambda: None)
+    monkeypatch.setattr(plan, "PLAINTEXT", [SimpleNamespace(name="app-2kb", run=fail)])
+    options = compare.parse(["--pick=app-2kb"])
+    found = compare.first_results(options)
+    compare.Session(options, found).run()
+    assert [THEIRS in each and "7 records failed" in each for each in found.failures] == [True, True]
+
+
+def test_a_run_waits_for_the_directories_of_deleted_topics_only(tmp_path):
+    cluster = SimpleNamespace(name=OURS, folder=tmp_path)
+    (tmp_path / "node-1" / "orders-0").mkdir(parents=True)
+    compare.clusters.wait_for_removals(cluster, timeout_s=-1)
+    (tmp_path / "node-1" / "orders-1.5f3a-delete").mkdir()
+    with pytest.raises(RuntimeError, match="not removed"):
+        compare.clusters.wait_for_removals(cluster, timeout_s=-1)
