@@ -298,11 +298,12 @@ def _all_in_sync(admin: AdminClient, topic: str | None) -> bool:
 
 def discard(cluster: Cluster, topic: str, timeout_s: float = 60.0) -> None:
     """Discard a deleted topic's data. Nodes keep its files for a while, during which they would be written to disk."""
-    deadline = time.monotonic() + timeout_s
-    while not all(directory.name.endswith("-delete") for directory in _folders_of(cluster.folder, topic)):
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"{cluster.name}: {topic} was not deleted within {timeout_s:.0f} s")
-        time.sleep(0.05)
+    wait_until(
+        lambda: all(directory.name.endswith("-delete") for directory in _folders_of(cluster.folder, topic)),
+        f"{cluster.name}: {topic} was not deleted",
+        timeout_s,
+        interval_s=0.05,
+    )
     for records in segment_files(cluster, topic):
         with suppress(FileNotFoundError):
             os.truncate(records, 0)
@@ -310,11 +311,20 @@ def discard(cluster: Cluster, topic: str, timeout_s: float = 60.0) -> None:
 
 def wait_for_removals(cluster: Cluster, timeout_s: float = 120.0) -> None:
     """Wait until the nodes have removed the directories of all deleted topics, which would slow the next run down."""
+    wait_until(
+        lambda: not any(directory.name.endswith("-delete") for directory in _folders_of(cluster.folder, "*")),
+        f"{cluster.name}: deleted topics were not removed",
+        timeout_s,
+        interval_s=0.25,
+    )
+
+
+def wait_until(is_done: Callable[[], bool], failure: str, timeout_s: float, *, interval_s: float) -> None:
     deadline = time.monotonic() + timeout_s
-    while any(directory.name.endswith("-delete") for directory in _folders_of(cluster.folder, "*")):
+    while not is_done():
         if time.monotonic() > deadline:
-            raise RuntimeError(f"{cluster.name}: deleted topics were not removed within {timeout_s:.0f} s")
-        time.sleep(0.25)
+            raise RuntimeError(f"{failure} within {timeout_s:.0f} s")
+        time.sleep(interval_s)
 
 
 def segment_files(cluster: Cluster, topic: str) -> Iterator[Path]:

@@ -58,11 +58,8 @@ def memory_mb(cluster: Cluster) -> float:
 
 
 def wait_until_evicted(cluster: Cluster, topic: str) -> None:
-    deadline = time.monotonic() + 300
-    while clusters.size_mb(cluster, topic) >= 1:
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"{cluster.name}: {topic} still has local records")
-        time.sleep(0.2)
+    failure = f"{cluster.name}: the local records of {topic} were not evicted"
+    clusters.wait_until(lambda: clusters.size_mb(cluster, topic) < 1, failure, 300, interval_s=0.2)
 
 
 def fill(cluster: Cluster, topic: str, gigabytes: float) -> None:

@@ -32,14 +32,14 @@ def test_an_interrupted_run_keeps_its_complete_workloads_and_their_failures(monk
     def rounds(*_):
         if isinstance(outcome := outcomes.pop(0), BaseException):
             raise outcome
-        return {OURS: [{"mb_s": outcome}]}
+        return {THEIRS: [{"mb_s": outcome}], OURS: [{"mb_s": outcome + 1}]}
 
     monkeypatch.setattr(compare.Session, "_rounds", rounds)
     options = compare.parse(["--pick=app-2"])
     with pytest.raises(SystemExit):
         compare.Session(options, compare.first_results(options)).run()
     saved = compare.first_results(compare.parse(["--add"]))
-    assert saved.rounds == {"app-200b": {OURS: [{"mb_s": 1}]}}
+    assert saved.rounds == {"app-200b": {THEIRS: [{"mb_s": 1}], OURS: [{"mb_s": 2}]}}
     assert saved.failures == ["app-200b, attempt 1: slow"]
 
 
