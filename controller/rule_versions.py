@@ -15,7 +15,8 @@ from typing import Final
 #: - 7: the last known leader is elected only after its log was compared with the others; mirrored topics.
 #: - 8: a change of configs keeps the state of a mirror; a copy gets no more partitions than its source has;
 #:   replicas are spread over machines; tiered storage.
-RULES: Final = 8
+#: - 9: an election after a crash waits for all last eligible replicas.
+RULES: Final = 9
 
 # The first version with each of these rules.
 SECURITY_RULES: Final = 3

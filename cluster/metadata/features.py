@@ -1,7 +1,7 @@
 """Cluster-wide feature levels (KIP-584) that both controllers and brokers use.
 
 A broker registers with the level of its release, `feature_level_max`: 1 for the first 0.1.0 (66422b8), 4 for the second
-(a4c0d31), 7 for 0.3.0, 8 for 0.4.0, 9 for 0.5.0 and 10 for 0.6.0. No release has one of the levels between.
+(a4c0d31), 7 for 0.3.0, 8 for 0.4.0, 9 for 0.5.0, 10 for 0.6.0 and 11 for 0.7.0. No release has another level.
 """
 
 from typing import Final, NamedTuple
@@ -34,7 +34,7 @@ CATALOG_MIN_LEVEL: Final = 10
 #: The lowest `feature_level_max` of a broker that knows tiered storage.
 TIERING_MIN_LEVEL: Final = 10
 #: The `feature_level_max` of this release's brokers. From 9 on, reports of logs include the high watermark.
-BROKER_LEVEL: Final = 10
+BROKER_LEVEL: Final = 11
 
 #: Level 1 enables changes of the voters (KIP-853).
 KRAFT_VERSION: Final = "kraft.version"
