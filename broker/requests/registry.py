@@ -6,6 +6,7 @@ ApiVersions advertises the table, so a broker advertises exactly what it serves.
 
 import math
 from collections.abc import Callable, Coroutine, Iterable, Iterator
+from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from broker.requests.responses import Encoded, HandlerResult, RequestContext
@@ -59,9 +60,13 @@ class ServedApi:
         return VersionRange(self.api.key, self.advertised_from, self.versions[-1])
 
 
-@value_class(frozen=True, slots=True)
+@dataclass(slots=True)
 class Route:
-    """The entry of one API in the table."""
+    """The entry of one API in the table.
+
+    Connections keep a route, so it is changed in place and never replaced. `handle` changes while the broker runs, and
+    must be read for each request.
+    """
 
     api: Api
     request: type[Request[Any]]

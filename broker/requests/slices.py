@@ -12,7 +12,7 @@ from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
 from copy import copy
 from typing import Any, Final
 
-from broker.requests.registry import Handle
+from broker.requests.registry import Handle, Route
 from broker.requests.responses import RequestContext
 from broker.requests.turns import as_future
 from cluster import steps
@@ -53,9 +53,9 @@ Refusal = Callable[[Any], Steps[Handle | None]]
 class Slicer:
     """The `Split` of one route. A request has elements for at most one of `slicings`, depending on its version."""
 
-    def __init__(self, slicings: Sequence[Slicing], handle: Handle, clock: Clock, refusal: Refusal | None) -> None:
+    def __init__(self, slicings: Sequence[Slicing], route: Route, clock: Clock, refusal: Refusal | None) -> None:
         self._slicings = [(slicing, slicing.request_path.split(".")) for slicing in slicings]
-        self._handle = handle
+        self._route = route
         self._clock = clock
         self._refusal = refusal
         #: An array element has at least one byte.
@@ -69,12 +69,12 @@ class Slicer:
 
     async def _serve(self, slicing: Slicing, path: Path, request: Any, context: RequestContext) -> Any:
         refuse = None if self._refusal is None else await finish(self._refusal(request))
-        handle = refuse or self._handle
         items = getattr(request, path[0])
         runs = ([item] for item in items) if slicing.key is None else await finish(_duplicates(items, slicing.key))
         responses: deque[asyncio.Future[Any]] = deque()
         try:
             for part in _cut(runs, path, slicing):
+                handle = refuse or self._route.handle
                 responses.append(as_future(handle(_with(request, path[0], part), context)))
                 await self._wait(responses[-1])
             joined = _Joined(slicing.response_path.split("."))

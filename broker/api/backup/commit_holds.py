@@ -8,7 +8,6 @@ any kind has moved, whose groups or transactions the backup could otherwise miss
 """
 
 import asyncio
-from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from broker.metadata.cluster_view import Images
@@ -53,21 +52,22 @@ class CommitHoldsApi:
 
     def install(self, table: ApiTable) -> None:
         """Make the table's EndTxn, if it has one, delay commits during a hold. Call this before it is guarded."""
-        end_txn = table.get(END_TXN.key)
-        if end_txn is None:
+        route = table.get(END_TXN.key)
+        if route is None:
             return
+        end_txn = route.handle
 
         async def commit_later(request: EndTxnRequest, context: RequestContext) -> Any:
             while self._holds:
                 await self._released.wait()
-            return await await_response(end_txn.handle(request, context))
+            return await await_response(end_txn(request, context))
 
         def handle(request: EndTxnRequest, context: RequestContext) -> HandlerResult[Any]:
             if self._holds and request.committed:
                 return commit_later(request, context)
-            return end_txn.handle(request, context)
+            return end_txn(request, context)
 
-        table[END_TXN.key] = replace(end_txn, handle=handle)
+        route.handle = handle
         self._list_transactions = table[LIST_TRANSACTIONS.key].handle
 
     @serves(HOLD_COMMITS, "0")

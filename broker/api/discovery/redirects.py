@@ -11,12 +11,11 @@ isolated partitions.
 
 import logging
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
 from broker.replication.isolation import Isolation
-from broker.requests.registry import ApiTable, Handle, Route
+from broker.requests.registry import ApiTable, Handle
 from broker.requests.responses import CloseConnection, HandlerResult, RequestContext
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
@@ -53,8 +52,8 @@ class Redirects:
         self._isolation = isolation
         self._heartbeat_overdue_ms = heartbeat_overdue_ms
         self._clock = clock
-        #: The routes that are replaced in the table; empty while no partition is isolated.
-        self._originals: dict[int, Route] = {}
+        #: The handlers that are wrapped, by API key; empty while no partition is isolated.
+        self._originals: dict[int, Handle] = {}
         #: Each isolated partition, once with its topic's name and once with its id.
         self._isolated: set[tuple[str | Uuid, int]] = set()
         self._began_ms = 0
@@ -82,7 +81,8 @@ class Redirects:
             self._start()
         elif self._originals and not partitions:
             log.info("this broker is no longer isolated")
-            self._table.update(self._originals)
+            for key, handle in self._originals.items():
+                self._table[key].handle = handle
             self._originals = {}
             self._due_ms.clear()
             self._refused.clear()
@@ -95,9 +95,9 @@ class Redirects:
         }
         for api in _MEMBER_APIS:
             wrappers[api.key] = self._member_request
-        self._originals = {key: self._table[key] for key in wrappers if key in self._table}
-        for key, route in self._originals.items():
-            self._table[key] = replace(route, handle=partial(wrappers[key], route.handle))
+        self._originals = {key: self._table[key].handle for key in wrappers if key in self._table}
+        for key, handle in self._originals.items():
+            self._table[key].handle = partial(wrappers[key], handle)
 
     def _produce(self, handle: Handle, request: ProduceRequest, context: RequestContext) -> HandlerResult[Any]:
         keys = ((each.name or each.topic_id, data.index) for each in request.topic_data for data in each.partition_data)

@@ -5,7 +5,6 @@ Source: the checks of Apache Kafka and their order, most of which its documentat
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from typing import Final
 
 from broker.api.guards import (
@@ -199,5 +198,5 @@ def check_guards(table: ApiTable) -> None:
 
 def guard_all(table: ApiTable, access: AccessControl) -> None:
     """Wrap every handler in `table` in its guards."""
-    for key, route in table.items():
-        table[key] = replace(route, handle=guarded(access, GUARDS[route.api], route.handle))
+    for route in table.values():
+        route.handle = guarded(access, GUARDS[route.api], route.handle)

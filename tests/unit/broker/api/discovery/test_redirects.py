@@ -9,15 +9,18 @@ import pytest
 from broker.api.discovery.redirects import FIRST_ROUND_MS, STAY_MS, Redirects
 from broker.api.fetch.handler import FetchApi
 from broker.api.produce.handler import ProduceApi
+from broker.api.slicings import slice_all
 from broker.replication.isolation import CATCH_UP_MS, OVERDUE_MS, Isolation
 from broker.replication.partition import ACKS_ALL
 from broker.requests.registry import ApiTable
 from broker.requests.responses import CloseConnection, RequestContext
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
+from cluster.steps import WORK_PER_STEP
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.fakes.clocks import ManualClock
+from tests.unit.broker.network.wire_rig import Client, on_loop, sent
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, Stream, image, records, replica
 
 
@@ -45,6 +48,7 @@ class Leader:
                 FetchApi(**shared, clock=self.clock, max_bytes=1 << 20, unsent_bytes=lambda: 0, rack_aware=False),
             ]
         )
+        slice_all(self.table, self.clock, {})
         self.redirects = Redirects(
             table=self.table,
             isolation=Isolation(lambda: [partition]),
@@ -86,6 +90,30 @@ def test_a_producer_is_disconnected_and_gets_no_acknowledgement_when_it_comes_ba
     leader.wait(FIRST_ROUND_MS)
     assert leader.write("new connection") == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert leader.partition.log.log_end_offset == 1
+
+
+def produce_request(partitions):
+    data = [PartitionProduceData(index=0, records=records("b"))] * partitions
+    return ProduceRequest(acks=1, timeout_ms=1000, topic_data=[TopicProduceData(name="t", partition_data=data)])
+
+
+@on_loop
+async def test_a_connection_that_repeats_one_request_is_closed_too(tmp_path):
+    leader = Leader(tmp_path)
+    client = Client(table=leader.table)
+    client.send(sent(produce_request(1), 9, 1))
+    assert (client.answered, client.transport.closed) == ([1], False)
+    leader.lose_controllers()
+    client.send(sent(produce_request(1), 9, 2))
+    assert client.transport.closed
+
+
+@on_loop
+async def test_a_request_that_is_served_in_slices_closes_its_connection_too(tmp_path):
+    leader, request = Leader(tmp_path).lose_controllers(), produce_request(WORK_PER_STEP + 1)
+    context = RequestContext(9, None, "PLAINTEXT", "producer", close_callbacks={})
+    with pytest.raises(CloseConnection):
+        await leader.table[request.api.key].split(request, context)
 
 
 def test_a_write_that_waits_for_the_followers_fails(tmp_path):
