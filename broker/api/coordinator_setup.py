@@ -12,6 +12,7 @@ from broker.api.groups.committed_offsets import CommittedOffsetsApi
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
 from broker.api.groups.streams_groups import StreamsGroupsApi
 from broker.api.guards.access import AccessControl
+from broker.api.produce.verification_queue import VerificationQueue
 from broker.api.share.lazy import LazyShareGroups
 from broker.api.transactions.handler import TransactionsApi
 from broker.api.transactions.init_producer_id import ProducerIdsApi
@@ -136,7 +137,7 @@ class BrokerCoordinators:
                 },
             ),
             CommittedOffsetsApi(groups=self._groups),
-            TxnOffsetsApi(groups=self._groups, txn_verifier=self.txn_verifier),
+            TxnOffsetsApi(groups=self._groups, verification=VerificationQueue(self.txn_verifier, replicas, clock)),
             GroupsApi(groups=self._groups, delete_share_group=self._share_groups.delete_group),
             ConsumerGroupsApi(groups=self._groups, assignors=properties.list("group.consumer.assignors")),
             StreamsGroupsApi(groups=self._groups, images=controller, table=table),

@@ -1,4 +1,8 @@
-"""Resolves a topic's effective config on this broker: its own keys, then the broker's, then the defaults. No I/O."""
+"""Resolves a topic's effective config on this broker: its own keys, then the broker's, then the defaults. No I/O.
+
+Differs from Kafka: the coordinators' topics are flushed before each acknowledgement while any other topic is. A power
+cut would otherwise keep the records of a transaction, and lose its outcome and its offsets.
+"""
 
 from collections.abc import Mapping
 
@@ -10,9 +14,11 @@ from cluster.config.values import ConfigError, Value
 from cluster.metadata.features import LARGE_BATCHES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import is_read_only, switch_of
+from cluster.metadata.records import ResourceType
 from cluster.metadata.remote_log import COPY_DISABLE, ENABLE, SAME_AS_TOTAL
 from cluster.records.batch import TimestampType
 from cluster.records.compression import CompressionType
+from cluster.topic_names import INTERNAL_TOPICS
 
 _CODECS = {
     "uncompressed": CompressionType.NONE,
@@ -36,6 +42,7 @@ BATCH_BYTES_MAX = 100 * 2**20
 LEGACY_BATCH_BYTES_MAX = 32 * 2**20
 #: The number of distinct configs that are cached.
 CACHE_SIZE_MAX = 1000
+_FLUSH_MESSAGES = "flush.messages"
 
 
 def batch_bytes_max(image: MetadataImage) -> int:
@@ -57,11 +64,23 @@ class TopicConfigs:
         self._batch_bytes_max = BATCH_BYTES_MAX
         self._seen_configs: object = None
         self._seen_brokers: object = None
+        self._has_flushed_topic = False
 
     def text(self, image: MetadataImage, topic: str, name: str) -> str:
         """The effective value of a topic key, as text."""
-        own = image.topic_config(topic).get(name)
+        own = self.overrides(image, topic).get(name)
         return own if own is not None else self.default_text(image, name)
+
+    def overrides(self, image: MetadataImage, topic: str) -> Mapping[str, str]:
+        """Return the values that take precedence over the broker's defaults."""
+        own = image.topic_config(topic)
+        return (
+            {_FLUSH_MESSAGES: "1", **own} if topic in INTERNAL_TOPICS and self.flushes_internal_topics(image) else own
+        )
+
+    def flushes_internal_topics(self, image: MetadataImage) -> bool:
+        self._follow(image)
+        return self._has_flushed_topic
 
     def default_text(self, image: MetadataImage, name: str) -> str:
         """Return the value for a topic that does not set the key."""
@@ -75,14 +94,24 @@ class TopicConfigs:
     def replication_config(self, image: MetadataImage, topic: str) -> ReplicationConfig:
         return self._resolve(image, topic)[1]
 
-    def _resolve(self, image: MetadataImage, topic: str) -> tuple[LogConfig, ReplicationConfig]:
+    def _follow(self, image: MetadataImage) -> None:
+        if self._seen_configs is not image.configs:
+            self._has_flushed_topic = any(
+                _FLUSH_MESSAGES in values
+                and kind is ResourceType.TOPIC
+                and _parse(_FLUSH_MESSAGES, values[_FLUSH_MESSAGES]) == 1
+                for (kind, _), values in image.configs.items()
+            )
         if self._seen_configs is not image.configs or self._seen_brokers is not image.brokers:
             self._seen_configs, self._seen_brokers = image.configs, image.brokers
             shared = (image.broker_config(self._broker_id), batch_bytes_max(image))
             if shared != (self._broker_keys, self._batch_bytes_max):
                 self._broker_keys, self._batch_bytes_max = shared
                 self._cache.clear()
-        own = frozenset((*image.topic_config(topic).items(), *image.mirror_state(topic).items()))
+
+    def _resolve(self, image: MetadataImage, topic: str) -> tuple[LogConfig, ReplicationConfig]:
+        self._follow(image)
+        own = frozenset((*self.overrides(image, topic).items(), *image.mirror_state(topic).items()))
         cached = self._cache.get(own)
         if cached is None:
             if len(self._cache) >= CACHE_SIZE_MAX:
@@ -103,7 +132,7 @@ class TopicConfigs:
             retention_ms=-1 if is_copy else values.integer("retention.ms"),
             retention_bytes=-1 if is_copy else values.integer("retention.bytes"),
             max_message_bytes=min(values.integer("max.message.bytes"), self._batch_bytes_max),
-            flush_messages=values.integer("flush.messages"),
+            flush_messages=values.integer(_FLUSH_MESSAGES),
             flush_ms=values.integer("flush.ms"),
             cleanup_policy=frozenset(CleanupPolicy(policy) for policy in values.list("cleanup.policy")),
             compression_type=_CODECS.get(codec),
@@ -127,11 +156,20 @@ class TopicConfigs:
         values = _Values(self, image, topic)
         return ReplicationConfig(
             min_insync_replicas=values.integer("min.insync.replicas"),
-            group_commit=values.integer("flush.messages") == 1,
+            group_commit=values.integer(_FLUSH_MESSAGES) == 1,
             replica_lag_time_max_ms=self._properties.integer("replica.lag.time.max.ms"),
             is_read_only=is_read_only(image.mirror_state(topic)),
             mirror_switch=switch_of(image.mirror_state(topic)),
         )
+
+
+def _parse(name: str, text: str) -> Value:
+    key = TOPIC_KEYS[name]
+    try:
+        return key.parse(text)
+    except ConfigError:
+        # A later release with wider bounds wrote this value. Fall back to the default.
+        return key.parse(key.default or "")
 
 
 class _Values:
@@ -140,18 +178,11 @@ class _Values:
     def __init__(self, configs: TopicConfigs, image: MetadataImage, topic: str) -> None:
         self._configs = configs
         self._image = image
-        self._own: Mapping[str, str] = image.topic_config(topic)
+        self._own = configs.overrides(image, topic)
 
     def get(self, name: str) -> Value:
-        key = TOPIC_KEYS[name]
         text = self._own.get(name)
-        if text is None:
-            text = self._configs.default_text(self._image, name)
-        try:
-            return key.parse(text)
-        except ConfigError:
-            # A later release with wider bounds wrote this value. Fall back to the default.
-            return key.parse(key.default or "")
+        return _parse(name, self._configs.default_text(self._image, name) if text is None else text)
 
     def integer(self, name: str) -> int:
         value = self.get(name)

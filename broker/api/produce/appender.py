@@ -8,6 +8,7 @@ from typing import Protocol
 
 from broker.api.produce.pending_produce import PendingProduce
 from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatches
+from broker.api.produce.verification_queue import MarkerTarget
 from broker.log.append.validator import AppendOrigin, RecordsRejected
 from broker.log.partition_log import AppendInfo
 from broker.replication.lookup import ReplicaLookup
@@ -20,7 +21,7 @@ from cluster.topic_names import is_legal_name
 from cluster.wire.messages.produce import BatchIndexAndErrorMessage, PartitionProduceResponse
 
 
-class AppendTarget(ReplicaLookup, Protocol):
+class AppendTarget(ReplicaLookup, MarkerTarget, Protocol):
     """What Produce needs from the replicas of this broker."""
 
     def append(

@@ -72,7 +72,7 @@ class ProduceApi:
         self._images = images
         self._clock = clock
         self._appender = Appender(replicas, clock)
-        self._verification = VerificationQueue(txn_verifier)
+        self._verification = VerificationQueue(txn_verifier, replicas, clock)
 
     @serves(PRODUCE, "3-13", advertised_from=0)
     def produce(self, request: ProduceRequest, context: RequestContext) -> HandlerResult[ProduceResponse]:

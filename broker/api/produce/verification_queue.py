@@ -4,21 +4,28 @@ A producer's first batch in a transaction is verified before it is appended to a
 batch could open a transaction that is never ended, and read_committed consumers would stall at it forever. Further
 batches of the same producer and partition queue behind it, to keep their order. Other producers are not delayed.
 
-This module does not append. It calls each batch's callback with the result.
+Each batch's callback gets the result, and appends the batch. Differs from Kafka: a transaction of an earlier epoch that
+is still open is aborted first, so that the new transaction does not commit its records.
 """
 
+import logging
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
+from broker.log.partition_log import AppendInfo
+from broker.log.producers.state import ProducerEntry
 from broker.replication.partition import Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
-from cluster.seams import Buffer
+from cluster.records.record import ControlType, EndTxnMarker, build_end_txn_marker
+from cluster.seams import Buffer, Clock
 from cluster.value_class import value_class
+
+log = logging.getLogger(__name__)
 
 #: The total bytes of queued batches; a single larger batch is allowed. Per-connection limits would not bound this.
 WAITING_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -35,6 +42,12 @@ _COORDINATOR_ERRORS: Final = frozenset(
         ErrorCode.NOT_COORDINATOR,
     )
 )
+
+
+class MarkerTarget(Protocol):
+    def append_as_coordinator(self, partition: Partition, batches: bytearray | memoryview, wall_ms: int) -> AppendInfo:
+        """Raises KafkaError."""
+        ...
 
 
 class VerificationParams(NamedTuple):
@@ -71,7 +84,9 @@ class _Queue:
 
 
 class VerificationQueue:
-    def __init__(self, txn_verifier: TxnVerifier) -> None:
+    def __init__(self, txn_verifier: TxnVerifier, replicas: MarkerTarget, clock: Clock) -> None:
+        self._replicas = replicas
+        self._clock = clock
         self._txn_verifier = txn_verifier
         self._queues: dict[_Key, _Queue] = {}
         self._waiting_bytes = 0
@@ -121,7 +136,11 @@ class VerificationQueue:
             # A marker was written meanwhile, so the result may refer to the transaction that it ended. Verify again.
             self._verify(key, queue)
             return
-        failure = None if code is ErrorCode.NONE else _error_for(code, params)
+        failure = (
+            self._abort_abandoned(queue.partition, params.producer)
+            if code is ErrorCode.NONE
+            else _error_for(code, params)
+        )
         while queue.batches and queue.batches[0].params == params:
             batch = queue.batches.popleft()
             self._waiting_bytes -= len(batch.records) + _OVERHEAD_BYTES
@@ -131,6 +150,35 @@ class VerificationQueue:
             self._verify(key, queue)
         else:
             del self._queues[key]
+
+    def _abort_abandoned(self, partition: Partition, producer: TransactionalProducer) -> KafkaError | None:
+        """Abort the open transaction of an earlier epoch, if there is one. Return the error if that fails."""
+        abandoned = partition.log.producers.abandoned_transaction(producer.producer_id, producer.producer_epoch)
+        if abandoned is None:
+            return None
+        wall_ms = self._clock.wall_ms()
+        marker = build_end_txn_marker(
+            EndTxnMarker(ControlType.ABORT, max(abandoned.coordinator_epoch, 0)),
+            producer_id=producer.producer_id,
+            producer_epoch=abandoned.epoch,
+            timestamp=wall_ms,
+        )
+        try:
+            self._replicas.append_as_coordinator(partition, marker, wall_ms)
+        except KafkaError as error:
+            return error
+        log_abandoned(partition, producer.producer_id, abandoned)
+        return None
+
+
+def log_abandoned(partition: Partition, producer_id: int, entry: ProducerEntry) -> None:
+    log.warning(
+        "%s: the transaction of producer %d in epoch %d is aborted, because a later epoch has begun and the outcome "
+        "was lost. With flush.messages=1, the outcome survives a power cut",
+        partition.log.partition,
+        producer_id,
+        entry.epoch,
+    )
 
 
 def _error_for(code: ErrorCode, params: VerificationParams) -> KafkaError:

@@ -5,6 +5,7 @@ Versions 1-2. Transaction coordinators send it to partition leaders, as does `ka
   marker is written again, but does not end a second transaction.
 - v2 adds the transaction version. With transactions version 2 a marker's epoch is above the data's epoch, so a late
   marker cannot be mistaken for the next transaction's marker (KIP-1228).
+- Differs from Kafka: the commit of a later epoch aborts an open transaction of an earlier epoch.
 
 All markers of a request for the same partition are appended together.
 """
@@ -15,7 +16,9 @@ from functools import partial
 from typing import Final
 
 from broker.api.pending_response import PendingResponse
+from broker.api.produce.verification_queue import log_abandoned
 from broker.coordinator.runtime import CoordinatorLogs
+from broker.coordinator.transactions.transaction import VERSION_2
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
@@ -36,6 +39,7 @@ log = logging.getLogger(__name__)
 
 #: How long markers may take to be committed: Kafka's default of request.timeout.ms.
 _TIMEOUT_MS: Final = 30_000
+_FIRST_VERSION_WITH_TRANSACTION_VERSION: Final = 2
 
 
 class TxnMarkersApi:
@@ -70,7 +74,7 @@ class TxnMarkersApi:
             else:
                 # A read-only copy has no transaction of this cluster to end. A coordinator would retry an error.
                 if not partition.config.is_read_only:
-                    self._write(partition, items, pending_markers)
+                    self._write(partition, items, pending_markers, context.api_version)
         pending_markers.on_written()
         return pending_markers.result
 
@@ -79,6 +83,7 @@ class TxnMarkersApi:
         partition: Partition,
         items: Iterable[tuple[WritableTxnMarker, WritableTxnMarkerPartitionResult]],
         pending_markers: "_PendingMarkers",
+        api_version: int,
     ) -> None:
         batches = bytearray()
         written: dict[int, WritableTxnMarkerPartitionResult] = {}
@@ -101,9 +106,8 @@ class TxnMarkersApi:
                 log.warning("%s-%d: rejected a transaction marker: %s", partition.topic, partition.partition, error)
                 result.error_code = error.code
                 continue
-            kind = ControlType.COMMIT if marker.transaction_result else ControlType.ABORT
             batches += build_end_txn_marker(
-                EndTxnMarker(kind, marker.coordinator_epoch),
+                EndTxnMarker(_outcome(partition, marker, api_version), marker.coordinator_epoch),
                 producer_id=marker.producer_id,
                 producer_epoch=marker.producer_epoch,
                 timestamp=self._clock.wall_ms(),
@@ -161,6 +165,18 @@ class _PendingMarkers(PendingResponse[WriteTxnMarkersResponse]):
         self._outstanding -= 1
         if not self._outstanding:
             self.respond(self._complete_response)
+
+
+def _outcome(partition: Partition, marker: WritableTxnMarker, api_version: int) -> ControlType:
+    if not marker.transaction_result:
+        return ControlType.ABORT
+    may_bump_epoch = marker.transaction_version >= VERSION_2 or api_version < _FIRST_VERSION_WITH_TRANSACTION_VERSION
+    data_epoch = marker.producer_epoch - 1 if may_bump_epoch else marker.producer_epoch
+    abandoned = partition.log.producers.abandoned_transaction(marker.producer_id, data_epoch)
+    if abandoned is None:
+        return ControlType.COMMIT
+    log_abandoned(partition, marker.producer_id, abandoned)
+    return ControlType.ABORT
 
 
 def _set_error(results: Iterable[WritableTxnMarkerPartitionResult], code: ErrorCode) -> None:

@@ -15,7 +15,7 @@ from typing import Final
 from broker.api.pending_response import PendingResponse, caller_of
 from broker.api.produce.verification_queue import VerificationParams, VerificationQueue
 from broker.coordinator.groups.coordinator import GroupCoordinator
-from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
+from broker.coordinator.transactions.txn_verifier import TransactionalProducer
 from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
@@ -34,9 +34,9 @@ _FIRST_VERSION_THAT_ADDS_PARTITIONS: Final = 5
 
 
 class TxnOffsetsApi:
-    def __init__(self, *, groups: GroupCoordinator, txn_verifier: TxnVerifier) -> None:
+    def __init__(self, *, groups: GroupCoordinator, verification: VerificationQueue) -> None:
         self._groups = groups
-        self._verification = VerificationQueue(txn_verifier)
+        self._verification = verification
 
     @serves(TXN_OFFSET_COMMIT, "0-5")
     def txn_offset_commit(

@@ -282,7 +282,9 @@ def transaction_record(transactional_id: str, txn: Transaction | None, level: in
         client_transaction_version=txn.version,
         last_producer_epoch=txn.last_epoch,
     )
-    return Record(key, encode_versioned(value, 1 if level >= VERSION_1 else 0))
+    # A producer may still use version 2 after the level was lowered. Its markers must name that version.
+    needs_version = txn.state is State.PREPARE_COMMIT and txn.version >= VERSION_2
+    return Record(key, encode_versioned(value, 1 if level >= VERSION_1 or needs_version else 0))
 
 
 def parse_id(key: bytes) -> str:

@@ -217,6 +217,17 @@ class ProducerStates:
         entry = self.entries.get(producer_id)
         return entry is not None and entry.txn_first_offset != NO_TXN and entry.epoch == producer_epoch
 
+    def abandoned_transaction(self, producer_id: int, producer_epoch: int) -> ProducerEntry | None:
+        """Return the producer if it has an open transaction here that began before `producer_epoch`.
+
+        A coordinator ends a transaction before the next epoch can begin one. So the coordinator's records or the
+        marker were lost, as in a power cut without `flush.messages=1`, and the transaction must be aborted.
+        """
+        entry = self.entries.get(producer_id)
+        return (
+            entry if entry is not None and entry.txn_first_offset != NO_TXN and entry.epoch < producer_epoch else None
+        )
+
     # --- Verification with the transaction coordinator (KIP-890)
 
     def begin_verification(self, producer_id: int) -> None:

@@ -8,6 +8,7 @@ from typing import Any
 from broker.api.discovery.find_coordinator import CoordinatorsApi
 from broker.api.groups.classic_groups import GroupsApi
 from broker.api.groups.committed_offsets import CommittedOffsetsApi
+from broker.api.produce.verification_queue import VerificationQueue
 from broker.api.transactions.txn_offsets import TxnOffsetsApi
 from broker.coordinator.groups.coordinator import GroupCoordinator, group_coordinator
 from broker.coordinator.groups.group import GroupConfig, GroupContext
@@ -86,7 +87,9 @@ class Rig:
         self.handlers = (
             CoordinatorsApi(images=self.controller, create={OFFSETS: self._create}),
             CommittedOffsetsApi(groups=self.groups),
-            TxnOffsetsApi(groups=self.groups, txn_verifier=self.txn_verifier),
+            TxnOffsetsApi(
+                groups=self.groups, verification=VerificationQueue(self.txn_verifier, self.replicas, self.clock)
+            ),
             GroupsApi(groups=self.groups),
         )
         self.table = ApiTable(self.handlers)

@@ -5,7 +5,9 @@ from broker.replication.topic_configs import TopicConfigs
 from cluster.config.keys import BROKER_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.records import ResourceType
 from cluster.net.grpc_net import GrpcNet
+from cluster.topic_names import INTERNAL_TOPICS
 
 #: The maximum size of one partition's entry in a frame header, in bytes.
 COLUMNS_BYTES = 32
@@ -25,3 +27,11 @@ def test_a_codec_has_its_own_level() -> None:
     for codec, level in (("gzip", 1), ("lz4", 12), ("zstd", -5), ("snappy", None), ("producer", None)):
         configs = TopicConfigs(BrokerProperties.of({"compression.type": codec, **levels}), 1)
         assert configs.log_config(MetadataImage(), "t").compression_level == level
+
+
+def test_the_internal_topics_are_flushed_only_while_another_topic_is() -> None:
+    configs = TopicConfigs(BrokerProperties.of({}), 1)
+    for value, expected in (("2", set()), ("1", {"ledger", *INTERNAL_TOPICS}), ("1000", set())):
+        image = MetadataImage(configs={(ResourceType.TOPIC, "ledger"): {"flush.messages": value}})
+        topics = ("ledger", "clicks", *INTERNAL_TOPICS)
+        assert {each for each in topics if configs.replication_config(image, each).group_commit} == expected

@@ -212,3 +212,15 @@ def test_memory_is_bounded(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> N
     broker.txn_verifier.answer()
     assert codes(waiting) == [ErrorCode.NONE]
     assert only(broker.ask(request(1), 12)).error_code == ErrorCode.NONE
+
+
+@pytest.mark.parametrize("version", [11, 12])
+def test_a_newer_epoch_does_not_take_over_the_open_transaction_of_an_older_one(broker: Broker, version: int) -> None:
+    for epoch in (0, 1):
+        waiting = broker.ask_later(request(0, epoch=epoch), version)
+        broker.txn_verifier.answer()
+        assert codes(waiting) == [ErrorCode.NONE]
+    mark(broker, epoch=1)
+    log = broker.replicas.partition("t", 0).log
+    assert [(each.first_offset, each.last_offset) for each in log.aborted_transactions(0, 9)] == [(0, 1)]
+    assert log.last_stable_offset(log.log_end_offset) == 4

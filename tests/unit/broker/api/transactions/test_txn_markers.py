@@ -170,3 +170,13 @@ def test_the_producers_of_a_partition_are_described(broker: Broker) -> None:
     assert (empty.error_code, empty.active_producers) == (0, [])
     assert unknown.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert response.topics[1].partitions[0].error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+
+
+@pytest.mark.parametrize(
+    ("version", "epoch", "commits"), [(0, 0, True), (0, 1, False), (1, 1, False), (2, 1, True), (2, 2, False)]
+)
+def test_a_marker_commits_only_the_records_of_its_own_epoch(broker: Broker, version, epoch, commits) -> None:
+    broker.ask_later(WriteTxnMarkersRequest(markers=[marker(7, 0, epoch=epoch, version=version)]), 2)
+    log = broker.replicas.partition("t", 0).log
+    assert not log.producers.is_in_transaction(7, 0)
+    assert [each.producer_id for each in log.aborted_transactions(0, 9)] == ([] if commits else [7])
