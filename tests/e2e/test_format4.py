@@ -7,16 +7,9 @@ regenerate it: add another directory for another format.
 """
 
 import pytest
-from confluent_kafka import Producer
 
-from blumfeld.sync import Admin
 from tests.e2e.harness import check_logs
-from tests.e2e.stored import run_command, stored_cluster
-
-
-def numbered(start, end):
-    return [f"{number} ={number}" for number in range(start, end)]
-
+from tests.e2e.stored import append, check_records, numbered, read, run_command, stored_cluster
 
 RECORDS = {
     "again": ["0 =new"],
@@ -36,36 +29,13 @@ def stored(tmp_path):
     check_logs(tmp_path)
 
 
-def read(cluster, topic, *options, partition=0):
-    words = ("consume", topic, "-p", str(partition), "--from", "beginning", "-e", "-f", r"%o %k=%s\n", *options)
-    return run_command(cluster, *words).splitlines()
-
-
-def append(cluster, topic, value):
-    """Return the record's offset, or the name of the error."""
-    results, producer = [], Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
-    producer.produce(topic, value, partition=0, on_delivery=lambda *result: results.append(result))
-    assert producer.flush(30) == 0
-    [(error, message)] = results
-    return error.name() if error else message.offset()
-
-
-def check_records(cluster, expected):
-    with Admin(bootstrap_servers=cluster.bootstrap) as admin:
-        assert {topic.name for topic in admin.list_topics()} == {*expected, "_schemas"}
-    assert {topic: read(cluster, topic) for topic in expected} == expected
-    assert read(cluster, "events", partition=1) == []
-    assert read(cluster, "users", "--committed") == [each for each in expected["users"] if "aborted" not in each]
-    # The command fails if the broker reports missing or corrupt records.
-    run_command(cluster, "cluster", "status")
-
-
 @pytest.mark.promise
 def test_every_record_is_there_and_no_deleted_one_also_after_new_writes_and_a_kill(stored):
     check_records(stored, RECORDS)
     assert [append(stored, *each) for each in (("events", "13"), ("trimmed", "12"), ("moved", "4"))] == [13, 12, 4]
     stored.kill(1)
     stored.start(1)
+    assert read(stored, "events", partition=1) == []
     check_records(stored, RECORDS | {"events": numbered(0, 14), "trimmed": numbered(7, 13), "moved": numbered(0, 5)})
     assert run_command(stored, "consume", "events", "--group", "billing", "-e").split() == [*map(str, range(7, 14))]
 

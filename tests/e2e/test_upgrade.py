@@ -10,8 +10,8 @@ from node.local.cluster import secure
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.secured import lay_out
 
-LAST_RELEASE = "9b8756b"
-#: The release that introduced the current data format.
+LAST_RELEASE = "8479bed"
+#: The release that introduced data format 3.
 FORMAT_3_RELEASE = "e3d6442"
 #: The last release in which the voters cannot change.
 STATIC_VOTERS_RELEASE = "a4c0d31"
