@@ -30,9 +30,9 @@ from broker.log.checkpoints import (
 )
 from broker.log.config import LogConfig
 from broker.log.files import FileCache, LeftBehind
-from broker.log.integrity import size_if_present
 from broker.log.opening import importer
 from broker.log.opening.recovery import create_directory, create_files, empty_log, load_log
+from broker.log.opening.unlisted import has_log_files, is_blank
 from broker.log.partition_log import PartitionLog
 from broker.log.storage.removal import rename_present, unlink_present
 from broker.log.storage.scan import FileMissing
@@ -87,6 +87,8 @@ class LogDir:
             for name in found
             if (stray := names.parse_stray_directory(name)) is not None
         }
+        #: Directories that are named like logs, but are not in the catalog. They stay as they are until `claim`.
+        self.unlisted: dict[TopicPartition, importer.Hints] = {}
         self._lock = lock
         self.files = FileCache(disk)
         #: For each new log whose files a job creates, its topic id and that job, which returns the logs it has made.
@@ -99,7 +101,7 @@ class LogDir:
         return self._is_earlier or self.has_lost_catalog
 
     def load(self, config_for: Callable[[TopicPartition], LogConfig]) -> None:
-        """Open every log that is in the catalog or has a directory. Unknown names are ignored."""
+        """Open every log that is in the catalog, or in the checkpoints if there is no catalog."""
         disk, catalog = self.disk, self.catalog
         hints = importer.read_hints(disk, self._marked_epoch, is_earlier=self._is_earlier) if self.needs_import else {}
         self.other_starts = {
@@ -108,8 +110,13 @@ class LogDir:
         adopted = []
         for name in sorted({*disk.listdir(names.ROOT), *map(str, hints)} - catalog.stored.logs.keys()):
             partition = names.parse_partition_directory(name)
-            if partition is not None and (partition in hints or disk.is_dir(name)):
-                adopted += [name] if self._adopt(name, hints.get(partition, importer.Hints())) else []
+            if partition is None or not (partition in hints or disk.is_dir(name)):
+                continue
+            known = hints.get(partition, importer.Hints())
+            if known.knows_log or (has_log_files(disk, name) and is_blank(disk, name)):
+                adopted += [name] if self._adopt(name, known) else []
+            else:
+                self.unlisted[partition] = known
         # Opening a log changes its files, so an import must not be repeated afterwards.
         self._commit_adopted(adopted)
         importer.remove_earlier_files(disk)
@@ -123,12 +130,38 @@ class LogDir:
     def _adopt(self, directory: str, hints: importer.Hints) -> bool:
         """Put a log that the catalog does not have into the catalog, unless nothing is known of it."""
         entry = read_stray_entry(self.disk, directory) or importer.import_log(self.disk, directory, hints)
-        first_file = f"{directory}/{names.segment_file(0, names.LOG_SUFFIX)}"
-        if entry.topic_id == ZERO_UUID and not (entry.known_end_offset or size_if_present(self.disk, first_file)):
+        is_unknown = entry.topic_id == ZERO_UUID and not entry.known_end_offset
+        if is_unknown and (not self.disk.exists(directory) or is_blank(self.disk, directory)):
             # Power was lost before its topic id was written. The log is created again when it is needed.
             remove_directory(self.disk, directory)
             return False
         self.catalog.put(directory, entry, [directory] if entry.known_end_offset else [])
+        return True
+
+    def claim(self, partition: TopicPartition, topic_id: Uuid, config: LogConfig) -> str | None:
+        """Load the unlisted directory of a partition that the metadata assigns to this broker. Blocks.
+
+        The log of another topic becomes a stray log instead, whose name is returned. Anything else keeps its place.
+        """
+        disk, directory = self.disk, names.partition_directory(partition)
+        hints, stray = self.unlisted[partition], None
+        if disk.is_dir(directory) and (has_log_files(disk, directory) or is_blank(disk, directory)):
+            found_id = importer.read_topic_id(disk, directory)
+            if found_id in (topic_id, ZERO_UUID):
+                self._adopt_and_load(partition, hints, config)
+            else:
+                stray = self._new_stray(partition, found_id)
+                disk.rename(directory, stray)
+        del self.unlisted[partition]
+        return stray
+
+    def _adopt_and_load(self, partition: TopicPartition, hints: importer.Hints, config: LogConfig) -> bool:
+        directory = names.partition_directory(partition)
+        if not self._adopt(directory, hints):
+            return False
+        self._commit_adopted([directory])
+        self._load(partition, self.catalog.stored.logs[directory], config, is_clean=False)
+        self.catalog.commit().finish()
         return True
 
     def _commit_adopted(self, directories: list[str]) -> None:
@@ -193,17 +226,21 @@ class LogDir:
     def move_to_stray(self, partition: TopicPartition) -> str:
         """Close the log and rename its directory, which takes the log's entry along. Return the new name. Blocks."""
         log = self.logs[partition]
-        # Logs whose topic id is unreadable all have ZERO_UUID, so find an unused id for the name.
-        candidates = (_following_id(log.topic_id, number) for number in count())
-        topic_id = next(each for each in candidates if (partition.partition, each) not in self.strays)
         self.restore_directory(log)
         self.files.settle_ignoring_vanished(log.directory)
         entry = render_whole(Contents(1, {log.directory: log.entry()}))
         replace_file(self.disk, f"{log.directory}/{names.STRAY_ENTRY}", entry)
-        target = self.strays[partition.partition, topic_id] = names.stray_directory(partition, topic_id)
+        target = self._new_stray(partition, log.topic_id)
         self._take_out(partition, target, _rename_directory)
         self.release_name(partition)
         return target
+
+    def _new_stray(self, partition: TopicPartition, topic_id: Uuid) -> str:
+        # Logs whose topic id is unreadable all have ZERO_UUID, so find an unused id for the name.
+        candidates = (_following_id(topic_id, number) for number in count())
+        unused = next(each for each in candidates if (partition.partition, each) not in self.strays)
+        name = self.strays[partition.partition, unused] = names.stray_directory(partition, unused)
+        return name
 
     def restore_stray(self, partition: TopicPartition, topic_id: Uuid, config: LogConfig) -> bool:
         """Load the stray log of `partition`, and return whether there was one. Blocks."""
@@ -212,12 +249,7 @@ class LogDir:
             return False
         self.release_name(partition)
         self.disk.rename(stray, directory)
-        if not self._adopt(directory, importer.EARLIER_STRAY):
-            return False
-        self._commit_adopted([directory])
-        self._load(partition, self.catalog.stored.logs[directory], config, is_clean=False)
-        self.catalog.commit().finish()
-        return True
+        return self._adopt_and_load(partition, importer.EARLIER_STRAY, config)
 
     def _take_out(self, partition: TopicPartition, target: str, move: Callable[[Disk, str, str], None]) -> Job[None]:
         log = self.logs.pop(partition)
@@ -392,7 +424,7 @@ def check_owner(disk: Disk, *, cluster_id: str | None, node_id: int) -> MetaProp
     """
     content = read_file(disk, names.META_PROPERTIES, _SMALL_FILE_MAX)
     if content is None:
-        if any(names.parse_partition_directory(name) for name in disk.listdir("")):
+        if any(names.parse_partition_directory(name) and has_log_files(disk, name) for name in disk.listdir("")):
             raise WrongDirectory(
                 f"there are partitions but no {names.META_PROPERTIES}, so their owner is unknown: restore that file, "
                 "or empty the directory and let this node fetch everything again"
@@ -419,9 +451,18 @@ def claim_directory(disk: Disk, cluster_id: str, node_id: int, new_directory_id:
     """Return the directory's meta.properties, which is written if it has none. Raises WrongDirectory."""
     meta = check_owner(disk, cluster_id=cluster_id, node_id=node_id)
     if meta is None:
+        _forget_previous_owner(disk)
         meta = MetaProperties(cluster_id=cluster_id, node_id=node_id, directory_id=new_directory_id)
         replace_file(disk, names.META_PROPERTIES, render_meta_properties(meta))
     return meta
+
+
+def _forget_previous_owner(disk: Disk) -> None:
+    """`rm -r DIR/*` leaves hidden files, which describe the logs of another directory id."""
+    importer.remove_earlier_files(disk)
+    if found := list(filter(disk.exists, (*names.CATALOGS, names.CATALOG_SEQUENCE, names.CLEAN_SHUTDOWN))):
+        unlink_present(disk, found)
+        disk.fsync_dir(names.ROOT)
 
 
 def _take_clean_shutdown(disk: Disk) -> int | None:

@@ -7,6 +7,7 @@ import re
 from typing import Final
 
 from cluster.ids import TopicPartition, Uuid
+from cluster.storage import TEMPORARY_SUFFIX
 
 LOG_SUFFIX: Final = ".log"
 INDEX_SUFFIX: Final = ".index"
@@ -68,6 +69,13 @@ def parse_staged_file(name: str) -> tuple[int, str, int] | None:
     """(base offset, suffix, version), or None for any other file."""
     match = _STAGED_FILE.fullmatch(name)
     return (int(match[1]), match[2], int(match[3])) if match else None
+
+
+def is_file_of_log(name: str) -> bool:
+    """Return whether a broker gives this name to a file in the directory of a log."""
+    name = name.removesuffix(TEMPORARY_SUFFIX).removesuffix(DELETED_SUFFIX)
+    parsed = parse_segment_file(name) or parse_staged_file(name)
+    return parsed[1] in ALL_SUFFIXES if parsed else name in (LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA, STRAY_ENTRY)
 
 
 def partition_directory(partition: TopicPartition) -> str:

@@ -16,6 +16,7 @@ from broker.log.catalog.entry import LogEntry
 from broker.log.checkpoints import parse_clean_shutdown
 from broker.log.log_dir import check_owner, read_stray_entry
 from broker.log.opening import importer
+from broker.log.opening.unlisted import has_log_files
 from cluster.host.disk import HostDisk
 from cluster.ids import ZERO_UUID, TopicPartition
 from cluster.seams import Disk
@@ -66,7 +67,7 @@ def stored_logs(disk: Disk) -> list[StoredLog]:
     logs = []
     for name in disk.listdir(""):
         partition, stray = names.parse_partition_directory(name), names.parse_stray_directory(name)
-        if (partition is not None or stray is not None) and disk.is_dir(name):
+        if (partition is not None or stray is not None) and has_log_files(disk, name):
             size_bytes = sum(disk.file_size(f"{name}/{file}") for file in _segments(disk, name))
             topic_partition = stray[0] if partition is None and stray is not None else partition
             assert topic_partition is not None

@@ -20,6 +20,7 @@ from broker.log.epochs import LeaderEpochs
 from broker.log.opening import earlier_files
 from broker.log.opening.earlier_files import Listed
 from broker.log.opening.remains import intact_batches
+from broker.log.opening.unlisted import has_log_files
 from broker.log.storage.gap_index import GAP_ENTRY, gap_entry
 from broker.log.storage.index import OFFSET_ENTRY, TIME_ENTRY, MemoryEntries, floor_by_first
 from broker.log.storage.removal import unlink_present
@@ -51,6 +52,12 @@ class Hints(NamedTuple):
     #: See `LogEntry`.
     unconfirmed_start_offset: int = 0
 
+    @property
+    def knows_log(self) -> bool:
+        """Whether those files show that the log belongs to this log directory."""
+        offsets = self.recovery_point, self.high_watermark, self.clean_end_offset
+        return self.listed is not None or any(offsets)
+
 
 #: A stray log of an earlier release, which has forgotten its checkpoints.
 EARLIER_STRAY: Final = Hints(clean_end_offset=0, is_earlier=True)
@@ -77,7 +84,7 @@ def read_hints(disk: Disk, clean_epoch: int | None, *, is_earlier: bool) -> dict
     found = disk.listdir(names.ROOT)
     recovery_points, high_watermarks, starts, clean_ends = (_read_offsets(disk, name) for name in names.CHECKPOINTS)
     listed = earlier_files.read_listed(disk, clean_epoch)
-    present = {each for name in found if (each := names.parse_partition_directory(name)) and disk.is_dir(name)}
+    present = {each for name in found if (each := names.parse_partition_directory(name)) and has_log_files(disk, name)}
     stems = {name.rpartition(".")[0] for name in found}
 
     def was_renamed(partition: TopicPartition) -> bool:

@@ -194,7 +194,7 @@ class _Recovery:
             create_directory(disk, directory, self._entry.topic_id)
             disk.fsync_dir(names.ROOT)
             return
-        for name in file_names:
+        for name in filter(names.is_file_of_log, file_names):
             if (parsed := names.parse_segment_file(name)) is not None:
                 self._found.setdefault(parsed[0], set()).add(parsed[1])
             elif name.endswith(names.DELETED_SUFFIX):

@@ -7,6 +7,7 @@ from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.edits import NOTHING
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.opening.importer import read_topic_id
 from broker.log.opening.recovery import create_files, empty_log
 from broker.log.partition_log import PartitionLog
 from broker.log.producers.replay import Replay
@@ -38,6 +39,13 @@ SMALL = LogConfig(segment_bytes=600, index_interval_bytes=100)
 
 def open_directory(root: Path) -> LogDir:
     return open_log_dir(HostDisk(str(root)), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
+
+
+def load_all(directory, config):
+    """Load the logs as a broker does to which the metadata assigns all of them."""
+    directory.load(lambda _: config)
+    for partition in tuple(directory.unlisted):
+        directory.claim(partition, read_topic_id(directory.disk, str(partition)), config)
 
 
 def create_log(files, partition, topic_id, config):
@@ -100,7 +108,7 @@ class Broker:
     def start(self) -> PartitionLog:
         """Open the directory and return the log."""
         self.directory = open_directory(self.root)
-        self.directory.load(lambda _: self.config)
+        load_all(self.directory, self.config)
         return self.log
 
     def set_config(self, config: LogConfig) -> None:

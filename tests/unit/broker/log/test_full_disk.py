@@ -13,6 +13,7 @@ from tests.unit.broker.log.logs import (
     SMALL,
     TOPIC_ID,
     damaged_logs,
+    load_all,
     plain,
     read_values,
     write_catalog,
@@ -51,7 +52,7 @@ def test_a_roll_that_finds_the_disk_full_loses_no_record(clean: bool) -> None:
     else:
         directory.abandon()
     again = open_directory(medium)
-    again.load(lambda _: SMALL)
+    load_all(again, SMALL)
     assert not damaged_logs(again)
     assert read_values(again.logs[PARTITION]) == values
 

@@ -20,6 +20,7 @@ from tests.unit.broker.log.logs import (
     TOPIC_ID,
     damaged_logs,
     idempotent,
+    load_all,
     marker,
     plain,
     read_values,
@@ -32,7 +33,7 @@ STEPS = ["append"] * 5 + ["truncate", "flush", "kill", "full disk", "power cut"]
 
 def start(medium: Medium) -> LogDir:
     directory = open_log_dir(SimDisk(medium), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
-    directory.load(lambda _: SMALL)
+    load_all(directory, SMALL)
     assert not damaged_logs(directory)
     if PARTITION not in directory.logs:
         # Even the directory of an empty log may be lost in a power loss.

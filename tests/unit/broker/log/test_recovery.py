@@ -27,6 +27,7 @@ from tests.unit.broker.log.logs import (
     assert_derived_state_matches_a_rebuild,
     damaged_logs,
     idempotent,
+    load_all,
     marker,
     plain,
     read_bytes,
@@ -407,7 +408,7 @@ def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(
 
     def start() -> LogDir:
         directory = open_log_dir(SimDisk(medium), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
-        directory.load(lambda _: config)
+        load_all(directory, config)
         assert not damaged_logs(directory)
         return directory
 
@@ -440,7 +441,7 @@ def test_a_log_is_valid_up_to_the_first_unreadable_batch() -> None:
 
     def start() -> LogDir:
         directory = open_log_dir(SimDisk(medium), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
-        directory.load(lambda _: LogConfig())
+        load_all(directory, LogConfig())
         return directory
 
     directory = start()
@@ -467,7 +468,7 @@ def test_an_aborted_transaction_is_listed_as_long_as_its_records_are_in_the_log(
 
     def start() -> LogDir:
         directory = open_log_dir(SimDisk(medium), cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
-        directory.load(lambda _: SMALL)
+        load_all(directory, SMALL)
         return directory
 
     def flush(directory: LogDir) -> PartitionLog:

@@ -19,6 +19,7 @@ from tests.unit.broker.log.logs import (
     NOW,
     PARTITION,
     TOPIC_ID,
+    load_all,
     marker,
     read_bytes,
     records_of,
@@ -55,7 +56,7 @@ class Machine:
             self.medium.lose_power()
         self.disk, self.directory = self._begin()
         self.disk.countdown = changes
-        self.directory.load(lambda _: config())
+        load_all(self.directory, config())
         log = self.directory.logs[PARTITION]
         log.on_high_watermark(log.log_end_offset)
         return log
