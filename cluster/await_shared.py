@@ -6,6 +6,8 @@
 import asyncio
 from typing import TypeVar
 
+from cluster.net.failures import discard_outcome
+
 ResultT = TypeVar("ResultT")
 
 
@@ -23,13 +25,7 @@ async def await_shared(shared: asyncio.Future[ResultT]) -> ResultT:
             await finished
         except asyncio.CancelledError:
             shared.remove_done_callback(wake)
-            shared.remove_done_callback(_retrieve_exception)
-            shared.add_done_callback(_retrieve_exception)
+            shared.remove_done_callback(discard_outcome)
+            shared.add_done_callback(discard_outcome)
             raise
     return shared.result()
-
-
-def _retrieve_exception(shared: asyncio.Future[ResultT]) -> None:
-    """Retrieve the future's exception, so that asyncio does not log it as never retrieved."""
-    if not shared.cancelled():
-        shared.exception()

@@ -25,6 +25,7 @@ from cluster.metadata.records import (
 )
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import encode_image
+from cluster.net.failures import cancel_and_wait
 from cluster.seams import Clock, Stream, StreamBroken
 from cluster.steps import SharedSteps, Steps
 from cluster.turns import finish
@@ -142,10 +143,7 @@ class MetadataLog:
             try:
                 await self._push(stream, request.offset, end)
             finally:
-                end.cancel()
-                await asyncio.wait([end])
-                if not end.cancelled():
-                    end.exception()
+                await cancel_and_wait(end)
         except StreamBroken:
             pass
         except ValueError as error:

@@ -68,6 +68,8 @@ class Compactor:
             return await when_cached(self._logs.files, partial(_due_part, partition, self._clock.wall_ms()))
         except OSError as error:
             self._replicas.on_storage_error(error)
+        except AssertionError:
+            raise
         except Exception:
             self._on_unexpected_error(partition.log)
         return None
@@ -94,6 +96,8 @@ class Compactor:
             if not partition_log.closed:
                 self._on_failure(partition_log, error)
             return False
+        except AssertionError:
+            raise
         except Exception:
             self._on_unexpected_error(partition_log)
             return False

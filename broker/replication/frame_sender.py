@@ -37,6 +37,8 @@ class FrameSender:
         self._is_woken = False
         try:
             frame = self._next_frame()
+        except AssertionError:
+            raise
         except Exception as error:
             self._pending = error
         else:

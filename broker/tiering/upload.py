@@ -15,6 +15,7 @@ from broker.replication.cached_reads import when_cached
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.manifest import RemoteSegment
+from cluster.net.failures import cancel_and_wait
 from cluster.records.batch import iterate_batches
 from cluster.seams import Clock, ResultT
 
@@ -50,9 +51,7 @@ class Uploader:
             for put in puts:
                 await put
         finally:
-            for put in puts:
-                put.cancel()
-            await asyncio.gather(*puts, return_exceptions=True)
+            await cancel_and_wait(*puts)
         if not source.blocks:
             return None
         next_offset = source.blocks[-1].next_offset

@@ -17,6 +17,7 @@ from urllib.parse import unquote
 
 from hpack import Decoder, Encoder, HPACKError
 
+from cluster.net.failures import report_if_assertion
 from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import ReceiveBuffer
 from cluster.seams import Buffer, FileRange, Payload, StreamBroken
@@ -299,6 +300,7 @@ class Http2Stream:
         try:
             on_message(message)
         except Exception as error:
+            report_if_assertion("a message", error)
             self._on_message = None
             if self._receiver is not None and not self._receiver.done():
                 self._receiver.set_exception(error)

@@ -20,6 +20,7 @@ from google.protobuf.message import DecodeError
 
 from cluster.backoff import RetryDelays, with_jitter
 from cluster.ids import Endpoint
+from cluster.net.failures import cancel_and_wait
 from cluster.outage import WarningSchedule, majority
 from cluster.rpc.raft_pb2 import Frame, Greeting, Message
 from cluster.seams import Clock, Net, NetError, Rng, Spawner, Stream, Task, Unavailable
@@ -407,8 +408,7 @@ class StreamTransport:
                 link.wake.clear()
             watch.result()
         finally:
-            watch.cancel()
-            await asyncio.gather(watch, return_exceptions=True)
+            await cancel_and_wait(watch)
 
     async def _back_off(self, link: _Link, backoff_ms: int) -> None:
         timer = self._clock.call_later_ms(backoff_ms, link.dial_now.set)

@@ -15,6 +15,7 @@ from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
 from cluster.metrics import Metric
+from cluster.net.failures import report_if_assertion
 from cluster.seams import Spawner
 from cluster.steps import Budget
 
@@ -104,8 +105,9 @@ async def _respond(connection: socket.socket, reporter: Reporter, request: Reque
             return
         try:
             response = await _encode(await reporter(request))
-        except Exception:
-            # Reporting changes no state, so its failure is no reason to stop the role.
+        except Exception as error:
+            report_if_assertion("a report", error)
+            # Reporting changes no state, so another failure is no reason to stop the role.
             log.exception("the monitor's request for %s failed", request)
             return
         with suppress(OSError):

@@ -22,6 +22,7 @@ from cluster.metadata.messages import (
     ProbeResponse,
 )
 from cluster.metadata.serde import codec
+from cluster.net.failures import cancel_and_wait
 from cluster.seams import ExpectedFatalError, Stream, StreamBroken, Unavailable
 
 log = logging.getLogger(__name__)
@@ -142,10 +143,7 @@ class BrokerSession:
                     self._context.notify_change()
                 await self._wait_until_heartbeat_due(heartbeat, incoming)
         finally:
-            incoming.cancel()
-            await asyncio.wait([incoming])
-            if not incoming.cancelled():
-                incoming.exception()
+            await cancel_and_wait(incoming)
 
     def _start_receiving(self, stream: Stream) -> "asyncio.Task[bytes]":
         """Start receiving the next message now, so that a stream that breaks between heartbeats is noticed at once."""

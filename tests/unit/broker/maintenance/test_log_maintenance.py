@@ -196,6 +196,17 @@ def test_a_topic_that_is_deleted_while_it_is_compacted_is_no_failure(tmp_path: P
     run(scene)
 
 
+def test_a_failed_assertion_in_a_compaction_ends_its_task(tmp_path):
+    async def scene():
+        house = House(tmp_path)
+        house.fill()
+        house.partition.log.recovery_point = 1000
+        with pytest.raises(AssertionError):
+            await asyncio.wait_for(house.keeper.compactor.run(), 5)
+
+    run(scene)
+
+
 def test_compaction_can_be_switched_off(tmp_path: Path) -> None:
     async def scene() -> None:
         house = House(tmp_path, BrokerProperties.of({"log.cleaner.enable": "false"}))
