@@ -20,6 +20,7 @@ from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.maintenance.log_maintenance import LogMaintenance
+from broker.maintenance.peer_clocks import PeerClocks
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.metadata.controller_link import ControllerLink
@@ -421,7 +422,8 @@ class BrokerServer:
             followers_serve_reads=self._properties.string("replica.selector.class") == RACK_AWARE,
         ).watch(failover)
         coordinator_apis = ApiTable(coordinators.handlers)
-        self._tiering = self._build_tiering(replicas, link, repair, coordinator_apis)
+        clocks = PeerClocks(broker_id=config.node_id, net=self._net, clock=clock, image=lambda: replicas.image)
+        self._tiering = self._build_tiering(replicas, link, repair, clocks, coordinator_apis)
         self._apis = build_apis(
             broker_id=config.node_id,
             replicas=replicas,
@@ -460,6 +462,7 @@ class BrokerServer:
             flusher=flusher,
             backpressure=self._backpressure,
             reserve=self._reserve,
+            peer_clocks=clocks,
             clock=clock,
             properties=self._live,
         )
@@ -478,7 +481,12 @@ class BrokerServer:
             self._spawner.spawn(task, name)
 
     def _build_tiering(
-        self, replicas: ReplicaManager, link: ControllerLink, repair: LogRepair, coordinator_apis: ApiTable
+        self,
+        replicas: ReplicaManager,
+        link: ControllerLink,
+        repair: LogRepair,
+        clocks: PeerClocks,
+        coordinator_apis: ApiTable,
     ) -> Tiering | None:
         if self._bucket is None or self._objects is None:
             return None
@@ -489,6 +497,7 @@ class BrokerServer:
             replicas=replicas,
             controller=link,
             damaged_ranges=repair.damaged_ranges,
+            peer_clocks=clocks,
             clock=self._clock,
             rng=self._rng,
             spawner=self._spawner,

@@ -2,6 +2,7 @@
 
 import logging
 from functools import partial
+from typing import NamedTuple
 
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
@@ -9,7 +10,9 @@ from broker.log.cleaner.policy import DirtyPart
 from broker.log.integrity import lacks_derived_state
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
+from broker.log.retention import AgreedTime
 from broker.maintenance.pacing import Pacer
+from broker.maintenance.peer_clocks import PeerClocks
 from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
 from broker.replication.manager import ReplicaManager
@@ -23,6 +26,12 @@ log = logging.getLogger(__name__)
 RETRY_MS = 600_000
 
 
+class _Due(NamedTuple):
+    partition: Partition
+    dirty: DirtyPart
+    time: AgreedTime
+
+
 class Compactor:
     def __init__(
         self,
@@ -30,12 +39,14 @@ class Compactor:
         logs: LogDir,
         replicas: ReplicaManager,
         flusher: Flusher,
+        peer_clocks: PeerClocks,
         clock: Clock,
         properties: BrokerProperties,
     ) -> None:
         self._logs = logs
         self._replicas = replicas
         self._flusher = flusher
+        self._peer_clocks = peer_clocks
         self._clock = clock
         self._properties = properties
         #: The logs whose compaction has failed unexpectedly, each with the time of its next attempt.
@@ -47,25 +58,26 @@ class Compactor:
             if due is None or not await self._compact(*due):
                 await self._clock.sleep_ms(self._properties.integer("log.cleaner.backoff.ms"))
 
-    async def _dirtiest(self) -> tuple[Partition, DirtyPart] | None:
+    async def _dirtiest(self) -> _Due | None:
         due: list[tuple[float, Partition]] = []
         pacer, now_ms = Pacer(self._clock), self._clock.now_ms()
         self._failed = {each: retry_ms for each, retry_ms in self._failed.items() if retry_ms > now_ms}
         for partition in self._replicas.partitions():
             if partition.log.config.compacted and len(partition.log.segments) > 1 and partition.log not in self._failed:
-                dirty = await self._due_part(partition)
-                due += [] if dirty is None else [(dirty.ratio, partition)]
+                found = await self._due_part(partition)
+                due += [] if found is None else [(found.dirty.ratio, partition)]
                 await pacer.step()
         if not due:
             return None
         _, partition = max(due, key=lambda entry: entry[0])
         # The log may have changed while the others were looked at.
-        dirty = await self._due_part(partition)
-        return None if dirty is None else (partition, dirty)
+        return await self._due_part(partition)
 
-    async def _due_part(self, partition: Partition) -> DirtyPart | None:
+    async def _due_part(self, partition: Partition) -> _Due | None:
+        if (time := await self._peer_clocks.agreed_time(partition)) is None:
+            return None
         try:
-            return await when_cached(self._logs.files, partial(_due_part, partition, self._clock.wall_ms()))
+            return await when_cached(self._logs.files, partial(_due_part, partition, time))
         except OSError as error:
             self._replicas.on_storage_error(error)
         except AssertionError:
@@ -74,13 +86,13 @@ class Compactor:
             self._on_unexpected_error(partition.log)
         return None
 
-    async def _compact(self, partition: Partition, dirty: DirtyPart) -> bool:
+    async def _compact(self, partition: Partition, dirty: DirtyPart, time: AgreedTime) -> bool:
         """Compact one log, and return whether the compaction completed."""
         if self._replicas.is_disk_full:
             return False
         partition_log = partition.log
         latest = OffsetMap.of_size(self._properties.integer("log.cleaner.dedupe.buffer.size"))
-        compaction = CompactionPass(partition_log, dirty, latest, self._clock.wall_ms(), partition.purge_limit)
+        compaction = CompactionPass(partition_log, dirty, latest, time, partition.purge_limit)
         started_ms, pacer = self._clock.now_ms(), Pacer(self._clock)
         try:
             for step in compaction.steps():
@@ -127,12 +139,12 @@ class Compactor:
         log.exception("%s: compaction failed, and is tried again in %d s", partition_log.partition, RETRY_MS // 1000)
 
 
-def _due_part(partition: Partition, now_ms: int) -> DirtyPart | None:
+def _due_part(partition: Partition, time: AgreedTime) -> _Due | None:
     each = partition.log
     if each.closed or partition.role is None or each.damage() or each.to_remove or lacks_derived_state(each):
         return None
     if partition.tiers.remote is not None:
         # A broker's default policy can ask for this. The uploaded records would outlive their tombstones.
         return None
-    dirty = dirty_part_of(each, now_ms=now_ms, high_watermark=partition.high_watermark)
-    return dirty if dirty is not None and dirty.is_due(each.config) else None
+    dirty = dirty_part_of(each, now_ms=time.earliest_ms, high_watermark=partition.high_watermark)
+    return _Due(partition, dirty, time) if dirty is not None and dirty.is_due(each.config) else None

@@ -13,10 +13,12 @@ from broker.log import names
 from broker.log.log_dir import VANISHED, LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
+from broker.log.retention import NO_TIME
 from broker.maintenance.catalog_writer import CatalogWriter
 from broker.maintenance.compactor import Compactor
 from broker.maintenance.file_remover import FileRemover
 from broker.maintenance.pacing import PAUSE_MS, Pacer
+from broker.maintenance.peer_clocks import PeerClocks
 from broker.maintenance.space_reclaimer import reclaim_space
 from broker.maintenance.write_behind import WriteBehind
 from broker.quotas.backpressure import Backpressure
@@ -55,6 +57,7 @@ class LogMaintenance:
         flusher: Flusher,
         backpressure: Backpressure,
         reserve: DiskReserve,
+        peer_clocks: PeerClocks,
         clock: Clock,
         properties: BrokerProperties,
     ) -> None:
@@ -65,13 +68,16 @@ class LogMaintenance:
         self.is_short_of_space = False
         self._flusher = flusher
         self._catalog = CatalogWriter(logs, clock)
+        self._peer_clocks = peer_clocks
         self._clock = clock
         self._properties = properties
         #: When each log was first seen with unsynced records.
         self._unflushed_since: dict[PartitionLog, int] = {}
         #: The end offset, at the last tick, of each log that has an open file.
         self._last_end_offsets: dict[PartitionLog, int] = {}
-        self.compactor = Compactor(logs=logs, replicas=replicas, flusher=flusher, clock=clock, properties=properties)
+        self.compactor = Compactor(
+            logs=logs, replicas=replicas, flusher=flusher, peer_clocks=peer_clocks, clock=clock, properties=properties
+        )
         self._write_behind = WriteBehind(
             logs=logs,
             flusher=flusher,
@@ -192,8 +198,9 @@ class LogMaintenance:
                 self._replicas.on_storage_error(error)
             pacer = Pacer(self._clock)
             for partition in self._replicas.partitions() if self.is_short_of_space else ():
+                time = await self._peer_clocks.agreed_time(partition) or NO_TIME
                 if not partition.log.closed:
-                    reclaim = reclaim_space(self._logs, partition, self._reserve, self._flusher, self._clock)
+                    reclaim = reclaim_space(self._logs, partition, time, self._reserve, self._flusher, self._clock)
                     await self._reporting_errors(reclaim)
                 await pacer.step()
 
@@ -213,7 +220,8 @@ class LogMaintenance:
             await self._clock.sleep_ms(PAUSE_MS if self._replicas.apply_deferred() else DEFERRED_INTERVAL_MS)
 
     async def _apply_retention_to(self, partition: Partition) -> None:
-        each, now_ms = partition.log, self._clock.wall_ms()
+        time = await self._peer_clocks.agreed_time(partition) or NO_TIME
+        each, now_ms = partition.log, time.earliest_ms
         # This reads the timestamps that retention needs.
         await when_cached(each.files, lambda: each.closed or each.retention_start_offset(now_ms))
         if each.closed:

@@ -12,6 +12,7 @@ from broker.log.catalog.entry import Damage
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
+from broker.log.retention import AgreedTime
 from broker.log.storage.segment import Segment
 from broker.log.storage.steps import Batch, read_batches
 from broker.maintenance.step_runner import LogChanged, StepRunner
@@ -25,11 +26,11 @@ TRIM_BYTES_MIN = 64 * 1024
 
 
 async def reclaim_space(
-    logs: LogDir, partition: Partition, reserve: DiskReserve, flusher: Flusher, clock: Clock
+    logs: LogDir, partition: Partition, time: AgreedTime, reserve: DiskReserve, flusher: Flusher, clock: Clock
 ) -> None:
     """Apply retention to one log, or evict all that is uploaded, and remove that from the disk. Raises OSError."""
     log, remote = partition.log, partition.tiers.remote
-    start_offset = log.retention_start_offset(clock.wall_ms()) if remote is None else remote.end_offset
+    start_offset = log.retention_start_offset(time.earliest_ms) if remote is None else remote.end_offset
     log.increment_log_start_offset(min(start_offset, partition.high_watermark))
     log.delete_all_below_start()
     first = log.segments.first

@@ -8,7 +8,8 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 
-from broker.log.retention import SegmentInfo
+from broker.log.retention import NO_TIME, SegmentInfo
+from broker.maintenance.peer_clocks import PeerClocks
 from broker.maintenance.repair.ranges import offsets_text
 from broker.maintenance.step_runner import LogChanged
 from broker.replication.cached_reads import when_cached
@@ -48,6 +49,7 @@ class TieringServices(NamedTuple):
     uploader: Uploader
     watch: StoreWatch
     commits: Commits
+    peer_clocks: PeerClocks
     clock: Clock
     rng: Rng
     properties: BrokerProperties
@@ -305,10 +307,11 @@ class TieredLeader:
     async def _apply_retention(self) -> None:
         if not self._remote.is_enabled:
             return
+        time = await self._services.peer_clocks.agreed_time(self.partition) or NO_TIME
         pending = await when_cached(self._log.files, self._pending_segments)
         start_offset = self.partition.tiers.start_offset
         uploaded = [each for each in self._committed.manifest.segments if each.next_offset > start_offset]
-        due_offset = policy.retention_start(uploaded, pending, self._log.config, self._clock.wall_ms())
+        due_offset = policy.retention_start(uploaded, pending, self._log.config, time.earliest_ms)
         if start_offset < (due_offset := min(due_offset, self.partition.high_watermark)):
             await self._services.commits.commit(alteration(self.partition, due_offset))
             log.info("%s: retention moves the log start offset to %d", self._log.partition, due_offset)

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from broker.log.remote.reader import OffsetRange
 from broker.maintenance.pacing import PAUSE_MS, Pacer
+from broker.maintenance.peer_clocks import PeerClocks
 from broker.maintenance.repair.ranges import DamagedRange
 from broker.metadata.commands import Controller
 from broker.replication.manager import ReplicaManager
@@ -49,6 +50,7 @@ class Tiering:
         replicas: ReplicaManager,
         controller: Controller,
         damaged_ranges: Callable[[], list[DamagedRange]],
+        peer_clocks: PeerClocks,
         clock: Clock,
         rng: Rng,
         spawner: Spawner,
@@ -70,6 +72,7 @@ class Tiering:
             uploader=self.uploader,
             watch=self.watch,
             commits=Commits(broker_id, controller),
+            peer_clocks=peer_clocks,
             clock=clock,
             rng=rng,
             properties=properties,

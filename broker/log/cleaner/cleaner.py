@@ -15,6 +15,7 @@ from broker.log.cleaner.rewrite import Rewriter, is_last_of_producer
 from broker.log.cleaner.transactions import TransactionTracker
 from broker.log.config import LONG_MAX
 from broker.log.partition_log import PartitionLog
+from broker.log.retention import AgreedTime
 from broker.log.storage.scan import LogCorrupt
 from broker.log.storage.segment import Segment
 from broker.log.storage.steps import Batch, Step, SyncDue, read_batches
@@ -74,13 +75,13 @@ class CompactionPass:
     """
 
     def __init__(
-        self, log: PartitionLog, dirty: DirtyPart, latest: OffsetMap, now_ms: int, purge_limit: int = LONG_MAX
+        self, log: PartitionLog, dirty: DirtyPart, latest: OffsetMap, time: AgreedTime, purge_limit: int = LONG_MAX
     ) -> None:
         self._purge_limit = purge_limit
         self._log = log
         self._dirty = dirty
         self._latest = latest
-        self._now_ms = now_ms
+        self._time = time
         self._layout_version = log.layout_version
         self._writer: SegmentWriter | None = None
         #: The sizes of the replaced segments and of their replacements.
@@ -118,7 +119,7 @@ class CompactionPass:
             latest=self._latest,
             transactions=TransactionTracker(log.aborted_transactions(0, selected[-1][1].next_offset)),
             producers=log.producers.entries,
-            now_ms=self._now_ms,
+            time=self._time,
             delete_retention_ms=log.config.delete_retention_ms,
             # A log that is being fetched anew must keep the purge of its leader.
             purge_limit=self._purge_limit if log.log_end_offset >= log.purge.offset else 0,
@@ -186,7 +187,7 @@ class CompactionPass:
         self.bytes_written += writer.size
         purge = log.purge
         if rewriter.purged_until > old[0].base_offset:
-            purge = Purge(max(purge.offset, rewriter.purged_until), max(purge.stamp + 1, self._now_ms))
+            purge = Purge(max(purge.offset, rewriter.purged_until), max(purge.stamp + 1, self._time.latest_ms))
         replaced = log.replace_segments(old, [writer.segment], purge)
         self._layout_version = log.layout_version
         yield SyncDue(jobs=(replaced,))

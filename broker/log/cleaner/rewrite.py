@@ -13,6 +13,7 @@ from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.cleaner.records import KeptRecords, empty_batch, iterate_keyed, shrunk_batch
 from broker.log.cleaner.transactions import TransactionTracker
 from broker.log.producers.state import ProducerEntry
+from broker.log.retention import AgreedTime
 from broker.log.storage.txn_index import AbortedTxn
 from cluster.errors import KafkaError
 from cluster.records.batch import BatchHeader
@@ -38,7 +39,7 @@ def is_last_of_producer(producers: Mapping[int, ProducerEntry], header: BatchHea
 
 
 class Rewriter:
-    """Rewrites the batches of one pass over a log. `producers` is the log's producer state; `now_ms` is wall time.
+    """Rewrites the batches of one pass over a log. `producers` is the log's producer state.
 
     Tombstones and markers are removed only below `purge_limit`.
     """
@@ -49,15 +50,15 @@ class Rewriter:
         latest: OffsetMap,
         transactions: TransactionTracker,
         producers: Mapping[int, ProducerEntry],
-        now_ms: int,
+        time: AgreedTime,
         delete_retention_ms: int,
         purge_limit: int,
     ) -> None:
         self._latest = latest
         self._transactions = transactions
         self._producers = producers
-        self._now_ms = now_ms
-        self._delete_horizon = min(now_ms + delete_retention_ms, _HORIZON_MAX)
+        self._now_ms = time.earliest_ms
+        self._delete_horizon = min(time.latest_ms + delete_retention_ms, _HORIZON_MAX)
         # The keys of later tombstones are not in the map, so their older values would stay.
         self._purge_limit = min(purge_limit, latest.end_offset)
         #: The offset after the last batch that may have lost a tombstone or was a marker, or 0.

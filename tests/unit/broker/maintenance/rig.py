@@ -9,6 +9,7 @@ import pytest
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.log_dir import open_log_dir
+from broker.log.retention import AgreedTime
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.replication.flusher import Flusher
@@ -201,7 +202,7 @@ class Broker:
 
     def compact(self, now_ms=NOW):
         dirty = dirty_part_of(self.log, now_ms=now_ms, high_watermark=self.log.log_end_offset)
-        for step in CompactionPass(self.log, dirty, OffsetMap.of_size(1 << 16), now_ms).steps():
+        for step in CompactionPass(self.log, dirty, OffsetMap.of_size(1 << 16), AgreedTime(now_ms, now_ms)).steps():
             carry_out(self.logs.disk, step)
 
 

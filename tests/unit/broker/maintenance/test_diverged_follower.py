@@ -9,6 +9,7 @@ import pytest
 from broker.log.catalog.entry import Span
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.retention import AgreedTime
 from cluster.metadata.remote_log import RemoteLog
 from cluster.seams import WouldBlock
 from tests.fakes.virtual_loop import run
@@ -160,7 +161,7 @@ async def repair_after_a_pass(follower):
 async def interrupt_a_pass(follower):
     log = follower.log
     dirty = dirty_part_of(log, now_ms=NOW, high_watermark=log.log_end_offset)
-    for step in CompactionPass(log, dirty, OffsetMap.of_size(1 << 16), NOW).steps():
+    for step in CompactionPass(log, dirty, OffsetMap.of_size(1 << 16), AgreedTime(NOW, NOW)).steps():
         carry_out(follower.logs.disk, step)
         if log.segments.first.version:
             break

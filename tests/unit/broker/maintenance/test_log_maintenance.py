@@ -13,6 +13,7 @@ from broker.log.log_dir import open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.maintenance import log_maintenance
 from broker.maintenance.log_maintenance import LogMaintenance
+from broker.maintenance.peer_clocks import PeerClocks
 from broker.quotas.backpressure import Backpressure
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
@@ -29,6 +30,7 @@ from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.cleaner.compacted import final_state, keyed
 from tests.unit.broker.log.logs import NOW
+from tests.unit.broker.maintenance.rig import Calls
 from tests.unit.controller.fakes import FakeNet, Hub, Spawner
 
 PROPERTIES = BrokerProperties.of(
@@ -118,6 +120,7 @@ class House:
             replicas=self.replicas,
             flusher=flusher,
             backpressure=Backpressure(),
+            peer_clocks=PeerClocks(broker_id=1, net=Calls([]), clock=clock, image=lambda: self.replicas.image),
             reserve=DiskReserve(self.disk, 0),
             clock=clock,
             properties=properties,

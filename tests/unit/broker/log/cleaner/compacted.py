@@ -6,6 +6,7 @@ from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.config import CleanupPolicy, LogConfig
 from broker.log.partition_log import PartitionLog
+from broker.log.retention import AgreedTime
 from broker.log.storage.steps import Step
 from cluster.records.batch import NO_PRODUCER_ID, BatchHeader, iterate_batches
 from cluster.records.compression import CompressionType
@@ -73,7 +74,7 @@ def clean(
     dirty = dirty_part_of(log, now_ms=now_ms, high_watermark=end)
     if dirty is None:
         return None
-    cleaning = CompactionPass(log, dirty, OffsetMap(keys_max), now_ms)
+    cleaning = CompactionPass(log, dirty, OffsetMap(keys_max), AgreedTime(now_ms, now_ms))
     for step in cleaning.steps():
         carry_out(log.files.disk, step)
     return cleaning

@@ -9,6 +9,7 @@ from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner.records import empty_batch, iterate_keyed
 from broker.log.config import CleanupPolicy
+from broker.log.retention import AgreedTime
 from broker.log.storage.scan import LogCorrupt
 from broker.log.storage.steps import CHUNK_BYTES, SyncDue
 from cluster.errors import KafkaError
@@ -394,7 +395,7 @@ def test_a_cleaning_yields_often_and_requests_the_syncs_that_it_needs(broker: Br
     broker.log.roll()
     dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=5000)
     assert dirty is not None
-    cleaning = CompactionPass(broker.log, dirty, OffsetMap(10_000), NOW)
+    cleaning = CompactionPass(broker.log, dirty, OffsetMap(10_000), AgreedTime(NOW, NOW))
     steps = []
     for step in cleaning.steps():
         carry_out(broker.log.files.disk, step)
@@ -412,7 +413,7 @@ def test_a_truncation_stops_a_cleaning_at_any_step_and_nothing_comes_back(broker
     broker.flush()
     dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=30)
     assert dirty is not None
-    cleaning = CompactionPass(broker.log, dirty, OffsetMap(100), NOW)
+    cleaning = CompactionPass(broker.log, dirty, OffsetMap(100), AgreedTime(NOW, NOW))
     for number, step in enumerate(cleaning.steps()):
         if number == after:
             broker.log.truncate_to(7)
@@ -434,7 +435,7 @@ def test_reads_work_between_all_cleaning_steps(broker: Broker) -> None:
     dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=30)
     assert dirty is not None
     state = final_state(broker.log)
-    for step in CompactionPass(broker.log, dirty, OffsetMap(100), NOW).steps():
+    for step in CompactionPass(broker.log, dirty, OffsetMap(100), AgreedTime(NOW, NOW)).steps():
         assert final_state(broker.log) == state
         carry_out(broker.log.files.disk, step)
         assert final_state(broker.log) == state
