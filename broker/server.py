@@ -468,6 +468,7 @@ class BrokerServer:
         )
         for name, task in (
             ("group-commit", group_commit.run()),
+            ("sync-states", replicas.sync_states.run(flusher)),
             ("isr", isr_updater.run()),
             ("deadlines", isr_updater.run_timers()),
             ("redirects", redirects.run()),

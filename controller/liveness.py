@@ -5,6 +5,8 @@
   incarnation responds. Otherwise its lease keeps running, and it is probed until it reconnects.
 - A newly active controller grants every unfenced broker a fresh lease, and soon probes the brokers that have not opened
   a session. It probes the broker on the former controller's node immediately, as both often fail together.
+- A failed broker is fenced once no other broker is in doubt, together with all that have failed by then. One at a time,
+  each dead broker would be elected in turn, and only the last ones would stay eligible.
 - Leases are paused while this process is stalled, because it may have missed heartbeats.
 - A fenced broker that sends heartbeats is unfenced once it has applied its own fencing or registration.
 
@@ -14,6 +16,8 @@ broken stream is what makes failover take less than a second.
 """
 
 from cluster.ids import Endpoint, Uuid
+from cluster.metadata.commands import FailedBroker
+from cluster.metadata.features import LAST_ELIGIBLE_MIN_LEVEL
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import Heartbeat, HeartbeatAnswer
 from cluster.value_class import value_class
@@ -47,6 +51,7 @@ class ProposeFence:
     broker_id: int
     broker_epoch: int
     reason: str
+    others: tuple[FailedBroker, ...] = ()
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -85,6 +90,10 @@ class _BrokerState:
         self.probe_at_ms = 0
         #: Why the broker is being probed. Becomes part of the reason if it is fenced.
         self.probe_reason = ""
+        #: Whether a heartbeat or a probe has shown it to be alive since its last session ended.
+        self.has_responded = False
+        #: Why and since when it is to be fenced.
+        self.failure: tuple[str, int] | None = None
         #: For each proposal type, the time before which it is not repeated.
         self.repeat_after_ms: dict[type, int] = {}
 
@@ -97,6 +106,7 @@ class Liveness:
         self._brokers: dict[int, _BrokerState] = {}
         self._active = False
         self._ticked_ms = 0
+        self._fences_together = False
 
     def activate(self, image: MetadataImage, now_ms: int) -> None:
         """Start tracking the brokers in `image`. Called when this controller becomes active."""
@@ -121,6 +131,7 @@ class Liveness:
         """Update the tracked brokers from a new metadata image."""
         if not self._active:
             return
+        self._fences_together = image.supports(LAST_ELIGIBLE_MIN_LEVEL)
         for broker_id in [tracked for tracked in self._brokers if tracked not in image.brokers]:
             del self._brokers[broker_id]
         for broker_id, broker in image.brokers.items():
@@ -131,6 +142,7 @@ class Liveness:
                 continue
             if state.broker.fenced != broker.fenced:
                 state.repeat_after_ms.clear()
+                state.failure = None
                 if broker.fenced:
                     state.catch_up_offset = image.offset
             state.broker = broker
@@ -140,7 +152,7 @@ class Liveness:
         state = self._state_for(heartbeat)
         if state is None:
             return []
-        state.session = session
+        state.session, state.has_responded, state.failure = session, True, None
         state.lease_until_ms = now_ms + self._settings.session_timeout_ms
         state.applied_offset = max(state.applied_offset, heartbeat.applied_offset)
         state.wants_shutdown = heartbeat.wants_shutdown
@@ -152,7 +164,7 @@ class Liveness:
         if broker.fenced and not stopping and state.applied_offset >= state.catch_up_offset:
             unfence = ProposeUnfence(broker_id=broker.broker_id, broker_epoch=broker.broker_epoch)
             return self._rate_limited(state, unfence, now_ms)
-        return []
+        return self._due_fences(now_ms)
 
     def heartbeat_response(self, heartbeat: Heartbeat) -> HeartbeatAnswer:
         state = self._state_for(heartbeat)
@@ -167,7 +179,7 @@ class Liveness:
         state = self._brokers.get(broker_id)
         if state is None or state.session != session:
             return []
-        state.session = None
+        state.session, state.has_responded = None, False
         if state.broker.fenced:
             return []
         if state.was_allowed_to_stop:
@@ -192,8 +204,11 @@ class Liveness:
             return []
         state.is_probe_in_flight = False
         state.probe_at_ms = now_ms + self._settings.probe_interval_ms
-        if state.broker.fenced or responder == state.broker.incarnation_id:
+        if state.broker.fenced:
             return []
+        if responder == state.broker.incarnation_id:
+            state.has_responded = True
+            return self._due_fences(now_ms)
         if responder is not None:
             return self._fence(state, f"{state.probe_reason} and a new process responds at its address", now_ms)
         if state.session is not None or self._was_stalled(now_ms):
@@ -227,7 +242,7 @@ class Liveness:
                 effects += self._fence(state, _STOPPED, now_ms)
             elif state.session is None and now_ms >= state.probe_at_ms:
                 effects += self._probe(state, now_ms)
-        return effects
+        return effects + self._due_fences(now_ms)
 
     def lowest_applied_offset(self) -> int | None:
         """Return the offset that all unfenced brokers have applied, or None if there is no unfenced broker."""
@@ -258,9 +273,35 @@ class Liveness:
         )
 
     def _fence(self, state: _BrokerState, reason: str, now_ms: int) -> list[Effect]:
-        broker = state.broker
-        fence = ProposeFence(broker_id=broker.broker_id, broker_epoch=broker.broker_epoch, reason=reason)
-        return self._rate_limited(state, fence, now_ms)
+        state.failure = state.failure or (reason, now_ms)
+        return self._due_fences(now_ms)
+
+    def _due_fences(self, now_ms: int) -> list[Effect]:
+        failures = {state: state.failure for state in self._brokers.values() if state.failure is not None}
+        if not failures:
+            return []
+        waited_ms = now_ms - min(since_ms for _, since_ms in failures.values())
+        may_wait = self._fences_together and waited_ms < self._settings.session_timeout_ms
+        if may_wait and any(self._is_in_doubt(state, now_ms) for state in self._brokers.values()):
+            return []
+        failed = [
+            FailedBroker(broker_id=state.broker.broker_id, broker_epoch=state.broker.broker_epoch, reason=reason)
+            for state, (reason, _) in failures.items()
+        ]
+        effects: list[Effect] = []
+        # Each proposal names all failed brokers, so their order does not matter.
+        for state, own in zip(failures, failed, strict=True):
+            others = tuple(each for each in failed if each is not own)
+            fence = ProposeFence(
+                broker_id=own.broker_id, broker_epoch=own.broker_epoch, reason=own.reason, others=others
+            )
+            effects += self._rate_limited(state, fence, now_ms)
+        return effects
+
+    def _is_in_doubt(self, state: _BrokerState, now_ms: int) -> bool:
+        """Return whether an unfenced broker is neither known to have failed, nor known to be alive."""
+        is_silent = 2 * (state.lease_until_ms - now_ms) < self._settings.session_timeout_ms
+        return not state.broker.fenced and state.failure is None and (is_silent or not state.has_responded)
 
     def _probe(self, state: _BrokerState, now_ms: int) -> list[Effect]:
         if state.is_probe_in_flight:

@@ -1,8 +1,8 @@
 """Collect the brokers' reports on the logs of leaderless partitions, and attach them to elections.
 
 The state machine cannot ask a broker, so it leaves a partition with several candidates leaderless. The active
-controller proposes its election once all of them have reported, if a client requests it, the topic allows it, or the
-last known leader is back after a crash. `controller/elections.py` checks the reports and chooses.
+controller proposes its election once all of them have reported, if a client requests it, the topic allows it, or no
+absent replica can have more records. `controller/elections.py` checks the reports and chooses.
 """
 
 import logging
@@ -19,24 +19,24 @@ from cluster.metadata.messages import Heartbeat
 from cluster.metadata.records import NO_LEADER
 from cluster.seams import Clock, NotLeader, UnknownOutcome
 from cluster.wakeup import Wakeup
-from controller.decision import UNCLEAN_ELECTION, LeaderEligibility, unclean_election_allowed
-from controller.elections import choose_leader, eligibility_of, returned_last_leader
+from controller.crash_elections import awaited_replicas
+from controller.decision import UNCLEAN_ELECTION, unclean_election_allowed
 from controller.proposals import Proposer, TooManyInFlight
 
 log = logging.getLogger(__name__)
 
 #: Keeps a command below its size limit.
-REPORTS_PER_COMMAND_MAX: Final = 4000
+REPORTS_PER_COMMAND_MAX: Final = 3000
 AUTOMATIC_ELECTIONS_MAX: Final = 500
 #: How long a client's election waits for reports. It is shorter than one attempt of a broker to submit a command.
 WAIT_MS_MAX: Final = 1000
 PAUSE_MS: Final = 20
 PROPOSAL_TIMEOUT_MS: Final = 2000
 _UNCLEAN_ALLOWED: Final = f"no in-sync replica is alive, and {UNCLEAN_ELECTION} is true"
-_ALL_CRASHED: Final = "the last known leader is back after a crash of all eligible replicas"
+_ALL_CRASHED: Final = "the replicas are back after a crash"
 _WAITING: Final = (
-    "%s/%d stays without a leader, because records below offset %d may be committed, and no live replica has them all: "
-    "start or repair the other replicas, or accept a possible loss with `blumfeld topic elect --unclean`"
+    "%d partitions, such as %s/%d, stay without a leader, because brokers %s may have acknowledged records that no "
+    "live replica has: start these brokers, or accept a possible loss with `blumfeld topic elect TOPIC --unclean`"
 )
 
 
@@ -50,8 +50,8 @@ class UncleanElections:
         self._image: MetadataImage | None = None
         #: Partition -> (broker id, broker epoch) -> report.
         self._reports: dict[TopicIdPartition, dict[tuple[int, int], LogReport]] = {}
-        #: The partitions whose wait for a more complete log has been logged.
-        self._waiting: set[TopicIdPartition] = set()
+        #: The sets of brokers that partitions wait for, as they were last logged.
+        self._awaited: set[tuple[int, ...]] = set()
         self._wakeup = Wakeup()
 
     def activate(self, image: MetadataImage) -> None:
@@ -60,7 +60,7 @@ class UncleanElections:
     def deactivate(self) -> None:
         self._image = None
         self._reports.clear()
-        self._waiting.clear()
+        self._awaited.clear()
 
     def on_image(self, image: MetadataImage) -> None:
         if self._image is not None:
@@ -94,34 +94,28 @@ class UncleanElections:
             await self._clock.sleep_ms(PAUSE_MS)
 
     async def _elect_where_due(self, image: MetadataImage) -> None:
-        ineligible_reason = eligibility_of(image)
         due: dict[str, list[TopicIdPartition]] = {}
-        for key in self._reports:
-            reason = self._reason_to_elect(image, key, ineligible_reason)
-            if reason is not None:
-                due.setdefault(reason, []).append(key)
+        waiting: dict[tuple[int, ...], list[TopicIdPartition]] = {}
+        for key, reports in self._reports.items():
+            topic, candidates = image.topics[key.topic_id], _candidates(image, key)
+            if not candidates or not self._is_reported(image, key):
+                continue
+            partition = topic.partitions[key.partition]
+            awaited = awaited_replicas(partition, {sender[0]: reports[sender] for sender in candidates})
+            if partition.last_eligible and not awaited:
+                due.setdefault(_ALL_CRASHED, []).append(key)
+            elif unclean_election_allowed(image, topic.name, self._allowed_by_default):
+                due.setdefault(_UNCLEAN_ALLOWED, []).append(key)
+            elif partition.last_eligible:
+                waiting.setdefault(awaited, []).append(key)
+        for awaited, keys in waiting.items():
+            if awaited not in self._awaited:
+                log.warning(_WAITING, len(keys), image.topics[keys[0].topic_id].name, keys[0].partition, list(awaited))
+        self._awaited = set(waiting)
         if due:
             # The resulting image starts the next round.
             reason, keys = next(iter(due.items()))
             await self._elect(image, keys[:AUTOMATIC_ELECTIONS_MAX], reason)
-
-    def _reason_to_elect(
-        self, image: MetadataImage, key: TopicIdPartition, ineligible_reason: LeaderEligibility
-    ) -> str | None:
-        topic = image.topics[key.topic_id]
-        partition = topic.partitions[key.partition]
-        last_leader = returned_last_leader(partition, ineligible_reason)
-        accepts_loss = unclean_election_allowed(image, topic.name, self._allowed_by_default)
-        candidates = _candidates(image, key) if accepts_loss or last_leader is not None else []
-        if not candidates or not self._is_reported(image, key):
-            return None
-        ends = {sender[0]: self._reports[key][sender].end for sender in candidates}
-        if choose_leader(partition, ends, last_leader, accepts_loss=accepts_loss) is None:
-            if key not in self._waiting:
-                self._waiting.add(key)
-                log.warning(_WAITING, topic.name, key.partition, max(end.high_watermark for end in ends.values()))
-            return None
-        return _UNCLEAN_ALLOWED if last_leader is None else _ALL_CRASHED
 
     async def _elect(self, image: MetadataImage, keys: list[TopicIdPartition], reason: str) -> None:
         log.warning("electing leaders for %d partitions: %s", len(keys), reason)
@@ -147,7 +141,6 @@ class UncleanElections:
                     del reports[sender]
             if not reports:
                 del self._reports[key]
-                self._waiting.discard(key)
 
     def _is_reported(self, image: MetadataImage, key: TopicIdPartition) -> bool:
         reports = self._reports.get(key, {})

@@ -81,7 +81,9 @@ def counted_replicas(image: PartitionImage, isr: IsrState | None) -> int:
     """
     if isr is not None and committed_epoch(isr) > image.partition_epoch:
         return len(image.replicas)
-    return len(image.replicas) - sum(each not in image.isr and each not in image.elr for each in image.adding_replicas)
+    return len(image.replicas) - sum(
+        each not in image.isr and each not in image.last_eligible for each in image.adding_replicas
+    )
 
 
 def advanced_high_watermark(current: int, end_offsets: Iterable[int], isr_size: int, min_isr: int) -> int:

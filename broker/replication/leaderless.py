@@ -7,6 +7,7 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Final
 
+from broker.log.catalog.entry import NOTHING_LOST
 from broker.log.partition_log import PartitionLog
 from broker.replication.partition import Partition
 from cluster.ids import TopicIdPartition
@@ -15,13 +16,14 @@ from cluster.metadata.log_ends import LogEnd, LogReport
 from cluster.metadata.records import NO_LEADER
 
 REPORTS_PER_HEARTBEAT_MAX: Final = 1000
+#: How many of the latest leader epochs a report has.
+EPOCHS_MAX: Final = 8
 
 
 class LeaderlessLogs:
     """`find` returns a replica, or None if its log cannot be opened."""
 
-    def __init__(self, broker_id: int, find: Callable[[TopicIdPartition], Partition | None]) -> None:
-        self._broker_id = broker_id
+    def __init__(self, find: Callable[[TopicIdPartition], Partition | None]) -> None:
         self._find = find
         self._leader_epochs: dict[TopicIdPartition, int] = {}
         self._unreported: dict[TopicIdPartition, int] = {}
@@ -34,7 +36,7 @@ class LeaderlessLogs:
             self._unreported.pop(key, None)
 
     def ends(self) -> dict[TopicIdPartition, LogEnd]:
-        return {key: self._end_of(key) for key in tuple(self._leader_epochs)}
+        return {key: _log_end(self._find(key)) for key in tuple(self._leader_epochs)}
 
     def on_new_session(self) -> None:
         self._unreported = dict(self._leader_epochs)
@@ -46,31 +48,39 @@ class LeaderlessLogs:
     def take_reports(self) -> tuple[LogReport, ...]:
         reports = []
         for key, leader_epoch in tuple(islice(self._unreported.items(), REPORTS_PER_HEARTBEAT_MAX)):
-            end = self._end_of(key)
-            reports.append(
-                LogReport(topic_id=key.topic_id, partition=key.partition, leader_epoch=leader_epoch, end=end)
-            )
+            reports.append(_report(key, leader_epoch, self._find(key)))
             del self._unreported[key]
         return tuple(reports)
 
-    def _end_of(self, key: TopicIdPartition) -> LogEnd:
-        return _log_end(self._find(key), self._broker_id)
+
+def _report(key: TopicIdPartition, leader_epoch: int, partition: Partition | None) -> LogReport:
+    end = _log_end(partition)
+    if partition is None:
+        return LogReport(topic_id=key.topic_id, partition=key.partition, leader_epoch=leader_epoch, end=end)
+    log = partition.log
+    epochs = log.epochs.entries[-EPOCHS_MAX:]
+    has_synced_end = _intact_end_offset(log) == log.log_end_offset
+    return LogReport(
+        topic_id=key.topic_id,
+        partition=key.partition,
+        leader_epoch=leader_epoch,
+        end=end,
+        epochs=tuple(epoch for epoch, _ in epochs),
+        epoch_start_offsets=tuple(start for _, start in epochs),
+        has_lost_end=log.lost_until != NOTHING_LOST or not has_synced_end,
+        is_flushed=log.sync_state.is_flushed and has_synced_end and end.high_watermark <= end.end_offset,
+        outdated_replicas=log.sync_state.outdated_replicas if has_synced_end else (),
+    )
 
 
-def _log_end(partition: Partition | None, broker_id: int) -> LogEnd:
+def _log_end(partition: Partition | None) -> LogEnd:
     if partition is None:
         return LogEnd(last_epoch=-1, end_offset=-1)
-    log, state = partition.log, partition.image
-    is_last_leader = state is not None and broker_id in state.last_known_elr
-    end_offset = log.log_end_offset
+    log = partition.log
     # Only above the end is `lost_until` a former high watermark. Otherwise the log merely reached that offset.
-    high_watermark = log.lost_until if log.lost_until > end_offset else partition.high_watermark
-    if not is_last_leader:
-        # A corrupt end is no reason to lead, unless it is known to be committed: it may have no other copy.
-        end_offset = min(end_offset, max(_intact_end_offset(log), high_watermark))
-    elif log.lost_until == end_offset:
-        # The lost end of the last leader may have had more committed records, so the election must see all logs.
-        high_watermark = end_offset + 1
+    high_watermark = log.lost_until if log.lost_until > log.log_end_offset else partition.high_watermark
+    # A corrupt end is no reason to lead, unless it is known to be committed: it may have no other copy.
+    end_offset = min(log.log_end_offset, max(_intact_end_offset(log), high_watermark))
     # Not the latest epoch: a leader that wrote nothing has an epoch of its own, but no more records.
     last_epoch = log.epochs.epoch_of(max(end_offset - 1, log.log_start_offset)) if end_offset else -1
     previous_end_offset = next((start for epoch, start in reversed(log.epochs.entries) if epoch == last_epoch), 0)

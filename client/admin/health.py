@@ -20,6 +20,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.outage import majority
 from cluster.storage import FREE_BYTES_MIN, is_nearly_full
+from cluster.topic_names import INTERNAL_TOPICS
 
 #: A controller that is unresponsive or behind for longer is unhealthy. Kafka's controller.quorum.fetch.timeout.ms.
 _CONTROLLER_LAG_MS_MAX: Final = 2000
@@ -254,7 +255,7 @@ class Health:
             needed = "a majority of the controllers must run and reach each other"
             return f"{nodes}; {needed}" if down else needed
         if down:
-            return nodes
+            return nodes + self._wait_for_replicas(down)
         for topic in self.topics:
             for partition in topic.partitions.values():
                 if partition.leader_id < 0:
@@ -264,6 +265,19 @@ class Health:
                         f"blumfeld topic elect {topic.name} --unclean"
                     )
         return "wait until the replicas have caught up, or see blumfeld explain"
+
+    def _wait_for_replicas(self, down: list[int]) -> str:
+        """Name a partition without a leader that has a live replica, and the way to end its wait."""
+        for topic in sorted(self.topics, key=lambda each: each.name in INTERNAL_TOPICS):
+            for each in topic.partitions.values():
+                absent = [replica for replica in each.replicas if replica in down]
+                if each.leader_id < 0 and 0 < len(absent) < len(each.replicas):
+                    return (
+                        f": {topic.name}/{each.partition} waits, because {'brokers' if len(absent) > 1 else 'broker'} "
+                        f"{join_ids(absent)} may have more acknowledged records than the live replicas. To accept a "
+                        f"possible loss instead: blumfeld topic elect {topic.name} --unclean"
+                    )
+        return ""
 
     def warnings(self) -> list[str]:
         """Return one sentence for each thing that is not a problem yet, but will become one."""

@@ -127,6 +127,15 @@ class AnnounceController(CommandOf[Done]):
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
+class FailedBroker:
+    """See `FenceBroker`."""
+
+    broker_id: int
+    broker_epoch: int
+    reason: str
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
 class FenceBroker(CommandOf[Done]):
     """Fence a broker that has failed: move its leaderships to other brokers and remove it from all ISRs."""
 
@@ -134,6 +143,8 @@ class FenceBroker(CommandOf[Done]):
     broker_epoch: int
     #: Used as `Cause.event` of the resulting records.
     reason: str
+    #: The brokers that have failed with this one. All leave the ISRs in one step, so that none succeeds another.
+    others: tuple[FailedBroker, ...] = ()
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

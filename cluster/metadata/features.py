@@ -35,6 +35,8 @@ CATALOG_MIN_LEVEL: Final = 10
 TIERING_MIN_LEVEL: Final = 10
 #: A broker of this level tells other brokers its wall time.
 CLOCK_MIN_LEVEL: Final = 11
+#: The lowest `feature_level_max` of a broker that reports what an election after a crash needs to know of its logs.
+LAST_ELIGIBLE_MIN_LEVEL: Final = 11
 #: The `feature_level_max` of this release's brokers. From 9 on, reports of logs include the high watermark.
 BROKER_LEVEL: Final = 11
 

@@ -100,6 +100,7 @@ class PartitionImage:
     #: Incremented at every change of the partition.
     partition_epoch: int
     elr: tuple[int, ...] = ()
+    #: The replicas that would be in the ELR if they had not crashed.
     last_known_elr: tuple[int, ...] = ()
     adding_replicas: tuple[int, ...] = ()
     removing_replicas: tuple[int, ...] = ()
@@ -112,6 +113,11 @@ class PartitionImage:
     @property
     def is_tiered(self) -> bool:
         return self.remote is not None and self.remote.is_enabled
+
+    @property
+    def last_eligible(self) -> tuple[int, ...]:
+        """The replicas outside the ISR that have every committed record, unless they lost some in a crash."""
+        return tuple([each for each in self.replicas if each in self.elr or each in self.last_known_elr])
 
     @property
     def preferred_leader(self) -> int:

@@ -49,6 +49,21 @@ class LogReport:
     partition: int
     leader_epoch: int
     end: LogEnd
+    #: The latest leader epochs of the log, oldest first, and the offset at which each starts.
+    epochs: tuple[int, ...] = ()
+    epoch_start_offsets: tuple[int, ...] = ()
+    #: Whether the end of the log is corrupt, or was cut off by a start.
+    has_lost_end: bool = False
+    #: Whether the replica has acknowledged only synced records, and is not known to have lost any.
+    is_flushed: bool = False
+    #: The replicas that had left the ISR before the log was synced.
+    outdated_replicas: tuple[int, ...] = ()
+
+    def continues(self, other: LogEnd) -> bool:
+        """Return whether this log is longer than `other`, and its latest epochs do not show that the two diverge."""
+        starts = zip(self.epochs, self.epoch_start_offsets, strict=False)
+        epoch = max((epoch for epoch, start in starts if start < other.end_offset), default=other.last_epoch)
+        return self.end.end_offset > other.end_offset and other.last_epoch in (epoch, -1)
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -66,27 +81,3 @@ def most_complete(ends: Mapping[int, LogEnd]) -> int:
     A longer log of an older epoch ends in records that the later leader had already given up.
     """
     return max(ends, key=lambda broker_id: (ends[broker_id].last_epoch, ends[broker_id].end_offset))
-
-
-def leader_after_crash(last_leader: int, ends: Mapping[int, LogEnd], *, has_all_replicas: bool) -> tuple[int, bool]:
-    """Choose a leader after all replicas that had every committed record have crashed. `ends` includes `last_leader`.
-
-    Also return whether to wait instead: the chosen log lacks committed records that an absent replica, or one under
-    repair, may have.
-
-    The last leader had every committed record, so another log is better only if it extends the last leader's, or if the
-    last leader has evidently lost records. A later epoch alone is no reason: a leader can commit the records of an
-    earlier epoch that a replica with a later one never got.
-    """
-    own = ends[last_leader]
-    if own.is_offline:
-        # Its end is known once it is repaired, and no follower truncates before that.
-        return last_leader, False
-    candidates = {last_leader: own, **ends}
-    committed = max(end.high_watermark for end in ends.values())
-    if own.end_offset >= max(committed, 1):
-        return most_complete({each: end for each, end in candidates.items() if end.extends(own)}), False
-    best = most_complete(candidates)
-    best_end_offset = ends[best].end_offset
-    is_under_repair = any(end.is_offline and end.high_watermark > best_end_offset for end in ends.values())
-    return best, is_under_repair or (best_end_offset < committed and not has_all_replicas)

@@ -253,6 +253,9 @@ class PySyncObjQuorum:
                     await self._repair_after(scrub)
                     scrub, scrubbed_ms = None, self._clock.now_ms()
                 await self._wait_for_work()
+            if voter.entries_since_snapshot:
+                # An earlier release that starts on this data must not decide these commands again by its own rules.
+                await self._sync(voter.compact())
         finally:
             self._stop_announcing()
             voter.abandon_proposals()

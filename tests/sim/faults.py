@@ -18,17 +18,6 @@ ROLES = ("controller", "broker")
 #: How long after a disk fault a process may still exit because of it, since it hands over its partitions first.
 DISK_TROUBLE_TAIL_S = 12.0
 SLOWNESS = 100.0
-#: Faults that kill no process.
-_NON_FATAL = (
-    FaultKind.PAUSE_BROKER,
-    FaultKind.PAUSE_NODE,
-    FaultKind.CUT,
-    FaultKind.CUT_ONE_WAY,
-    FaultKind.ISOLATE,
-    FaultKind.KILL_CONTROLLER,
-    FaultKind.CRASH_CONTROLLER,
-    FaultKind.STOP_BROKER,
-)
 
 
 class Injector:
@@ -200,9 +189,8 @@ class Injector:
     def _may_happen(self, fault: Fault) -> bool:
         """Return whether `fault` can be injected without losing acknowledged data by design.
 
-        Other nodes must assume that a killed process lost as much data as in a power cut. So without group commit, no
-        other node may die between a power cut or failed sync and the recovery of its replicas. If one replica is enough
-        to acknowledge, no other node may even become unreachable.
+        Without group commit, only one machine at a time may lose its unsynced records. While a sync is yet to fail,
+        that machine must not become the only one that acknowledges.
         """
         lazy = [topic for topic in self._world.scenario.topics if not topic.group_commit]
         if not lazy or fault.kind in (FaultKind.SLOW_DISK, FaultKind.CLOCK_JUMP, FaultKind.BIT_ROT, *FILE_FAULTS):
@@ -214,10 +202,14 @@ class Injector:
         )
         if whole and back:
             self._fragile.clear()
-        if self._fragile:
-            return fault.kind in _NON_FATAL and all(topic.min_insync_replicas > 1 for topic in lazy)
-        if fault.kind is FaultKind.POWER or (fault.kind is FaultKind.SYNC_ERROR and _role_of(fault) == "broker"):
-            others = sum(not task.done() for task in self._running) > 1
+        loses_data = fault.kind is FaultKind.POWER or (
+            fault.kind is FaultKind.SYNC_ERROR and _role_of(fault) == "broker"
+        )
+        will_fail = any(each.media["broker"].health.sync_fails for each in self._world.machines.values())
+        if will_fail and any(topic.min_insync_replicas == 1 for topic in lazy):
+            return False
+        if loses_data:
+            others = bool(self._fragile) or sum(not task.done() for task in self._running) > 1
             return whole and not others and not any(map(self._is_dying, self._world.machines.values()))
         return fault.kind is not FaultKind.POWER_ALL
 

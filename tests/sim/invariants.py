@@ -30,6 +30,7 @@ from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.serde import codec
 from cluster.records.batch import HEADER_SIZE, NO_PRODUCER_ID
 from cluster.seams import StateMachine
+from cluster.topic_names import INTERNAL_TOPICS
 from controller.server import ControllerServer
 from tests.sim.disk import Medium
 from tests.sim.loop import Process, Violation
@@ -625,7 +626,9 @@ class Observer:
             if place >= len(mirror.batches) or mirror.batches[place].data != batch.data:
                 lack = f"{mirror.where} lacks {batch.header.base_offset}"
                 return f"S9: {leader.mirror.where} commits up to {end}, {lack}"
-            if leader.partition.config.group_commit and not mirror.is_durable(place):
+            # Each broker begins to flush the internal topics when it learns of a flushed topic.
+            is_flushed = leader.partition.config.group_commit and leader.partition.topic not in INTERNAL_TOPICS
+            if (is_flushed or member.partition.log.sync_state.is_flushed) and not mirror.is_durable(place):
                 return (
                     f"S14: {leader.mirror.where} commits up to {end}, of which {mirror.where} would lose "
                     f"{batch.header.base_offset} with its power"

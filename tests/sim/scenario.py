@@ -13,12 +13,11 @@ from tests.sim.wire import Weather
 
 NODES: Final = (1, 2, 3)
 CLIENT_MACHINES: Final = ("client-1", "client-2")
-#: Few partitions, so that every coordinator is used, and durability settings that no fault may defeat. Compaction is
+#: Few partitions, so that every coordinator is used, and the min.insync.replicas of `blumfeld up`. Compaction is
 #: off because the observer compares log bytes, except in seeds with stored topics.
 OFFSETS_PROPERTIES: Final = {
     "offsets.topic.num.partitions": "2",
     "min.insync.replicas": "2",
-    "log.flush.interval.messages": "1",
     "log.cleaner.enable": "false",
 }
 #: Few partitions and short sessions. Waiting members and groups do not expire.

@@ -1,7 +1,8 @@
 """The format of a catalog file: one edit on each line, as a CRC-32C and JSON, followed by zeros. No I/O.
 
 The first edit leads from an empty catalog to a whole one. Each later edit has the next sequence number, the logs that
-have changed, and of their segments only those that have changed.
+have changed, and of their segments only those that have changed. A log's row may be followed by a row with its sync
+state as one string, which 0.6.0 takes for the removal of an unknown log.
 """
 
 import json
@@ -10,7 +11,17 @@ from typing import Any, Final, NamedTuple
 
 from crc32c import crc32c
 
-from broker.log.catalog.entry import Checksum, Damage, LogEntry, Purge, SegmentEntry, Span, Timestamps
+from broker.log.catalog.entry import (
+    NOT_SYNCED,
+    Checksum,
+    Damage,
+    LogEntry,
+    Purge,
+    SegmentEntry,
+    Span,
+    SyncState,
+    Timestamps,
+)
 from cluster.ids import Uuid
 
 _VERSION: Final = 1
@@ -48,7 +59,7 @@ def render_whole(contents: Contents) -> bytes:
 def render_edit(old: Contents, new: Contents, changed: Iterable[str]) -> bytes:
     """Return the line that turns `old` into `new`, which differ at most in the logs `changed`."""
     rows: list[object] = [_VERSION, new.sequence, new.clean_epoch]
-    rows += [_row(name, old.logs.get(name), new.logs.get(name)) for name in changed]
+    rows += [row for name in changed for row in _rows(name, old.logs.get(name), new.logs.get(name))]
     parts = (rows[at : at + _LOGS_PER_CALL] for at in range(0, len(rows), _LOGS_PER_CALL))
     text = ",".join(json.dumps(part, separators=(",", ":"))[1:-1] for part in parts)
     return render_line(f"[{text}]".encode("ascii"))
@@ -73,18 +84,22 @@ def parse(content: bytes) -> tuple[Contents, int]:
         for name, *fields in rows:
             if fields:
                 logs[name] = _entry(logs.get(name), fields)
+            elif name.startswith("["):
+                directory, is_flushed, outdated = json.loads(name)
+                logs[directory] = logs[directory]._replace(sync_state=SyncState(is_flushed, tuple(outdated)))
             else:
                 logs.pop(name, None)
         contents = Contents(sequence, logs, clean_epoch)
     return contents, sum(len(line) + 1 for line in lines[: len(bodies)])
 
 
-def _row(name: str, old: LogEntry | None, new: LogEntry | None) -> list[object]:
+def _rows(name: str, old: LogEntry | None, new: LogEntry | None) -> list[object]:
     if new is None:
-        return [name]
+        return [[name]]
     before = set(() if old is None else old.segments)
     removed = sorted(each.base_offset for each in before.difference(new.segments))
-    return [name, new.topic_id.hex(), removed, [each for each in new.segments if each not in before], *new[2:]]
+    row = [name, new.topic_id.hex(), removed, [each for each in new.segments if each not in before], *new[2:-1]]
+    return [row] if new.sync_state == NOT_SYNCED else [row, [json.dumps([name, *new.sync_state])]]
 
 
 def _entry(old: LogEntry | None, fields: list[Any]) -> LogEntry:

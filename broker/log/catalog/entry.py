@@ -96,6 +96,16 @@ class Span(NamedTuple):
     next_offset: int
 
 
+class SyncState(NamedTuple):
+    """What a power cut cannot take from a replica. It decides which replicas an election after a crash waits for."""
+
+    #: The replica acknowledges only synced records, and has synced all that it acknowledged before.
+    is_flushed: bool = False
+    #: The log was synced after these replicas had left the ISR.
+    outdated_replicas: tuple[int, ...] = ()
+
+
+NOT_SYNCED: Final = SyncState()
 NOTHING_LOST: Final = -1
 
 
@@ -121,6 +131,7 @@ class LogEntry(NamedTuple):
     #: A higher start offset that the importer has read from a single file without a checksum, or 0. A follower forgets
     #: it. A leader applies it as far as a follower's files confirm it, or at once if it is the only replica.
     unconfirmed_start_offset: int = 0
+    sync_state: SyncState = NOT_SYNCED
 
     @property
     def claimed_start_offset(self) -> int:

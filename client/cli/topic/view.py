@@ -191,7 +191,9 @@ def format_state(partition: PartitionMetadata, min_insync_replicas: int, adding:
     in_sync, copies = len(partition.isr), len(partition.replicas)
     min_insync_replicas = effective_min_isr(partition, min_insync_replicas, adding)
     if partition.leader_id < 0:
-        return "no leader: cannot be read or written; see blumfeld topic elect --help"
+        absent = partition.offline_replicas
+        start = f"start {'brokers' if len(absent) > 1 else 'broker'} {join_ids(absent)}, or " if absent else ""
+        return f"no leader: cannot be read or written; {start}see blumfeld topic elect --help"
     if in_sync < min_insync_replicas:
         return f"under min.insync.replicas ({in_sync} of {min_insync_replicas}): acks=all is refused"
     if in_sync < copies:

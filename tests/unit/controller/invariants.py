@@ -58,8 +58,7 @@ def _check_partition(image: MetadataImage, where: str, partition: PartitionImage
     if partition.leader == NO_LEADER:
         eligible = [member for member in sorted(isr or elr) if _active(image, member)]
         assert not eligible, f"{where} has no leader although {eligible} could lead"
-    else:
-        assert not partition.last_known_elr, f"{where}: has both a leader and a last known leader"
+    assert not isr.intersection(partition.last_known_elr), f"{where}: ISR and last known ELR overlap"
 
 
 def _check_partition_step(where: str, before: PartitionImage, after: PartitionImage) -> None:

@@ -10,7 +10,6 @@ from controller.decision import LeaderEligibility
 from controller.elections import (
     RULE_ELR,
     RULE_ISR,
-    RULE_LAST_KNOWN,
     RULE_NONE,
     RULE_PREFERRED,
     RULE_SHUTTING_DOWN,
@@ -64,19 +63,19 @@ def test_an_eligible_replica_leads_only_when_the_isr_is_empty() -> None:
     assert elect(_partition(NO_LEADER, (1,), (2,)), (1,), (2,), _alive(2)).leader == NO_LEADER
 
 
-def test_the_last_known_leader_leads_only_when_isr_and_elr_are_empty() -> None:
-    partition = _partition(NO_LEADER, (), (), (3,))
-    election = elect(partition, (), (), _alive(1, 2, 3))
-    assert (election.leader, election.clean, election.rule) == (3, False, RULE_LAST_KNOWN)
-    assert elect(partition, (), (2,), _alive(1, 3)).leader == NO_LEADER
+def test_a_replica_that_crashed_does_not_lead_without_a_comparison_of_the_logs() -> None:
+    assert elect(_partition(NO_LEADER, (), (), (3,)), (), (), _alive(1, 2, 3)).rule == RULE_NONE
 
 
-def test_unclean_election_is_the_last_resort_and_needs_permission() -> None:
-    partition = _partition(NO_LEADER, (), (2,), (2,))
-    assert elect(partition, (), (2,), _alive(3)).rule == RULE_NONE
-    election = elect(partition, (), (2,), _alive(3), unclean_allowed=True)
-    assert (election.leader, election.isr, election.elr, election.rule) == (3, (3,), (), RULE_UNCLEAN)
-    assert elect(partition, (), (2,), _alive(2, 3), unclean_allowed=True).rule == RULE_ELR
+def test_unclean_election_is_the_last_resort() -> None:
+    for returning, rule in ((3, RULE_UNCLEAN), (2, RULE_ELR)):
+        world = World()
+        world.start(1, 2, 3)
+        world.create("t", (2, 3), unclean_leader_election_enable="true")
+        world.fence(3)
+        world.fence(2)
+        world.unfence(returning)
+        assert (world.partition("t").isr, world.last_change().cause.rule) == ((returning,), rule)
 
 
 def test_a_leader_that_is_shutting_down_stays_while_it_has_no_successor() -> None:
@@ -98,7 +97,7 @@ def test_a_replica_leaving_an_isr_below_min_insync_joins_the_elr() -> None:
     world.fence(1)
     partition = world.partition("t")
     assert (partition.isr, partition.elr, partition.leader) == ((), (1, 2), NO_LEADER)
-    assert partition.last_known_elr == (1,)
+    assert partition.last_known_elr == ()
 
 
 def test_an_isr_that_reaches_min_insync_empties_the_elr() -> None:

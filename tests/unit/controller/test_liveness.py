@@ -18,11 +18,11 @@ SETTINGS = LivenessSettings()
 
 
 class Case:
-    """A liveness tracker for a cluster of two unfenced brokers. `now` is in ms."""
+    """A liveness tracker for a cluster of unfenced brokers. `now` is in ms."""
 
-    def __init__(self) -> None:
+    def __init__(self, brokers: int = 2) -> None:
         self.world = World()
-        self.world.start(1, 2)
+        self.world.start(*range(1, brokers + 1))
         self.liveness = Liveness(SETTINGS)
         self.now = 10_000
         self.liveness.activate(self.world.image, self.now)
@@ -101,7 +101,7 @@ def test_a_broken_session_is_probed_at_once() -> None:
 
 
 def test_a_suspect_that_fails_its_probe_is_fenced() -> None:
-    case = Case()
+    case = Case(brokers=1)
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
     assert _fences(case.probed(1, None)) == [
@@ -110,7 +110,7 @@ def test_a_suspect_that_fails_its_probe_is_fenced() -> None:
 
 
 def test_a_suspect_replaced_by_another_incarnation_is_fenced() -> None:
-    case = Case()
+    case = Case(brokers=1)
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
     ((_, reason),) = _fences(case.probed(1, incarnation(1, life=2)))
@@ -118,16 +118,14 @@ def test_a_suspect_replaced_by_another_incarnation_is_fenced() -> None:
 
 
 def test_a_suspect_that_answers_keeps_its_lease_and_is_probed_again() -> None:
-    case = Case()
+    case = Case(brokers=1)
     case.heartbeat(1)
-    case.heartbeat(2)
     case.liveness.on_session_broken(1, 1, case.now)
     assert case.probed(1, incarnation(1)) == []
     (again,) = case.tick(300)
     assert isinstance(again, Probe)
     assert case.tick(900) == [], "one probe at a time"
     case.probed(1, incarnation(1))
-    case.heartbeat(2)
     assert _fences(case.tick(2000)) == [(1, "it sent no heartbeat for 2.0 s")]
 
 
@@ -197,7 +195,7 @@ def test_a_heartbeat_during_a_stall_grants_no_more_than_one_lease() -> None:
 
 
 def test_a_probe_that_failed_during_a_controller_stall_is_ignored() -> None:
-    case = Case()
+    case = Case(brokers=1)
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
     case.now += 30_000
@@ -239,7 +237,7 @@ def test_an_unknown_incarnation_must_register_after_its_heartbeat() -> None:
 
 
 def test_a_competing_registration_triggers_a_probe_of_the_registered_broker() -> None:
-    case = Case()
+    case = Case(brokers=1)
     case.heartbeat(1)
     (probe,) = case.liveness.on_competing_registration(1, incarnation(1, life=2), case.now)
     assert isinstance(probe, Probe)
@@ -289,3 +287,25 @@ def test_the_lowest_applied_offset_counts_unfenced_brokers_only() -> None:
     case.world.fence(2)
     case.publish_image()
     assert case.liveness.lowest_applied_offset() == 7
+
+
+def test_a_new_controller_fences_the_brokers_that_failed_together_in_one_command() -> None:
+    case = Case(brokers=3)
+    assert case.probed(1, None) == case.probed(2, None) == []
+    fences = case.heartbeat(3)
+    assert [(each.broker_id, [other.broker_id for other in each.others]) for each in fences] == [(1, [2]), (2, [1])]
+
+
+def test_leases_that_expire_shortly_after_each_other_are_one_failure() -> None:
+    case = Case()
+    case.heartbeat(1)
+    case.tick(400)
+    case.heartbeat(2)
+    assert _fences(case.tick(2300)) == []
+    assert [len(each.others) for each in case.tick(2400)] == [1, 1]
+
+
+def test_brokers_that_are_alive_do_not_delay_a_fence() -> None:
+    case = Case()
+    case.heartbeat(2)
+    assert [each.others for each in case.probed(1, None)] == [()]

@@ -10,7 +10,7 @@ from cluster.metadata.commands import ElectionType, ElectLeaders
 from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.log_ends import BrokerLogs, LogEnd, LogReport
 from cluster.metadata.records import NO_LEADER
-from controller.rule_versions import RULES
+from controller.rule_versions import LAST_ELIGIBLE_RULES, RULES
 from tests.unit.controller.world import World, registration
 
 
@@ -123,7 +123,7 @@ def test_logs_are_not_compared_while_an_earlier_release_is_registered():
 
 def crashed_world(back, **configs):
     """All replicas of t/0 crashed, and broker 1 was its last leader. The brokers in `back` are active again."""
-    world = World()
+    world = World(rules=LAST_ELIGIBLE_RULES - 1)
     world.start(1, 2, 3)
     world.create("t", (1, 2, 3), **configs)
     for broker_id in (3, 2, 1):
@@ -153,7 +153,7 @@ def crashed_world(back, **configs):
         ({1: (3, 15, 60), 2: (3, 45, 60), 3: (-1, -1, 45)}, 2),
     ],
 )
-def test_after_a_crash_of_all_replicas_no_committed_record_is_lost_that_one_of_them_has(ends, winner):
+def test_the_commands_of_earlier_releases_are_decided_by_the_last_leaders_log(ends, winner):
     world = crashed_world(back=ends)
     assert world.partition("t").leader == NO_LEADER
     world.do(replace(election(world, ends), only_where_allowed=True))

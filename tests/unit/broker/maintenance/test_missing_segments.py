@@ -7,13 +7,14 @@ from itertools import product
 
 import pytest
 
+from broker.log.catalog.entry import SyncState
 from broker.log.config import LogConfig
 from broker.log.storage.scan import FileMissing
 from broker.maintenance.repair.ranges import DamagedRange
 from cluster.errors import KafkaError
-from cluster.metadata.log_ends import leader_after_crash
 from cluster.records.batch import iterate_batches
 from cluster.records.record import ControlType
+from controller.crash_elections import leader_after_crash
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.logs import (
@@ -191,6 +192,16 @@ def test_with_one_replica_the_rest_is_served_and_the_missing_offsets_are_named_a
     run(scene)
 
 
+def elected_after_crash(last_leader, brokers):
+    """Return the leader of a flushed topic, which would not wait for a third replica if nothing were damaged."""
+    reports = {}
+    for each in brokers:
+        each.log.sync_state = SyncState(is_flushed=True)
+        each.replicas.leaderless.on_new_session()
+        (reports[each.broker_id],) = each.replicas.leaderless.take_reports()
+    return leader_after_crash(replace(partition_image(leader=-1, isr=()), last_known_elr=(last_leader,)), reports)
+
+
 def test_a_last_leader_whose_end_is_missing_is_not_elected_before_a_replica_that_may_have_more():
     async def scene():
         brokers, _ = three_replicas()
@@ -204,9 +215,8 @@ def test_a_last_leader_whose_end_is_missing_is_not_elected_before_a_replica_that
         for _ in range(2):
             first.start()
             await settle(brokers)
-            ends = {each.broker_id: end for each in brokers for end in each.replicas.leaderless.ends().values()}
-            assert leader_after_crash(1, {1: ends[1], 2: ends[2]}, has_all_replicas=False) == (1, True)
-            assert leader_after_crash(1, ends, has_all_replicas=True) == (3, False)
+            assert elected_after_crash(1, brokers[:2]) is None
+            assert elected_after_crash(1, brokers) == 3
             first.kill()
 
     run(scene)
@@ -233,9 +243,8 @@ def test_a_last_leader_whose_start_cuts_off_its_end_is_not_elected_before_a_repl
         first.image = cluster_image({"t": [replace(partition_image(leader=-1, isr=()), last_known_elr=(1,))]})
         for _ in range(2):
             first.start()
-            ends = {each.broker_id: end for each in brokers for end in each.replicas.leaderless.ends().values()}
-            assert leader_after_crash(1, {1: ends[1]}, has_all_replicas=False) == (1, True)
-            assert leader_after_crash(1, ends, has_all_replicas=True) == (3, False)
+            assert elected_after_crash(1, brokers[:2]) is None
+            assert elected_after_crash(1, brokers) == 3
             first.kill()
 
     run(scene)
@@ -271,8 +280,7 @@ def test_a_follower_is_not_elected_for_a_corrupt_end_unless_that_is_known_to_be_
             each.image = cluster_image({"t": [state]})
             each.start()
         assert ahead.log.damage()
-        ends = {each.broker_id: end for each in brokers for end in each.replicas.leaderless.ends().values()}
-        assert leader_after_crash(last_leader, ends, has_all_replicas=True) == (elected, False)
+        assert elected_after_crash(last_leader, brokers) == elected
 
     run(scene)
 
