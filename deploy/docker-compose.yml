@@ -15,7 +15,7 @@ x-node: &node
   pull_policy: never
   restart: "no"
   # Gives a node time to hand over its leaderships before it stops.
-  stop_grace_period: 30s
+  stop_grace_period: 60s
 
 services:
   node-1:

@@ -1,6 +1,6 @@
 """Derives the settings of a node's second and later brokers (`blumfeld.brokers`) from those of the node. No I/O."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from cluster.config.node import NodeConfig, node_config
@@ -14,17 +14,23 @@ _PORT_MAX: Final = 65535
 _NOT_INHERITED: Final = ("broker.id", "metadata.log.dir", "blumfeld.metrics.listener", "blumfeld.registry.listener")
 
 
-def further_brokers(node: NodeConfig, values: Mapping[str, str]) -> list[tuple[NodeConfig, dict[str, str]]]:
-    """Return the config and the settings of each further broker. `values` are the node's. Raises ConfigError."""
+def further_brokers(
+    node: NodeConfig, values: Mapping[str, str], directories: Mapping[int, str] | None = None
+) -> list[tuple[NodeConfig, dict[str, str]]]:
+    """Return the config and the settings of each further broker. `values` are the node's. Raises ConfigError.
+
+    `directories` has those of all brokers by id, if they were found on the disks.
+    """
     count = node.properties.integer("blumfeld.brokers")
     if count > 1 and (not node.is_broker or node.node_id >= ID_STEP):
         raise ConfigError(f"blumfeld.brokers={count} needs the broker role, and a node.id below {ID_STEP}")
-    derived = [_settings(node, values, index) for index in range(1, count)]
+    directories = directories or directories_by_position(node)
+    derived = [_settings(node, values, each, path) for each, path in directories.items() if each != node.node_id]
     return [(node_config(BrokerProperties.of(each)), each) for each in derived]
 
 
-def broker_directories(node: NodeConfig) -> dict[int, str]:
-    """Return the directory of each of the node's brokers by id, starting with the node's own."""
+def directories_by_position(node: NodeConfig) -> dict[int, str]:
+    """Return the directory that each broker of a new node gets, by id, starting with the node's own."""
     ids = [node.node_id + index * ID_STEP for index in range(node.properties.integer("blumfeld.brokers"))]
     listed = node.properties.list("log.dirs")
     # With a hyphen, the name would be that of a partition.
@@ -32,14 +38,15 @@ def broker_directories(node: NodeConfig) -> dict[int, str]:
     return dict(zip(ids, listed if len(listed) > 1 else nested, strict=True))
 
 
-def readiness_files(node: NodeConfig) -> dict[int, str]:
+def readiness_files(node: NodeConfig, broker_ids: Iterable[int]) -> dict[int, str]:
     """Return the readiness file of each further broker by id. A further broker itself has no further ones."""
     path = node.properties.string("blumfeld.readiness.file")
-    ids = list(broker_directories(node))[1:] if path and node.node_id < ID_STEP else []
-    return {each: f"{path}.{each}" for each in ids}
+    return {each: f"{path}.{each}" for each in broker_ids if path and node.node_id < ID_STEP <= each}
 
 
-def _settings(node: NodeConfig, values: Mapping[str, str], index: int) -> dict[str, str]:
+def _settings(node: NodeConfig, values: Mapping[str, str], broker_id: int, directory: str) -> dict[str, str]:
+    index = broker_id // ID_STEP
+
     def shifted(port: int) -> int:
         if port + index * PORT_STEP > _PORT_MAX:
             raise ConfigError(f"blumfeld.brokers: the ports that follow {port} exceed {_PORT_MAX}; choose a lower port")
@@ -48,7 +55,6 @@ def _settings(node: NodeConfig, values: Mapping[str, str], index: int) -> dict[s
     def entry(name: str, host: str, port: int) -> str:
         return f"{name}://{Endpoint(host, shifted(port))}"
 
-    broker_id, directory = list(broker_directories(node).items())[index]
     advertised = [each.advertised for each in node.listeners]
     settings = {key: value for key, value in values.items() if key not in _NOT_INHERITED} | {
         "node.id": str(broker_id),
@@ -61,6 +67,6 @@ def _settings(node: NodeConfig, values: Mapping[str, str], index: int) -> dict[s
         settings["controller.quorum.voters"] = ",".join(f"{voter}@{at}" for voter, at in node.voters.items())
     if node.node_bind is not None:
         settings["blumfeld.node.port"] = str(shifted(node.node_bind.port))
-    if files := readiness_files(node):
+    if files := readiness_files(node, [broker_id]):
         settings["blumfeld.readiness.file"] = files[broker_id]
     return settings

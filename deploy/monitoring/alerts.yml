@@ -82,7 +82,7 @@ groups:
         expr: kafka_log_logmanager_offlinelogdirectorycount{job="blumfeld"} > 0
         labels: {severity: critical}
         annotations:
-          summary: "The log directory of {{ $labels.instance }} is missing or inaccessible. Check its mount."
+          summary: "A log directory of {{ $labels.instance }} is not in use. Check its mount, and see the node's /readyz."
 
       - alert: BlumfeldDiskFull
         expr: blumfeld_disk_full{job="blumfeld"} > 0

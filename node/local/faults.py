@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from node.local.cluster import ClusterError, LocalCluster, LocalNode, signal_node, wait_until_down
 from node.local.network_faults import PARTITION_SIGNAL
 
-_EXIT_TIMEOUT_S: Final = 30.0
+_EXIT_TIMEOUT_S: Final = 60.0
 
 
 class ProcessState(StrEnum):

@@ -37,7 +37,8 @@ class Request(StrEnum):
 class Report(NamedTuple):
     """A role's response. `metrics` is empty for STATUS."""
 
-    pid: int
+    #: None while the role is suspended.
+    pid: int | None
     why_not_ready: str | None
     metrics: list[Metric]
 
@@ -121,7 +122,7 @@ async def _encode(report: Report) -> bytes:
         metrics.append(json.dumps(metric))
         if budget.spend(len(metric.series)):
             await asyncio.sleep(0)
-    return f"[{report.pid}, {json.dumps(report.why_not_ready)}, [{', '.join(metrics)}]]".encode()
+    return f"[{json.dumps(report.pid)}, {json.dumps(report.why_not_ready)}, [{', '.join(metrics)}]]".encode()
 
 
 def _send_receipt(connection: socket.socket) -> bool:

@@ -3,12 +3,12 @@
 import asyncio
 import os
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from http import HTTPStatus
 from typing import Final, NamedTuple
 
 from client import VERSION
 from cluster.await_shared import await_shared
-from cluster.config.further_brokers import broker_directories
 from cluster.config.node import NodeConfig
 from cluster.metrics import Metric, gauge
 from node.monitoring.channel import Channel, Report, Request
@@ -16,6 +16,9 @@ from node.monitoring.exposition import render
 
 _METRICS_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 _DISK_TIMEOUT_S: Final = 4.0
+
+#: The file system of each broker by id; None if it is inaccessible.
+_Disks = dict[int, os.statvfs_result | None]
 
 
 class Page(NamedTuple):
@@ -31,10 +34,10 @@ def text_page(status: HTTPStatus, text: str) -> Page:
 class Endpoints:
     """`channels` has a channel for each role of the node, by the role's name; `broker-ID` for a further broker."""
 
-    def __init__(self, config: NodeConfig, channels: Mapping[str, Channel]) -> None:
+    def __init__(self, config: NodeConfig, channels: Mapping[str, Channel], directories: Mapping[int, str]) -> None:
         self._config = config
         self._channels = channels
-        self._directories = broker_directories(config)
+        self._directories = directories
         self._handlers = {
             "/metrics": self._metrics,
             "/metrics/cluster": self._cluster_metrics,
@@ -42,7 +45,7 @@ class Endpoints:
             "/readyz": self._readiness,
         }
         self._in_flight: dict[str, asyncio.Future[Page]] = {}
-        self._disk_reading: asyncio.Future[list[Metric]] | None = None
+        self._disk_reading: asyncio.Future[_Disks] | None = None
 
     async def get(self, path: str) -> Page:
         """Return the page at `path`. Concurrent requests share one response, which limits the work of the roles."""
@@ -58,18 +61,18 @@ class Endpoints:
         return dict(zip(self._channels, reports, strict=True))
 
     async def _metrics(self) -> Page:
-        reports, disk = await asyncio.gather(self._reports(Request.METRICS), self._disk_metrics())
+        reports, disks = await asyncio.gather(self._reports(Request.METRICS), self._read_disks())
         received = {role: report for role, report in reports.items() if report is not None}
         metrics = [
             *self._node_metrics(reports),
-            *disk,
+            *self._disk_metrics(disks, reports),
             *(
                 self._labelled(metric, role.partition("-")[2])
                 for role, each in received.items()
                 for metric in each.metrics
             ),
         ]
-        pids = {role: report.pid for role, report in received.items()} | {"monitor": os.getpid()}
+        pids = {role: report.pid for role, report in received.items() if report.pid} | {"monitor": os.getpid()}
         return Page(HTTPStatus.OK, render(metrics, pids), _METRICS_TYPE)
 
     def _labelled(self, metric: Metric, broker_id: str) -> Metric:
@@ -79,23 +82,26 @@ class Endpoints:
         series = [(broker_id or self._config.node_id, *each) for each in metric.series]
         return metric._replace(labels=("node_id", *metric.labels), series=series)
 
-    def _read_disks(self) -> Iterator[Metric]:
-        for broker_id, directory in self._directories.items():
-            yield from (self._labelled(metric, str(broker_id)) for metric in _read_disk(directory))
+    def _disk_metrics(self, disks: _Disks, reports: Mapping[str, Report | None]) -> Iterator[Metric]:
+        for broker_id, disk in disks.items():
+            report = reports.get("broker" if broker_id == self._config.node_id else f"broker-{broker_id}")
+            # A failed file system still has a size, and so has the one beneath an unmounted disk.
+            is_suspended = report is not None and report.pid is None
+            yield from (self._labelled(each, str(broker_id)) for each in _gauges(None if is_suspended else disk))
 
     def _node_metrics(self, reports: Mapping[str, Report | None]) -> Iterator[Metric]:
         node = [(self._config.node_id, VERSION, 1)]
         yield Metric("blumfeld_node_info", "gauge", "The id and version of this node.", ("node_id", "version"), node)
-        responding = [(role, int(report is not None)) for role, report in reports.items()]
+        responding = [(role, int(report is not None and report.pid is not None)) for role, report in reports.items()]
         yield Metric("blumfeld_role_up", "gauge", "1 if the role's process responds.", ("role",), responding)
         yield gauge("blumfeld_node_ready", "1 if /readyz succeeds.", int(not _reasons_not_ready(reports)))
 
-    async def _disk_metrics(self) -> list[Metric]:
+    async def _read_disks(self) -> _Disks:
         """Return none if the file system does not respond in time. At most one thread waits for the file system."""
         if self._disk_reading is None or self._disk_reading.done():
-            self._disk_reading = asyncio.ensure_future(asyncio.to_thread(list, self._read_disks()))
+            self._disk_reading = asyncio.ensure_future(asyncio.to_thread(_stat_all, self._directories))
         done, _ = await asyncio.wait([self._disk_reading], timeout=_DISK_TIMEOUT_S)
-        return self._disk_reading.result() if done else []
+        return self._disk_reading.result() if done else {}
 
     async def _cluster_metrics(self) -> Page:
         if "broker" not in self._channels:
@@ -114,13 +120,17 @@ class Endpoints:
         return _verdict(_reasons_not_ready(await self._reports(Request.STATUS)))
 
 
-def _read_disk(log_dir: str) -> Iterator[Metric]:
-    try:
-        disk = os.statvfs(log_dir)
-    except OSError:
-        disk = None
-    is_offline = disk is None or not os.path.isdir(log_dir)
-    yield gauge("kafka_log_logmanager_offlinelogdirectorycount", "1 if log.dir is inaccessible.", int(is_offline))
+def _stat_all(directories: Mapping[int, str]) -> _Disks:
+    disks: _Disks = dict.fromkeys(directories)
+    for broker_id, directory in directories.items():
+        with suppress(OSError):
+            disks[broker_id] = os.statvfs(directory) if os.path.isdir(directory) else None
+    return disks
+
+
+def _gauges(disk: os.statvfs_result | None) -> Iterator[Metric]:
+    description = "1 if log.dir is inaccessible, or its broker is suspended."
+    yield gauge("kafka_log_logmanager_offlinelogdirectorycount", description, int(disk is None))
     if disk is not None:
         size_bytes, free_bytes = disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize
         yield gauge("blumfeld_disk_size_bytes", "The size of the file system of log.dir.", size_bytes)

@@ -22,7 +22,7 @@ log = logging.getLogger(__name__)
 _CONNECTIONS_MAX: Final = 256
 
 
-def serve_metrics(config: NodeConfig, channels: Mapping[str, Channel]) -> None:
+def serve_metrics(config: NodeConfig, channels: Mapping[str, Channel], directories: Mapping[int, str]) -> None:
     """Serve the metrics port until the process is killed. Raises OSError if the port cannot be bound."""
     bind = config.metrics_bind
     assert bind is not None, "the monitor runs only on a node with a metrics port"
@@ -34,7 +34,7 @@ def serve_metrics(config: NodeConfig, channels: Mapping[str, Channel]) -> None:
     # Anyone who reaches the port could otherwise fill the log with warnings about invalid requests.
     logging.getLogger("uvicorn").setLevel(logging.ERROR)
     settings = uvicorn.Config(
-        partial(_respond, Endpoints(config, channels)),
+        partial(_respond, Endpoints(config, channels, directories)),
         interface="asgi3",
         lifespan="off",
         http=EvictingHttpProtocol,

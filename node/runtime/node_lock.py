@@ -31,8 +31,12 @@ def take(directory: Path) -> int:
     else:
         os.close(descriptor)
         raise NodeRunning(f"a node is already running in {directory} (pid {owner(directory)})")
-    os.ftruncate(descriptor, 0)
-    os.pwrite(descriptor, b"%d\n" % os.getpid(), 0)
+    try:
+        os.ftruncate(descriptor, 0)
+        os.pwrite(descriptor, b"%d\n" % os.getpid(), 0)
+    except OSError:
+        os.close(descriptor)
+        raise
     return descriptor
 
 

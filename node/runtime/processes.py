@@ -31,6 +31,8 @@ EXIT_REFUSED = 3
 EXIT_DISK_FULL = 4
 #: The broker asks to be started again.
 EXIT_RESTART = 5
+#: The role has not started, because its directory has failed or is not mounted.
+EXIT_DISK_UNUSABLE = 6
 
 #: Signals that a parent handles. A child resets them to the default action.
 _HANDLED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)

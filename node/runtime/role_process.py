@@ -9,7 +9,7 @@ import json
 import os
 import signal
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Final, NoReturn
 
 from cluster.config.node import NodeConfig, node_config
@@ -40,38 +40,32 @@ def exec_role(
     role: str,
     values: Mapping[str, str],
     wrap_net: NamedNetWrapper | None,
-    locks: Sequence[int],
     channels: Mapping[str, tuple[int, int]],
+    directories: Mapping[int, str],
     config: NodeConfig,
 ) -> NoReturn:
-    """Replace this child of the supervisor with `role`. It keeps the descriptors of the `locks` and `channels`."""
-    for descriptor in (*locks, *(each for ends in channels.values() for each in ends)):
+    """Replace this child of the supervisor with `role`. It keeps the descriptors of the `channels`."""
+    for descriptor in (each for ends in channels.values() for each in ends):
         os.set_inheritable(descriptor, True)
     # The supervisor stops the roles in order, also while they are still importing.
     for number in (signal.SIGINT, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     wrapper = wrap_net and (wrap_net.module, wrap_net.function, wrap_net.arguments)
-    start = json.dumps([os.getppid(), role, dict(values), wrapper, channels])
+    start = json.dumps([os.getppid(), role, dict(values), wrapper, channels, list(directories.items())])
     command = [sys.executable, "-P", "-m", __name__, f"{role}-{config.node_id}"]
     os.execve(sys.executable, command, {**os.environ, _VARIABLE: start})
 
 
 def _main() -> int:
-    parent, role, values, wrapper, descriptors = json.loads(os.environ.pop(_VARIABLE))
+    parent, role, values, wrapper, descriptors, directories = json.loads(os.environ.pop(_VARIABLE))
     end_with_parent(parent, signal.SIGKILL)
     from node.monitoring.channel import Channel
-    from node.runtime.registry_role import run_registry
-    from node.runtime.roles import run_broker, run_controller, run_monitor
+    from node.runtime.roles import run_child
 
     prepare_to_fork()
     config = node_config(BrokerProperties.of(values))
     channels = {name: Channel(ends) for name, ends in descriptors.items()}
-    if role == "registry":
-        return run_registry(config)
-    if role == "monitor":
-        return run_monitor(config, channels)
-    run = run_controller if role == "controller" else run_broker
-    return run(config, wrapper and NamedNetWrapper(*wrapper), channels.get(role))
+    return run_child(role, config, wrapper and NamedNetWrapper(*wrapper), channels, dict(directories))
 
 
 if __name__ == "__main__":

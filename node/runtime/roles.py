@@ -11,7 +11,7 @@ import os
 import resource
 import signal
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, Protocol
 
@@ -50,6 +50,7 @@ from node.runtime.logs import set_up_logging
 from node.runtime.node_auth import NodeAuth
 from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, EXIT_RESTART
 from node.runtime.readiness_file import report_readiness, why_others_not_ready
+from node.runtime.registry_role import run_registry
 from node.runtime.role_status import RoleStatus
 from node.runtime.stall_watch import StallWatch
 
@@ -90,7 +91,24 @@ class Server(Protocol):
     async def stop(self) -> None: ...
 
 
-def run_controller(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: Channel | None = None) -> int:
+def run_child(
+    name: str,
+    config: NodeConfig,
+    wrap_net: NetWrapper | None,
+    channels: Mapping[str, Channel],
+    directories: Mapping[int, str],
+) -> int:
+    """Run one child of the supervisor. `channels` are by role, and `directories` by the ids of the node's brokers."""
+    if name == "registry":
+        return run_registry(config)
+    if name == "monitor":
+        return run_monitor(config, channels, directories)
+    if name == "controller":
+        return run_controller(config, wrap_net, channels.get(name))
+    return run_broker(config, wrap_net, channels.get(name), directories)
+
+
+def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Channel | None) -> int:
     """Run this node's controller until SIGTERM and return the exit code."""
 
     def build(stalls: StallWatch) -> Server:
@@ -128,8 +146,10 @@ async def _claim_directory(config: NodeConfig, server: ControllerServer) -> None
     claim_directory(HostDisk(config.log_dir), server.image.cluster_id, config.node_id, SystemRng().uuid())
 
 
-def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: Channel | None = None) -> int:
-    """Run this node's broker until SIGTERM and return the exit code."""
+def run_broker(
+    config: NodeConfig, wrap_net: NetWrapper | None, channel: Channel | None, broker_ids: Iterable[int]
+) -> int:
+    """Run one of the node's brokers until SIGTERM and return the exit code."""
 
     def build(stalls: StallWatch) -> Server:
         spawner = TaskSpawner(_fail_stop)
@@ -157,7 +177,7 @@ def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: 
         auth.image = lambda: server.image
         status = _status("broker", config, server, server.disk_watchdog, stalls)
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
-            others = readiness_files(config)
+            others = readiness_files(config, broker_ids)
             reporting = report_readiness(readiness_file, lambda: status.why_not_ready() or why_others_not_ready(others))
             spawner.spawn(reporting, "readiness")
         if channel is not None:
@@ -167,14 +187,14 @@ def run_broker(config: NodeConfig, wrap_net: NetWrapper | None = None, channel: 
     return _run("broker", config, build)
 
 
-def run_monitor(config: NodeConfig, channels: Mapping[str, Channel]) -> int:
+def run_monitor(config: NodeConfig, channels: Mapping[str, Channel], directories: Mapping[int, str]) -> int:
     """Serve this node's metrics port until the process is killed. Return an exit code if that is not possible."""
     # Imported after the fork, so that no other process loads the HTTP server and prometheus_client.
     from node.monitoring.server import serve_metrics
 
     set_up_logging(f"monitor-{config.node_id}", config)
     try:
-        serve_metrics(config, channels)
+        serve_metrics(config, channels, directories)
     except OSError as error:
         log.error("blumfeld.metrics.listener=%s cannot be served: %s", config.metrics_bind, error)
     return EXIT_REFUSED

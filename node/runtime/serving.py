@@ -7,7 +7,7 @@ import logging
 import os
 import socket
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -18,10 +18,9 @@ from cluster.config.node import NodeConfig, node_config
 from cluster.config.ports import describe_ports
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
-from cluster.host.disk import HostDisk
 from cluster.ids import Endpoint
 from cluster.seams import Net
-from node.runtime import node_lock, role_process
+from node.runtime import role_process
 from node.runtime.build import describe_build
 from node.runtime.logs import set_up_logging
 from node.runtime.processes import prepare_to_fork
@@ -58,7 +57,7 @@ def serve_settings(settings: Settings, wrap_net: Callable[[Net], Net] | None = N
         log.warning("%s", warning)
     load_roles()
     prepare_to_fork()
-    return run_node(config, wrap_net, settings.values)
+    return run_node(config, settings.values, wrap_net)
 
 
 def load_roles() -> None:
@@ -74,56 +73,52 @@ def load_roles() -> None:
     importlib.import_module("encodings.idna")
 
 
-def run_node(
-    config: NodeConfig, wrap_net: Callable[[Net], Net] | None = None, values: Mapping[str, str] | None = None
-) -> int:
+def run_node(config: NodeConfig, values: Mapping[str, str], wrap_net: Callable[[Net], Net] | None = None) -> int:
     """Run as the node's supervisor process. Call `load_roles` first. Raises ConfigError, NodeRunning and OSError.
 
     `wrap_net` wraps the network between nodes, so that a local cluster can be partitioned. `values` are the settings
     behind `config`, with which the roles can start as new programs, and from which further brokers get theirs.
     """
     from node.monitoring.channel import Channel
-    from node.runtime.broker_links import link_brokers
-    from node.runtime.registry_role import run_registry
-    from node.runtime.roles import run_broker, run_controller, run_monitor
-    from node.runtime.supervisor import RoleMain, Supervisor
+    from node.runtime.broker_directories import find_brokers, with_directories
+    from node.runtime.directory_locks import DirectoryLocks
+    from node.runtime.roles import run_child
+    from node.runtime.supervisor import Main, Role, Supervisor
 
     log.info("blumfeld %s, %s", VERSION, describe_build())
     for line in describe_ports(config):
         log.info("%s", line)
     for warning in config.properties.warnings:
         log.warning("%s", warning)
-    further = {f"broker-{each.node_id}": (each, own) for each, own in further_brokers(config, values or {})}
-    others = [each for each, _ in further.values()]
-    check_distinct(config, others)
-    roles = [*config.properties.list("process.roles"), *further]
+    check_distinct(config, [each for each, _ in further_brokers(config, values)])
+    directories, known = find_brokers(config)
+    config, values = with_directories(config, values, directories)
+    further = {f"broker-{each.node_id}": (each, own) for each, own in further_brokers(config, values, directories)}
+    configs = [config, *(each for each, _ in further.values())]
+    roles = {
+        name: (config, values) for name in ("controller", "broker") if name in config.properties.list("process.roles")
+    } | further
     with ExitStack() as stack:
-        locks = [_lock_log_dir(config)]
-        stack.callback(os.close, locks[0])
-        link_brokers(config)
-        check_ports(config)
-        for each in others:
-            locks.append(_lock_log_dir(each))
-            stack.callback(os.close, locks[-1])
+        locks = stack.enter_context(closing(DirectoryLocks(configs)))
+        locks.take_all(known)
+        for each in configs:
             check_ports(each)
-        channels = {} if config.metrics_bind is None else {role: Channel() for role in roles}
-        for channel in channels.values():
-            stack.callback(channel.close)
-        mains: dict[str, RoleMain] = {
-            "controller": partial(run_controller, wrap_net=wrap_net, channel=channels.get("controller")),
-            "monitor": partial(run_monitor, channels=channels),
-            "registry": run_registry,
-        }
-        for role in ("broker", *further):
-            mains[role] = partial(run_broker, wrap_net=wrap_net, channel=channels.get(role))
-        if role_process.IS_FORK_UNSAFE and values is not None and isinstance(wrap_net, NamedNetWrapper | None):
-            descriptors = {role: channel.descriptors for role, channel in channels.items()}
-            for role in mains:
-                settings = further[role][1] if role in further else values
-                mains[role] = partial(exec_role, role, settings, wrap_net, locks, descriptors)
-        monitor, registry = mains["monitor"] if channels else None, mains["registry"] if config.registry_bind else None
-        brokers = [(each, mains[role]) for role, (each, _) in further.items()]
-        return Supervisor(config, mains["controller"], mains["broker"], monitor, registry, brokers).run()
+        channels = {name: stack.enter_context(closing(Channel())) for name in roles if config.metrics_bind is not None}
+
+        def main_of(name: str) -> Main:
+            own, settings = roles.get(name, (config, values))
+            if role_process.IS_FORK_UNSAFE and isinstance(wrap_net, NamedNetWrapper | None):
+                descriptors = {role: channel.descriptors for role, channel in channels.items()}
+                return partial(exec_role, name, settings, wrap_net, descriptors, directories, own)
+            return partial(run_child, name, own, wrap_net, channels, directories)
+
+        ports = {"monitor": config.metrics_bind, "registry": config.registry_bind}
+        return Supervisor(
+            config.node_id,
+            [Role(name.partition("-")[0], own, main_of(name), channels.get(name)) for name, (own, _) in roles.items()],
+            {name: main_of(name) for name, port in ports.items() if port is not None},
+            locks,
+        ).run()
 
 
 def check_distinct(config: NodeConfig, further: Sequence[NodeConfig]) -> None:
@@ -138,28 +133,6 @@ def check_distinct(config: NodeConfig, further: Sequence[NodeConfig]) -> None:
                     f"listener {name} of broker {each.node_id} would get port {endpoint.port} of "
                     f"{taken[endpoint.port]}: choose ports that do not differ by a multiple of {PORT_STEP}"
                 )
-
-
-def _lock_log_dir(config: NodeConfig) -> int:
-    """Lock the log directory, check its owner and return the lock. Raises ConfigError and NodeRunning.
-
-    The check must precede the start of any role, or a controller could vote with another cluster's journal.
-    """
-    from broker.log.log_dir import WrongDirectory, check_owner
-
-    try:
-        os.makedirs(config.log_dir, exist_ok=True)
-        lock = node_lock.take(Path(config.log_dir))
-        try:
-            check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
-        except BaseException:
-            os.close(lock)
-            raise
-    except WrongDirectory as error:
-        raise ConfigError(f"log.dir={config.log_dir}: {error}") from None
-    except OSError as error:
-        raise ConfigError(f"log.dir={config.log_dir} cannot be used: {error.strerror}") from None
-    return lock
 
 
 def check_ports(config: NodeConfig) -> None:

@@ -15,6 +15,7 @@ from tests.chaos.machine import NotAllowed, run
 _EXT4_IOC_SHUTDOWN: Final = 0x8004587D
 #: Shut down without flushing data or the journal.
 _NO_LOG_FLUSH: Final = 2
+_LOOP_MAJOR: Final = 7
 _BALLAST: Final = "ballast"
 _MIB: Final = 1 << 20
 
@@ -51,6 +52,10 @@ class Disk:
         """Discard unsynced data and fail all I/O until the next mount. Raises NotAllowed."""
         descriptor = os.open(self.folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
+            is_own = (
+                self._is_mounted and self.folder.is_mount() and os.major(os.fstat(descriptor).st_dev) == _LOOP_MAJOR
+            )
+            assert is_own, f"{self.folder} is not on this disk, so another file system would be shut down"
             fcntl.ioctl(descriptor, _EXT4_IOC_SHUTDOWN, struct.pack("I", _NO_LOG_FLUSH))
         except OSError as error:
             raise NotAllowed(f"this ext4 does not support shutdown: {error}") from None

@@ -6,14 +6,18 @@ import shutil
 import signal
 import subprocess
 import sys
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
+import confluent_kafka
 import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
 
 from blumfeld.sync import Producer
 from node.local.free_ports import free_ports
-from tests.e2e.harness import BLUMFELD, blumfeld, wait_for
+from tests.chaos.disks import Disk
+from tests.chaos.machine import CommandFailed
+from tests.e2e.harness import BLUMFELD, blumfeld, read_all, wait_for
 from tests.e2e.test_monitoring import get
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs /proc and several loopback addresses")
@@ -124,3 +128,89 @@ def test_a_node_grows_restarts_a_broker_alone_and_shrinks_only_after_a_drain(hos
     stop(node)
     hosts.start(*hosts.command(1, 1))
     hosts.wait_until_ready(1)
+
+
+@pytest.fixture
+def disks(tmp_path):
+    """Two file systems for host 1. Name this fixture before `hosts`, whose nodes must end first."""
+    with ExitStack() as stack:
+        disks = {name: Disk(tmp_path / f"{name}.img", tmp_path / "1" / name, 64) for name in "ab"}
+        for disk in disks.values():
+            try:
+                disk.make()
+            except CommandFailed:
+                pytest.skip("needs the right to mount loop devices")
+            stack.callback(unmount, disk)
+        yield disks
+
+
+def unmount(disk):
+    def attempt():
+        with suppress(CommandFailed):
+            return disk.unmount() or True
+
+    wait_for(attempt, "release of the disk")
+
+
+def test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced(disks, hosts):
+    def send(broker):
+        producer = confluent_kafka.Producer({"bootstrap.servers": hosts.bootstrap, "log_level": 0})
+        producer.produce(f"on-{broker}", b"kept")
+        return producer
+
+    def write(broker):
+        return send(broker).flush(60) == 0
+
+    def fail(disk, broker, role):
+        disk.cut_power()
+        producer = send(broker)
+        wait_for_reason(f"{role} is not ready: log.dir={disk.folder} cannot be used")
+        assert producer.flush(0) == 1
+        producer.purge()
+
+    def wait_for_reason(text):
+        def has_reason():
+            with suppress(OSError):
+                return text in get(hosts.port + 2, "/readyz")[1] or None
+
+        wait_for(has_reason, text, 60)
+
+    node = hosts.start(*hosts.command(1, 2, disks="ab"))
+    hosts.wait_until_ready(1)
+    admin = AdminClient({"bootstrap.servers": hosts.bootstrap})
+    for broker in (1, 1001):
+        topic = NewTopic(f"on-{broker}", 1, replica_assignment=[[broker]], config={"flush.messages": "1"})
+        admin.create_topics([topic])[topic.topic].result(60)
+        assert write(broker)
+    first, second = disks.values()
+
+    fail(second, 1001, "broker-1001")
+    assert write(1)
+    assert get(hosts.port + 2, "/livez")[0] == 200
+    metrics = get(hosts.port + 2, "/metrics")[1]
+    assert 'offlinelogdirectorycount{node_id="1001"} 1' in metrics
+    assert 'blumfeld_role_up{role="broker-1001"} 0' in metrics
+    stop(node)
+    node = hosts.start(*hosts.command(1, 2, disks="ba"))
+    assert write(1)
+    unmount(second)
+    wait_for_reason(f"{second.folder} is empty")
+    assert not any(second.folder.iterdir())
+    second.mount()
+    hosts.wait_until_ready(1)
+    assert read_all(hosts.bootstrap, "on-1001", 1) == {0: [(0, b"kept")]}
+
+    fail(first, 1, "broker")
+    unmount(first)
+    wait_for_reason(f"controller is not ready: log.dir={first.folder} is empty")
+    assert not any(first.folder.iterdir())
+    assert read_all(f"127.0.0.1:{hosts.port + 10}", "on-1001", 1) == {0: [(0, b"kept")]}
+    first.mount()
+    assert write(1)
+
+    stop(node)
+    unmount(second)
+    hosts.start(*hosts.command(1, 2, disks="ab"))
+    wait_for_reason(f"touch {second.folder}/new-disk")
+    (second.folder / "new-disk").touch()
+    wait_for(lambda: (second.folder / "meta.properties").exists() or None, "broker on the new disk", 60)

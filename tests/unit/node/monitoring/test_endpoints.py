@@ -35,7 +35,9 @@ def get(tmp_path, path, **reports):
             if report is not None:
                 channels[role].serve(respond, LoopSpawner())
         try:
-            return await Endpoints(node_config(BrokerProperties.of({"log.dir": str(tmp_path)})), channels).get(path)
+            return await Endpoints(
+                node_config(BrokerProperties.of({"log.dir": str(tmp_path)})), channels, {1: str(tmp_path)}
+            ).get(path)
         finally:
             for each in channels.values():
                 each.close()
@@ -71,7 +73,7 @@ def test_a_scrape_does_not_wait_for_a_hung_file_system(tmp_path, monkeypatch):
     monkeypatch.setattr(os, "statvfs", lambda path: responds.wait(30) and statvfs(path))
 
     async def main():
-        pages = Endpoints(node_config(BrokerProperties.of({"log.dir": str(tmp_path)})), {})
+        pages = Endpoints(node_config(BrokerProperties.of({"log.dir": str(tmp_path)})), {}, {1: str(tmp_path)})
         try:
             return (await pages.get("/metrics")).body.decode()
         finally:
