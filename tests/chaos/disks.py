@@ -50,6 +50,7 @@ class Disk:
 
     def cut_power(self) -> None:
         """Discard unsynced data and fail all I/O until the next mount. Raises NotAllowed."""
+        assert os.path.ismount(self.folder), "this would shut down the file system beneath the test's own"
         descriptor = os.open(self.folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             is_own = (

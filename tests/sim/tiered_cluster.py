@@ -1,17 +1,11 @@
 """A simulated cluster with an object store and without faults, for tests that tell a story of their own."""
 
 import asyncio
-import logging
-from dataclasses import replace
 
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.admin.cluster import ElectionType
-from client.backup.calls import BackupAdmin
-from client.config import client_config, consumer_config, producer_config, share_consumer_config
 from client.consumer.consumer import Consumer
-from client.network.client import Cluster
 from client.producer.producer import Producer
-from client.share.consumer import ShareConsumer
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
@@ -20,11 +14,9 @@ from cluster.wire.messages.log_dirs import DescribeLogDirsRequest
 from tests.sim import tiering
 from tests.sim.clients import NAMES_ONLY
 from tests.sim.disk import Medium
-from tests.sim.host import SimClock, SimRng
-from tests.sim.run import run_story
-from tests.sim.scenario import TIERING_PROPERTIES, draw
-from tests.sim.wire import Weather
-from tests.sim.world import World, _config, bootstrap
+from tests.sim.scenario import TIERING_PROPERTIES
+from tests.sim.story_cluster import StoryCluster
+from tests.sim.world import _config
 
 T0 = TopicPartition("t", 0)
 PROPERTIES = TIERING_PROPERTIES | {
@@ -44,12 +36,6 @@ TIERED = {
     "local.retention.ms": "1000",
     "file.delete.delay.ms": "500",
 }
-_CONFIGS = {
-    BackupAdmin: client_config,
-    Producer: producer_config,
-    Consumer: consumer_config,
-    ShareConsumer: share_consumer_config,
-}
 
 
 def value(number):
@@ -60,49 +46,15 @@ def values(numbers):
     return [value(number) for number in numbers]
 
 
-class TieredCluster:
+class TieredCluster(StoryCluster):
     """`objects` are those of another cluster's store."""
 
     def __init__(self, properties=None, *, seed=1, objects=None):
-        self.properties = PROPERTIES | (properties or {})
-        scenario = replace(draw(seed, 1.0), weather=Weather(), sync_s=(0.001, 0.002), properties=self.properties)
-        self.world = World(scenario)
-        self.store, self.clock = self.world.store, SimClock(self.world.loop)
+        super().__init__(PROPERTIES | (properties or {}), seed=seed)
+        self.store = self.world.store
         self.store.objects = {} if objects is None else objects
-        # The checks after each step know only the simulation's own workloads.
-        self.world.observer.on_broker_step = self.world.observer._on_partition_change = lambda *_: None
-
-    def run(self, story):
-        async def main():
-            self.world.start()
-            await self.world.act(self._tell(story), "story", self.world.loop.new_process("client", "clients"))
-
-        logging.disable(logging.CRITICAL)
-        try:
-            run_story(self.world, main())
-        finally:
-            logging.disable(logging.NOTSET)
-
-    async def _tell(self, story):
-        await self.until(lambda: sum(each.active for each in self.image.brokers.values()) == 3)
-        await asyncio.sleep(0.2)
-        self.admin = self.client(BackupAdmin)
-        await story(self)
-
-    def client(self, kind, **settings):
-        settings = {name.replace("_", "."): each for name, each in settings.items()}
-        settings["bootstrap.servers"] = ",".join(map(str, bootstrap()))
-        rng = SimRng(self.world.random.randrange(1 << 30))
-        return kind(settings, cluster=Cluster(_CONFIGS[kind](settings), clock=self.clock, rng=rng))
-
-    async def until(self, condition, timeout_s=40):
-        assert await self.world.wait_for(condition, timeout_s), self.image.topics
 
     # What the nodes hold.
-
-    @property
-    def image(self):
-        return self.world.observer.image
 
     def state(self, key=T0):
         return self.image.topic(key.topic).partitions[key.partition]

@@ -1,0 +1,60 @@
+"""The table of guarantees, with real processes, networks and file systems."""
+
+import asyncio
+
+import pytest
+
+from cluster.config.keys import BROKER_KEYS
+from tests.chaos.lab import Lab
+from tests.chaos.machine import run
+from tests.guarantees import rows
+
+SMOKE = (rows.all_nodes_lose_power_with_flushing, rows.two_nodes_lose_power)
+#: The lab shortens this for other tests.
+DEFAULTS = {"replica.lag.time.max.ms": BROKER_KEYS["replica.lag.time.max.ms"].default}
+
+
+class Site:
+    def __init__(self, lab):
+        self._lab = lab
+        self._without_power = set()
+
+    def client(self, kind, **settings):
+        return kind(bootstrap_servers=self._lab.bootstrap, **settings)
+
+    async def down(self, ways):
+        await asyncio.to_thread(self._down, ways)
+
+    def _down(self, ways):
+        lab, without_power = self._lab, [node for node, way in ways.items() if way in ("power", "disk")]
+        self._without_power.update(without_power)
+        lab.cut_power(*without_power)
+        lab.kill(*(node for node, way in ways.items() if way == "kill"))
+        for node, way in ways.items():
+            if way == "stop":
+                lab.stop(node)
+            elif way == "disk":
+                lab.disks[node].remove()
+                lab.disks[node].make()
+                lab.disks[node].unmount()
+
+    def up(self, *nodes):
+        for node in nodes:
+            (self._lab.restore_power if node in self._without_power else self._lab.launch)(node)
+            self._without_power.discard(node)
+
+    def cut_off(self, node):
+        for other in set(rows.NODES) - {node}:
+            self._lab.network.cut_pair(node, other)
+
+    def sync(self, node):
+        run("sync", "-f", str(self._lab.disks[node].folder))
+
+
+@pytest.mark.parametrize(
+    "row", [pytest.param(row, marks=[pytest.mark.smoke] if row in SMOKE else []) for row in rows.ROWS]
+)
+def test_the_guarantee_holds(tmp_path, row):
+    with Lab(tmp_path, settings=DEFAULTS) as lab:
+        asyncio.run(row(Site(lab)))
+        lab.check_logs()

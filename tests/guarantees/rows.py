@@ -1,0 +1,112 @@
+"""One story for each failure in the table of guarantees.
+
+A site has three nodes with the settings of `blumfeld up`. `site.down(ways)` takes nodes down at the same time, each in
+its way: "stop", "kill", "power", or "disk", which also loses the disk. `site.up` does not wait for the nodes.
+"""
+
+import asyncio
+from contextlib import suppress
+
+from cluster.errors import KafkaError
+from tests.guarantees.application import Application, until
+
+NODES = (1, 2, 3)
+FLUSHED = {"flush.messages": "1"}
+#: Longer than the controllers need for an election and for fencing.
+SLOW_START_S = 5
+
+
+async def started(site, configs=None):
+    application = Application(site.client)
+    await application.create(configs or {})
+    application.start()
+    await application.progress()
+    await application.progress()
+    return application
+
+
+async def in_sync(application, count=3):
+    async def is_in_sync():
+        with suppress(KafkaError):
+            topics = await application.admin.list_topics(internal=True, timeout_ms=2000)
+            return topics and all(len(each.isr) == count for topic in topics for each in topic.partitions.values())
+
+    await until(is_in_sync)
+
+
+async def one_node_fails(site):
+    application = await started(site)
+    for node, way in zip(NODES, ("kill", "power", "disk"), strict=True):
+        await site.down({node: way})
+        await application.progress()
+        await in_sync(application, 2)
+        site.up(node)
+        await in_sync(application)
+    await application.check()
+
+
+async def one_node_is_cut_off(site):
+    application = await started(site)
+    site.cut_off(1)
+    await application.check()
+
+
+async def two_nodes_lose_power(site):
+    application = await started(site)
+    await site.down({2: "power", 3: "power"})
+    await site.down({1: "stop"})
+    site.up(2, 3)
+    await asyncio.sleep(SLOW_START_S)
+    site.up(1)
+    await application.check()
+
+
+async def all_nodes_are_killed(site):
+    application = await started(site)
+    await application.crash_in_a_transaction()
+    await site.down(dict.fromkeys(NODES, "kill"))
+    site.up(*NODES)
+    await application.check()
+
+
+async def all_nodes_lose_power_with_flushing(site):
+    application = await started(site, FLUSHED)
+    await application.crash_in_a_transaction()
+    await site.down(dict.fromkeys(NODES, "power"))
+    site.up(1, 2)
+    await application.check()
+    site.up(3)
+    await in_sync(application)
+
+
+async def all_nodes_lose_power(site):
+    application = await started(site)
+    await application.crash_in_a_transaction()
+    on_one_disk = list(application.acknowledged)
+    site.sync(1)
+    await site.down(dict.fromkeys(NODES, "power"))
+    site.up(2, 3)
+    await asyncio.sleep(SLOW_START_S)
+    site.up(1)
+    await application.check_orders(on_one_disk)
+
+
+async def the_last_two_nodes_are_killed(site):
+    application = await started(site)
+    await site.down({1: "kill"})
+    await in_sync(application, 2)
+    await asyncio.sleep(SLOW_START_S)
+    await site.down({2: "kill", 3: "kill"})
+    site.up(2, 3)
+    await application.check()
+
+
+ROWS = (
+    one_node_fails,
+    one_node_is_cut_off,
+    two_nodes_lose_power,
+    all_nodes_are_killed,
+    the_last_two_nodes_are_killed,
+    all_nodes_lose_power_with_flushing,
+    all_nodes_lose_power,
+)

@@ -1,0 +1,99 @@
+"""The table of guarantees, and the ways and orders in which three nodes go down and come back.
+
+The nodes have the settings of `blumfeld up`, and otherwise the defaults. BLUMFELD_OUTAGES=n runs n of the outages.
+"""
+
+import asyncio
+import math
+import os
+import random
+from itertools import permutations, product
+
+import pytest
+
+from tests.guarantees.rows import FLUSHED, NODES, ROWS, SLOW_START_S, in_sync, started
+from tests.sim.disk import Folder, Medium
+from tests.sim.story_cluster import StoryCluster
+
+WAYS = [ways for ways in product(("stop", "kill", "power", "disk"), repeat=3) if ways.count("disk") < 2]
+#: Each node leads a partition, so one order of going down stands for all. It has a pause between two failures.
+OUTAGES = list(product(WAYS, (0, 0.05, 3), permutations(NODES), ("flushed", "unflushed"), ("nodes", "brokers")))
+random.Random(1).shuffle(OUTAGES)
+
+
+class Site(StoryCluster):
+    """With `failing="brokers"`, the controllers stay up, as if they had machines of their own."""
+
+    def __init__(self, seed=1, failing="nodes"):
+        super().__init__({"default.replication.factor": "3", "min.insync.replicas": "2"}, seed=seed)
+        self._roles = ("broker", "controller") if failing == "nodes" else ("broker",)
+
+    async def down(self, ways):
+        await asyncio.gather(*(self._down(self.world.machines[node], way) for node, way in ways.items()))
+
+    async def _down(self, machine, way):
+        machine.held_down.update(self._roles)
+        if way in ("power", "disk") and "controller" in self._roles:
+            self.world.power_off(machine)
+        for role in self._roles:
+            if way == "stop":
+                await self.world.stop_role(machine, role)
+            self.world.kill(machine, role)
+        if way == "power":
+            machine.media["broker"].lose_power()
+        if way == "disk":
+            machine.media["broker"] = Medium(machine.node)
+
+    def up(self, *nodes):
+        for machine in map(self.world.machines.get, nodes):
+            machine.held_down.clear()
+            self.world.power_on(machine)
+            for role in self._roles:
+                self.world.start_role(machine, role)
+
+    def cut_off(self, node):
+        for pair in permutations(NODES, 2):
+            if node in pair:
+                self.world.network.cut(*(f"node-{each}" for each in pair))
+
+    def sync(self, node):
+        sync(self.world.machines[node].media["broker"].root)
+
+
+def sync(entry):
+    if isinstance(entry, Folder):
+        entry.sync(entry.made)
+        for each in entry.entries.values():
+            sync(each)
+    else:
+        entry.sync(math.inf)
+
+
+@pytest.mark.parametrize("row", ROWS)
+def test_the_guarantee_holds(row):
+    Site().run(row)
+
+
+@pytest.mark.parametrize("number", range(min(int(os.environ.get("BLUMFELD_OUTAGES", "6")), len(OUTAGES))))
+def test_no_outage_loses_an_order_that_a_replica_has_kept(number):
+    ways, pause_s, order, topics, failing = OUTAGES[number]
+    print(OUTAGES[number])
+    keeps = [way in ("stop", "kill") or (way == "power" and topics == "flushed") for way in ways]
+
+    async def story(site):
+        application, required = await started(site, FLUSHED if topics == "flushed" else {}), []
+        # Each acknowledged record is on the last two nodes.
+        keeps_all = any(keeps[1:])
+        if not keeps_all:
+            await application.crash_in_a_transaction()
+            required = list(application.acknowledged) if keeps[0] else []
+        for node, way in zip(NODES, ways, strict=True):
+            await site.down({node: way})
+            await asyncio.sleep(pause_s)
+        for node in order:
+            await asyncio.sleep(SLOW_START_S)
+            site.up(node)
+        await in_sync(application)
+        await (application.check() if keeps_all else application.check_orders(required))
+
+    Site(number, failing).run(story)
