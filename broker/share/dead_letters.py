@@ -6,10 +6,12 @@ configure a group must not allow writing to any topic, so the topic has to opt i
 
 import logging
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.metadata.live_properties import LiveProperties
+from broker.metadata.topic_defaults import TopicDefaults
 from broker.replication.partition import Partition
 from broker.requests.peers import Peers
 from broker.share.log_scan import LogAccess
@@ -17,7 +19,7 @@ from broker.share.settings import DeliverySettings
 from broker.share.window import GivenUp
 from cluster.config.keys import TOPIC_KEYS
 from cluster.errors import ErrorCode, KafkaError
-from cluster.metadata.commands import ConfigValue, CreateTopics, NewTopic
+from cluster.metadata.commands import ConfigValue, CreateTopics
 from cluster.metadata.image import TopicImage
 from cluster.metadata.results import CommandFailed
 from cluster.rate_limited_log import RateLimitedLog
@@ -99,7 +101,8 @@ class DeadLetterWriter:
     async def _create_topic(self, name: str) -> None:
         if not self._properties.get(_AUTO_CREATE):
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"create the topic with {_OPT_IN}=true")
-        command = CreateTopics(topics=(NewTopic(name=name, configs=(ConfigValue(key=_OPT_IN, value="true"),)),))
+        topic = TopicDefaults(self._properties).new_topic(self._controller.image, name)
+        command = CreateTopics(topics=(replace(topic, configs=(ConfigValue(key=_OPT_IN, value="true"),)),))
         result = await submit_and_wait(self._controller, command, _TIMEOUT_MS)
         if isinstance(result, CommandFailed):
             raise KafkaError(result.error_code, result.message)

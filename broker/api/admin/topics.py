@@ -1,7 +1,7 @@
 """CreateTopics (19), DeleteTopics (20), CreatePartitions (37). Any broker accepts them and forwards them.
 
 CreateTopics, versions 2-7. Version 4 allows -1 for the cluster's defaults (KIP-464), 5 returns the resulting configs
-(KIP-525), 6 adds quotas (KIP-599), 7 topic ids (KIP-516). Clients cannot create the internal topics.
+(KIP-525), 6 adds quotas (KIP-599), 7 topic ids (KIP-516). An operator may create an internal topic ahead of time.
 
 DeleteTopics, versions 1-6. Version 5 adds error messages and quotas, 6 deletion by id (KIP-516).
 
@@ -37,7 +37,6 @@ from cluster.metadata.commands import (
 from cluster.metadata.request_limits import PARTITIONS_MAX, TOPICS_MAX
 from cluster.metadata.results import CommandFailed, CreatedTopic
 from cluster.steps import Steps, collect
-from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.topics import (
     CREATE_PARTITIONS,
     CREATE_TOPICS,
@@ -72,7 +71,8 @@ TopicNameOrId = tuple[str | None, Uuid]
 class TopicsApi:
     """Handles CreateTopics, DeleteTopics and CreatePartitions.
 
-    `deletion_enabled` is delete.topic.enable, `default_partitions` num.partitions.
+    `deletion_enabled` is delete.topic.enable, `default_partitions` num.partitions. `internal_topics` are those topics
+    as the brokers would create them.
     """
 
     def __init__(
@@ -83,7 +83,9 @@ class TopicsApi:
         deletion_enabled: bool,
         default_partitions: int,
         quota: MutationQuota,
+        internal_topics: Sequence[NewTopic],
     ) -> None:
+        self._internal_topics = {topic.name: topic for topic in internal_topics}
         self._default_partitions = default_partitions
         self._quota = quota
         self._controller = controller
@@ -111,6 +113,9 @@ class TopicsApi:
 
     @serves(CREATE_TOPICS, "2-7")
     async def create_topics(self, request: CreateTopicsRequest, context: RequestContext) -> CreateTopicsResponse:
+        for topic in request.topics:
+            if topic.name in self._internal_topics:
+                self._complete(topic, self._internal_topics[topic.name])
         if request.validate_only:
             return await self._create(request, context)
         strict = context.api_version >= _FIRST_CREATE_VERSION_WITH_QUOTAS
@@ -130,14 +135,27 @@ class TopicsApi:
         response.throttle_time_ms = self._quota.throttle_time_ms(context)
         return response
 
+    def _complete(self, topic: CreatableTopic, configured: NewTopic) -> None:
+        """Fill in what a request for an internal topic leaves open."""
+        # Differs from Kafka, where the defaults of ordinary topics apply, so that retention deletes committed offsets.
+        configs = {each.key: each.value for each in configured.configs} | {
+            each.name: each.value for each in topic.configs
+        }
+        topic.configs = [CreatableTopicConfig(name=name, value=value) for name, value in configs.items()]
+        if topic.assignments:
+            return
+        if topic.num_partitions == -1:
+            topic.num_partitions = configured.partitions
+        if topic.replication_factor == -1:
+            active = sum(broker.active for broker in self._controller.image.brokers.values())
+            topic.replication_factor = min(configured.replication_factor, max(active, 1))
+
     def _requested_partitions(self, topic: CreatableTopic) -> int:
         return topic.num_partitions if topic.num_partitions > 0 else len(topic.assignments) or self._default_partitions
 
     async def _create(self, request: CreateTopicsRequest, context: RequestContext) -> CreateTopicsResponse:
         created = {topic.name: refusal for topic in request.topics if (refusal := self._config_refusal(topic))}
-        requested = [
-            topic for topic in request.topics if topic.name not in INTERNAL_TOPICS and topic.name not in created
-        ]
+        requested = [topic for topic in request.topics if topic.name not in created]
         failure: CommandFailed | None = None
         if requested:
             command = CreateTopics(
@@ -172,13 +190,6 @@ class TopicsApi:
         given: Sequence[CreatableTopicConfig],
         with_configs: bool,
     ) -> CreatableTopicResult:
-        if name in INTERNAL_TOPICS:
-            exists = name in self._controller.image.topic_ids
-            return CreatableTopicResult(
-                name=name,
-                error_code=ErrorCode.TOPIC_ALREADY_EXISTS if exists else ErrorCode.INVALID_TOPIC_EXCEPTION,
-                error_message=f"Topic '{name}' is internal: the brokers create it when it is needed.",
-            )
         if topic is None:
             assert failure is not None, "the controller returns a result for every topic"
             return CreatableTopicResult(name=name, error_code=failure.error_code, error_message=failure.message)
@@ -214,25 +225,18 @@ class TopicsApi:
 
     @serves(DELETE_TOPICS, "1-6")
     async def delete_topics(self, request: DeleteTopicsRequest, context: RequestContext) -> DeleteTopicsResponse:
-        requested = _to_delete(request)
+        requested = topics_to_delete(request)
         if not self._deletion_enabled:
             supports_error = context.api_version >= _FIRST_DELETE_VERSION_WITH_DISABLED
             code = ErrorCode.TOPIC_DELETION_DISABLED if supports_error else ErrorCode.INVALID_REQUEST
             return DeleteTopicsResponse(
                 responses=_deletion_errors(requested, code, "delete.topic.enable is false on this broker")
             )
-        counts = Counter(requested)
-        ambiguous = [
-            (name, topic_id)
-            for (name, topic_id), count in counts.items()
-            if count > 1 or (name is None) == (topic_id == ZERO_UUID)
-        ]
+        unambiguous, ambiguous = split_ambiguous(requested)
         responses = _deletion_errors(
             ambiguous, ErrorCode.INVALID_REQUEST, "give each topic once, either by name or by id"
         )
         strict = context.api_version >= _FIRST_DELETE_VERSION_WITH_QUOTAS
-        rejected = set(ambiguous)
-        unambiguous = [reference for reference in counts if reference not in rejected]
         admitted, throttled = self._quota.split(context, unambiguous, self._partition_count, strict=strict)
         responses += _deletion_errors(throttled, ErrorCode.THROTTLING_QUOTA_EXCEEDED, QUOTA_EXCEEDED)
         if admitted:
@@ -330,18 +334,28 @@ def _created_config(entry: ConfigEntry) -> CreatableTopicConfigs:
 def _refuse(message: str, request: Any, _context: RequestContext) -> Response:
     code = ErrorCode.POLICY_VIOLATION
     if isinstance(request, DeleteTopicsRequest):
-        return DeleteTopicsResponse(responses=_deletion_errors(_to_delete(request), code, message))
+        return DeleteTopicsResponse(responses=_deletion_errors(topics_to_delete(request), code, message))
     errors: list[Any] = [{"name": topic.name, "error_code": code, "error_message": message} for topic in request.topics]
     if isinstance(request, CreateTopicsRequest):
         return CreateTopicsResponse(topics=[CreatableTopicResult(**error) for error in errors])
     return CreatePartitionsResponse(results=[CreatePartitionsTopicResult(**error) for error in errors])
 
 
-def _to_delete(request: DeleteTopicsRequest) -> list[TopicNameOrId]:
+def topics_to_delete(request: DeleteTopicsRequest) -> list[TopicNameOrId]:
     """Return the topics of either list: `topics` from version 6 on, and `topic_names` before."""
     return [(state.name, state.topic_id) for state in request.topics] or [
         (name, ZERO_UUID) for name in request.topic_names
     ]
+
+
+def split_ambiguous(requested: Sequence[TopicNameOrId]) -> tuple[list[TopicNameOrId], list[TopicNameOrId]]:
+    """Return the topics that are given once, by either name or id, and the others, which are rejected."""
+    unambiguous: list[TopicNameOrId] = []
+    ambiguous: list[TopicNameOrId] = []
+    for (name, topic_id), count in Counter(requested).items():
+        is_unambiguous = count == 1 and (name is None) != (topic_id == ZERO_UUID)
+        (unambiguous if is_unambiguous else ambiguous).append((name, topic_id))
+    return unambiguous, ambiguous
 
 
 def _assignments(given: Sequence[CreatePartitionsAssignment] | None) -> tuple[tuple[int, ...], ...]:

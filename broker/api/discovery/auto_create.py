@@ -1,7 +1,7 @@
 """Creates topics that clients request metadata for (auto.create.topics.enable).
 
-Concurrent requests for the same name share one controller command. The controller decides partition counts and
-placement. Source: Kafka's auto-creation, except that the response waits for a leader, which saves clients a retry.
+Concurrent requests for the same name share one controller command. Source: Kafka's auto-creation, except that
+the response waits for a leader, which saves clients a retry.
 """
 
 import asyncio
@@ -10,9 +10,10 @@ from functools import partial
 from typing import Final
 
 from broker.metadata.commands import Controller, submit_and_wait
+from broker.metadata.topic_defaults import TopicDefaults
 from cluster.await_shared import await_shared
 from cluster.errors import ErrorCode
-from cluster.metadata.commands import CreateTopics, NewTopic
+from cluster.metadata.commands import CreateTopics
 from cluster.metadata.results import CommandFailed
 from cluster.seams import Spawner
 from cluster.single_flight import SingleFlight
@@ -26,7 +27,8 @@ CREATIONS_MAX: Final = 1000
 class TopicCreator:
     """Creates missing topics for one broker."""
 
-    def __init__(self, *, controller: Controller, spawner: Spawner) -> None:
+    def __init__(self, *, controller: Controller, spawner: Spawner, defaults: TopicDefaults) -> None:
+        self._defaults = defaults
         self._controller = controller
         self._spawner = spawner
         #: For each name being created, the results of the command that contains it.
@@ -50,7 +52,9 @@ class TopicCreator:
 
     async def _create(self, names: tuple[str, ...]) -> Mapping[str, ErrorCode]:
         try:
-            command = CreateTopics(topics=tuple(NewTopic(name=name) for name in names))
+            command = CreateTopics(
+                topics=tuple(self._defaults.new_topic(self._controller.image, name) for name in names)
+            )
             result = await submit_and_wait(self._controller, command, CREATE_TIMEOUT_MS)
         finally:
             for name in names:

@@ -49,7 +49,7 @@ CACHED_BYTES_MAX: Final = 8 * 1024 * 1024
 
 _FIRST_VERSION_WITH_NULL_TOPICS: Final = 1
 _FIRST_VERSION_WITH_LISTENER_ERROR: Final = 6
-FIRST_VERSION_BY_ID: Final = 12
+_FIRST_VERSION_BY_ID: Final = 12
 
 #: The name and id of a requested topic. The name is None for a lookup by id.
 TopicNameOrId = tuple[str | None, Uuid]
@@ -194,14 +194,18 @@ def _references(request: MetadataRequest, version: int) -> Steps[tuple[TopicName
     topics = request.topics
     if topics is None or (version < _FIRST_VERSION_WITH_NULL_TOPICS and not topics):
         return None
-    return tuple(dict.fromkeys((yield from collect(_reference(topic, version) for topic in topics))))
+    return tuple(dict.fromkeys((yield from collect(requested_topic(topic, version) for topic in topics))))
 
 
-def _reference(topic: MetadataRequestTopic, version: int) -> TopicNameOrId:
-    if topic.name is None and version < FIRST_VERSION_BY_ID:
-        # Versions 10 and 11 have the id field but do not support it. The empty name is reported as invalid.
-        return "", ZERO_UUID
-    return topic.name, topic.topic_id if topic.name is None else ZERO_UUID
+def requested_topic(topic: MetadataRequestTopic, version: int) -> TopicNameOrId:
+    """Return the topic that an entry of a request means, for both the guard and the handler.
+
+    An id decides, whatever the name is: Java sends an empty name beside it, and other clients send null. Versions 10
+    and 11 have the id field but do not support it. There, a null name is reported as invalid.
+    """
+    if version >= _FIRST_VERSION_BY_ID and (topic.topic_id != ZERO_UUID or topic.name is None):
+        return None, topic.topic_id
+    return topic.name or "", ZERO_UUID
 
 
 class _ResponseBuilder:

@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections.abc import Coroutine, Iterable, Sequence
 from typing import Any, Final
 
-from broker.api.discovery.metadata import FIRST_VERSION_BY_ID
+from broker.api.discovery.metadata import requested_topic
 from broker.api.guards.access import AccessControl
 from broker.api.guards.common import in_steps, map_response, map_response_in_steps
 from broker.api.operations import CLUSTER_OPERATIONS, OPERATIONS_NOT_REQUESTED, TOPIC_OPERATIONS
@@ -119,14 +119,14 @@ def _error_for(
     access: AccessControl, context: RequestContext, request: MetadataRequest, item: MetadataRequestTopic
 ) -> MetadataResponseTopic | None:
     """Return the error entry for a topic that the client may not describe or create, or None if it is allowed."""
-    image, name = access.image, item.name
-    if name is None:
-        if context.api_version < FIRST_VERSION_BY_ID or item.topic_id not in image.topics:
-            return None
-        name = image.topics[item.topic_id].name
+    image = access.image
+    requested_name, topic_id = requested_topic(item, context.api_version)
+    if requested_name is None and topic_id not in image.topics:
+        return None
+    name = image.topics[topic_id].name if requested_name is None else requested_name
     code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
     if not access.allows(context, AclOperation.DESCRIBE, (_TOPIC, name)):
-        return MetadataResponseTopic(name=item.name, topic_id=item.topic_id, error_code=code)
+        return MetadataResponseTopic(name=requested_name, topic_id=topic_id, error_code=code)
     if (
         access.creates_topics
         and request.allow_auto_topic_creation

@@ -1,15 +1,15 @@
 """Guards of the APIs that create, change and delete topics."""
 
-from collections import Counter
 from typing import Any, Final
 
+from broker.api.admin.topics import split_ambiguous, topics_to_delete
 from broker.api.guards.access import AccessControl
 from broker.api.guards.common import error_message_for, map_response, require_on_each, topic
 from broker.requests.registry import Handle
 from broker.requests.responses import HandlerResult, RequestContext
 from broker.security.authorizer import CLUSTER
 from cluster.errors import ErrorCode
-from cluster.ids import ZERO_UUID, Uuid
+from cluster.ids import Uuid
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages.topics import (
     CreatableTopic,
@@ -23,9 +23,6 @@ from cluster.wire.messages.topics import (
     DeleteTopicsResponse,
     DeleteTopicState,
 )
-
-_FIRST_DELETE_VERSION_BY_ID: Final = 6
-
 
 # Creating.
 
@@ -89,24 +86,16 @@ def delete_topics(
     """
     if not access.deletes_topics or access.subject(context).may(AclOperation.DELETE, CLUSTER):
         return handle(request, context)
-    by_id = context.api_version >= _FIRST_DELETE_VERSION_BY_ID
-    requested = request.topics if by_id else [DeleteTopicState(name=name) for name in request.topic_names]
-    counts = Counter((item.name, item.topic_id) for item in requested)
-    allowed, denied = [], []
-    for item in requested:
-        is_unambiguous = counts[item.name, item.topic_id] == 1 and (item.name is None) != (item.topic_id == ZERO_UUID)
-        denial = _error_for(access, context, item.name, item.topic_id) if is_unambiguous else None
-        if denial is None:
-            allowed.append(item)
-        else:
-            denied.append(denial)
-    if not allowed:
-        return DeleteTopicsResponse(responses=denied)
-    request.topics = allowed
-    request.topic_names = [] if by_id else [item.name or "" for item in allowed]
+    requested = topics_to_delete(request)
+    unambiguous, _ = split_ambiguous(requested)
+    denied = {each: denial for each in unambiguous if (denial := _error_for(access, context, *each)) is not None}
+    request.topics = [DeleteTopicState(name=each[0], topic_id=each[1]) for each in requested if each not in denied]
+    request.topic_names = []
+    if not request.topics:
+        return DeleteTopicsResponse(responses=list(denied.values()))
 
     def add(response: DeleteTopicsResponse) -> None:
-        response.responses = [*response.responses, *denied]
+        response.responses = [*response.responses, *denied.values()]
 
     return map_response(handle(request, context), add, request, context.api_version)
 

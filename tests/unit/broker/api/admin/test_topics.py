@@ -180,15 +180,20 @@ async def test_client_timeouts_are_clamped(tmp_path: Path, requested_ms: int, gi
 
 
 @on_loop
-async def test_clients_cannot_create_internal_topics(tmp_path: Path) -> None:
-    broker = Broker(tmp_path, cluster_image({"__consumer_offsets": [partition_image()]}))
-    broker.controller.script = [TopicsCreated(topics=(created("a"),))]
-    response = await broker.await_answer(new("__consumer_offsets", "a", "__transaction_state"), 7)
-    assert [(topic.name, topic.error_code) for topic in response.topics] == [
-        ("__consumer_offsets", ErrorCode.TOPIC_ALREADY_EXISTS),
-        ("a", ErrorCode.NONE),
-        ("__transaction_state", ErrorCode.INVALID_TOPIC_EXCEPTION),
+async def test_an_internal_topic_gets_its_own_defaults_for_what_the_operator_leaves_open(tmp_path):
+    broker = Broker(tmp_path, settings={"transaction.state.log.replication.factor": "5"})
+    broker.controller.script = [TopicsCreated(topics=(created("__consumer_offsets"), created("__transaction_state")))]
+    configs = [CreatableTopicConfig(name="segment.bytes", value="2000000")]
+    topics = [
+        CreatableTopic(name="__consumer_offsets", num_partitions=7, replication_factor=2, configs=configs),
+        CreatableTopic(name="__transaction_state", num_partitions=-1, replication_factor=-1),
     ]
+    response = await broker.await_answer(CreateTopicsRequest(topics=topics), 7)
+    assert [topic.error_code for topic in response.topics] == [0, 0]
+    sent = broker.controller.commands[0].topics
+    assert [(each.partitions, each.replication_factor) for each in sent] == [(7, 2), (50, 3)]
+    values = {each.key: each.value for each in sent[0].configs}
+    assert (values["cleanup.policy"], values["segment.bytes"]) == ("compact", "2000000")
 
 
 # DeleteTopics.

@@ -125,6 +125,14 @@ def test_a_partition_without_leader_stays_in_the_list(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.parametrize("name", [None, "", "b", "new"])
+def test_an_id_decides_whatever_the_name_is(tmp_path, name):
+    """Java sends an empty name beside the id."""
+    request = MetadataRequest(topics=[MetadataRequestTopic(name=name, topic_id=topic_id("a"))])
+    (topic,) = answer(Broker(tmp_path, two_topics()), request, 12).topics
+    assert (topic.name, topic.error_code) == ("a", ErrorCode.NONE)
+
+
 def listeners_apart() -> MetadataImage:
     """Return an image in which the leader, broker 2, has no EXTERNAL listener."""
     brokers = [
@@ -308,3 +316,20 @@ async def test_a_topic_created_concurrently_is_not_an_error(tmp_path: Path) -> N
     ]
     (topic,) = (await broker.await_answer(metadata_request("new"), 9)).topics
     assert topic.error_code == ErrorCode.NONE
+
+
+@pytest.mark.parametrize(
+    ("static", "dynamic", "expected"),
+    [
+        ({}, {}, (-1, -1)),
+        ({"num.partitions": "5", "default.replication.factor": "2"}, {}, (5, 2)),
+        ({"num.partitions": "5", "default.replication.factor": "2"}, {"num.partitions": "9"}, (-1, 2)),
+    ],
+)
+@on_loop
+async def test_the_defaults_in_the_file_of_a_broker_go_with_an_automatic_creation(tmp_path, static, dynamic, expected):
+    broker = Broker(tmp_path, cluster_image(broker_configs={"": dynamic}), static)
+    creates(broker, "new")
+    await broker.await_answer(metadata_request("new"), 12)
+    (topic,) = broker.controller.commands[0].topics
+    assert (topic.partitions, topic.replication_factor) == expected

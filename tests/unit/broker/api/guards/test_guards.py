@@ -252,6 +252,16 @@ async def test_a_waiting_fetch_returns_authorization_errors_with_its_records(tmp
     assert found[TOPIC].records
 
 
+@pytest.mark.parametrize("name", [None, "", TOPIC])
+@on_loop
+async def test_a_permitted_name_beside_an_id_does_not_reveal_the_topic_of_the_id(tmp_path, name):
+    broker = await guarded(tmp_path, entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, TOPIC))
+    topics = [MetadataRequestTopic(name=name, topic_id=topic_id(each)) for each in (TOPIC, SECRET)]
+    response = await broker.answer("alice", MetadataRequest(topics=topics), 12)
+    found = [(item.name, item.error_code) for item in response.topics]
+    assert found == [(TOPIC, ErrorCode.NONE), (None, ErrorCode.TOPIC_AUTHORIZATION_FAILED)]
+
+
 @on_loop
 async def test_only_authorized_topics_are_auto_created(tmp_path: Path) -> None:
     broker = await guarded(
@@ -259,8 +269,7 @@ async def test_only_authorized_topics_are_auto_created(tmp_path: Path) -> None:
         entry("alice", AclOperation.CREATE, AclResourceType.TOPIC, "new-1"),
         entry("alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, "new", pattern_type=PatternType.PREFIXED),
     )
-    # The topic id is ignored if the request also has a name.
-    topics = [MetadataRequestTopic(name=name, topic_id=topic_id(SECRET)) for name in ("new-1", "new-2", SECRET)]
+    topics = [MetadataRequestTopic(name=name) for name in ("new-1", "new-2", SECRET)]
     response = await broker.answer("alice", MetadataRequest(topics=topics), 12)
     assert {item.name: item.error_code for item in response.topics} == {
         "new-1": ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,

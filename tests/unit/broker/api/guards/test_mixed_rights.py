@@ -107,13 +107,13 @@ def is_by_id_too_early(request, version):
 
 @pytest.mark.parametrize("version", [10, 11])
 @on_loop
-async def test_a_topic_id_in_a_version_that_ignores_ids_gets_the_same_response_for_all(tmp_path, version):
+async def test_a_topic_id_in_a_version_that_ignores_ids_counts_as_an_empty_name(tmp_path, version):
     broker = GuardedBroker(tmp_path, (SECRET,))
     await broker.start()
-    for who in ("admin", "alice"):
+    for who, code in (("admin", ErrorCode.INVALID_TOPIC_EXCEPTION), ("alice", ErrorCode.TOPIC_AUTHORIZATION_FAILED)):
         request = MetadataRequest(topics=[MetadataRequestTopic(name=None, topic_id=topic_id(SECRET))])
         (topic,) = over_the_wire(await broker.answer(who, request, version), version).topics
-        assert (topic.name, topic.error_code) == ("", ErrorCode.INVALID_TOPIC_EXCEPTION)
+        assert (topic.name, topic.error_code) == ("", code)
 
 
 def over_the_wire(request, version):
