@@ -36,7 +36,6 @@ from broker.replication.partition import LeaderRole, Partition
 from broker.requests.registry import serves
 from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
-from cluster.records.compression import CompressionType
 from cluster.seams import Buffer, Clock, Payload, Timer, WouldBlock
 from cluster.wire.messages.fetch import (
     FETCH,
@@ -59,7 +58,6 @@ WAIT_MS_MAX: Final = 300_000
 UNSENT_BYTES_MAX: Final = 256 * 1024 * 1024
 SMALL_RESPONSE_BYTES: Final = 1024 * 1024
 
-_FIRST_VERSION_WITH_ZSTD: Final = 10
 _FIRST_VERSION_FROM_FOLLOWERS: Final = 11
 _FIRST_VERSION_BY_ID: Final = 13
 _FIRST_VERSION_WITH_LEADER_HINTS: Final = 16
@@ -112,12 +110,8 @@ class FetchApi:
     def find(self, topic: FetchTopic, number: int, version: int) -> Partition:
         """Return the local replica of a requested partition. Raises KafkaError."""
         if version >= _FIRST_VERSION_BY_ID:
-            partition = self._replicas.partition_by_id(topic.topic_id, number)
-        else:
-            partition = self._replicas.partition(topic.topic, number)
-        if version < _FIRST_VERSION_WITH_ZSTD and partition.log.config.compression_type is CompressionType.ZSTD:
-            raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd needs Fetch v{_FIRST_VERSION_WITH_ZSTD}")
-        return partition
+            return self._replicas.partition_by_id(topic.topic_id, number)
+        return self._replicas.partition(topic.topic, number)
 
     def preferred_replica(self, partition: Partition, offset: int, rack: str, listener: str) -> int:
         """Return the replica that a consumer at `offset` should read from instead of this one, or -1."""
@@ -308,10 +302,12 @@ class _Fetch(DeferredResponse[FetchResponse]):
     def _try_read(self, part: _PartitionFetch) -> None:
         partition, request, data = part.partition, part.request, part.data
         assert partition is not None, "a partition that was not found is never read"
-        if part.needs_leader or self._context.api_version < _FIRST_VERSION_FROM_FOLLOWERS:
+        if part.needs_leader:
             partition.leader_role(request.current_leader_epoch)
         else:
             partition.any_role(request.current_leader_epoch)
+            if self._context.api_version < _FIRST_VERSION_FROM_FOLLOWERS:
+                partition.leader_role()
         log = partition.log
         data.high_watermark = limit = partition.high_watermark
         data.last_stable_offset = log.last_stable_offset(limit)

@@ -6,7 +6,8 @@ ListOffsets, versions 1-11. v2 adds the isolation level (KIP-98), v4 leader epoc
 
 - The latest offset is the high watermark, or the last stable offset for read_committed. While a new leader's high
   watermark may lag, the error is OFFSET_NOT_AVAILABLE, or LEADER_NOT_AVAILABLE before v5.
-- With the debugging replica id, the latest offset is the log end offset, and followers answer too.
+- With the debugging replica id, lookups reach to the log end offset, and followers answer too.
+- A follower checks the leader epoch before it refuses a request, here and in OffsetForLeaderEpoch.
 - A lookup by timestamp returns the first readable record at or after that time. If it needs the disk or the object
   store, the response is deferred.
 - Differs from Kafka: the largest timestamp is found in the object store too.
@@ -100,10 +101,7 @@ class OffsetsApi:
             return _failed(item, ErrorCode.UNSUPPORTED_VERSION)
         try:
             partition = self._replicas.partition(topic, item.partition_index)
-            if request.replica_id == DEBUGGING_REPLICA_ID and item.timestamp == LATEST:
-                found = TimestampOffset(partition.log.log_end_offset)
-            else:
-                found = self._find(partition, item, request.isolation_level == READ_COMMITTED)
+            found = self._find(partition, item, request)
         except KafkaError as error:
             code = error.code
             if code is ErrorCode.OFFSET_NOT_AVAILABLE and version < _FIRST_VERSION_WITH_NOT_AVAILABLE:
@@ -116,8 +114,12 @@ class OffsetsApi:
             leader_epoch=found.leader_epoch,
         )
 
-    def _find(self, partition: Partition, item: ListOffsetsPartition, read_committed: bool) -> TimestampOffset:
-        role = partition.leader_role(item.current_leader_epoch)
+    def _find(self, partition: Partition, item: ListOffsetsPartition, request: ListOffsetsRequest) -> TimestampOffset:
+        role = partition.any_role(item.current_leader_epoch)
+        is_debugging = request.replica_id == DEBUGGING_REPLICA_ID
+        if not is_debugging:
+            partition.leader_role()
+        read_committed = request.isolation_level == READ_COMMITTED
         log, tiers = partition.log, partition.tiers
         timestamp = item.timestamp
         if timestamp == EARLIEST:
@@ -126,6 +128,8 @@ class OffsetsApi:
             return log.earliest_offset()
         if timestamp in (LATEST_TIERED, EARLIEST_PENDING_UPLOAD):
             return _upload_progress(partition, timestamp)
+        if timestamp == LATEST and is_debugging:
+            return TimestampOffset(log.log_end_offset, leader_epoch=role.leader_epoch)
         if timestamp == LATEST:
             latest = partition.latest_offset(item.current_leader_epoch)
             limit = log.last_stable_offset(latest) if read_committed else latest
@@ -136,6 +140,8 @@ class OffsetsApi:
             else partial(tiers.offset_for_timestamp, timestamp)
         )
         found = read_or_fail(self._replicas, lambda: log.files.without_blocking(look_up))
+        if is_debugging:
+            return found or _NOT_FOUND
         high_watermark = partition.high_watermark
         limit = log.last_stable_offset(high_watermark) if read_committed else high_watermark
         if found is not None and found.offset < limit:
@@ -160,7 +166,8 @@ class OffsetsApi:
     def _end_of_epoch(self, topic: str, item: OffsetForLeaderPartition) -> EpochEndOffset:
         try:
             partition = self._replicas.partition(topic, item.partition)
-            partition.leader_role(item.current_leader_epoch)
+            partition.any_role(item.current_leader_epoch)
+            partition.leader_role()
         except KafkaError as error:
             return EpochEndOffset(error_code=error.code, partition=item.partition)
         epoch, end_offset = partition.tiers.end_offset_for_epoch(item.leader_epoch)

@@ -15,7 +15,7 @@ RACK_AWARE: Final = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 def nearest_replica(
     image: MetadataImage, role: LeaderRole, leader_id: int, rack: str, listener: str, offset: int
 ) -> int | None:
-    """Return a follower in `rack` that has `offset` and has `listener`, or None if the leader should serve the fetch.
+    """Return an in-sync follower in `rack` that has `offset` and `listener`, or None if the leader should serve.
 
     Ties go to the follower with the highest log end offset, and then to the one that caught up most recently.
     """
@@ -24,7 +24,8 @@ def nearest_replica(
         return None
     best: tuple[int, int, int] | None = None
     for broker_id, progress in role.followers.items():
-        if _is_eligible(image, broker_id, progress, rack, listener) and progress.end_offset >= offset:
+        is_current = broker_id in role.isr.isr and progress.end_offset >= offset
+        if is_current and _is_eligible(image, broker_id, progress, rack, listener):
             candidate = (progress.end_offset, progress.caught_up_ms, -broker_id)
             best = candidate if best is None else max(best, candidate)
     return None if best is None else -best[2]

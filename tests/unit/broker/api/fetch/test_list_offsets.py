@@ -213,3 +213,22 @@ def test_offset_for_leader_epoch_requires_the_current_leader(tmp_path: Path) -> 
     assert end_of(broker, 5, current=4).error_code == ErrorCode.FENCED_LEADER_EPOCH
     assert end_of(broker, 5, topic="elsewhere").error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert end_of(broker, 5, topic="absent").error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+
+
+@pytest.mark.parametrize(
+    ("epoch", "code"),
+    [(7, ErrorCode.FENCED_LEADER_EPOCH), (8, ErrorCode.NOT_LEADER_OR_FOLLOWER), (9, ErrorCode.UNKNOWN_LEADER_EPOCH)],
+)
+def test_a_follower_checks_the_epoch_first(tmp_path, epoch, code):
+    broker = broker_with(tmp_path)
+    broker.replicas.partition("t", 0).on_image(partition_image(epoch=8, leader=2), 0)
+    assert found(broker, asked(LATEST, epoch=epoch)).error_code == end_of(broker, 5, current=epoch).error_code == code
+
+
+@pytest.mark.parametrize(("timestamp", "offset"), [(EARLIEST, 0), (WALL_MS + 20, 2), (WALL_MS + 99, -1)])
+def test_a_follower_serves_every_lookup_of_the_debugging_replica_id(tmp_path, timestamp, offset):
+    broker = broker_with(tmp_path)
+    broker.replicas.partition("t", 0).on_image(partition_image(epoch=8, leader=2), 0)
+    request = asked(timestamp)
+    request.replica_id = -2
+    assert (found(broker, request).error_code, found(broker, request).offset) == (0, offset)
