@@ -463,6 +463,9 @@ class LeaderSession:
             is_in_sync = self.broker_id in partition.leader_role().isr.maximal
             throttles = () if is_in_sync else self._throttles(partition.topic, partition.partition, self.broker_id)
             pause_ms = max([throttle.deficit_ms(now_ms) for throttle in throttles]) if throttles else 0
+            for throttle in throttles:
+                # A bucket is charged after the read, so read only one second's worth.
+                max_bytes = min(max_bytes, int(throttle.rate))
             if pause_ms > 0:
                 self._schedule_resume(now_ms, min(pause_ms, PAUSE_MS_MAX))
             else:

@@ -121,10 +121,10 @@ def test_a_lagging_follower_is_throttled_but_still_receives_offsets(tmp_path: Pa
     stream.leader_session.on_pause_end()
     stream.pump()
     assert stream.pauses_ms == [1000, 1000], "a timer that fired early is set again"
-    stream.now_ms = 20_000
-    stream.leader_awake = True
-    stream.pump()
-    assert follower.log.log_end_offset == 3
+    for stream.now_ms, end_offset in ((20_000, 2), (21_000, 3)):
+        stream.leader_awake = True
+        stream.pump()
+        assert follower.log.log_end_offset == end_offset, "two batches are more than one second allows"
 
 
 def test_an_in_sync_follower_is_never_throttled(tmp_path: Path) -> None:
