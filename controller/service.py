@@ -48,6 +48,7 @@ from cluster.metadata.records import MetadataEntry
 from cluster.metadata.results import AppliedCommand, CommandFailed
 from cluster.metadata.serde import codec
 from cluster.seams import Clock, Net, NotLeader, Quorum, UnknownOutcome, VoterState
+from controller.broker_progress import BrokerProgress
 from controller.metadata_log import MetadataLog
 from controller.proposals import Proposer, TooManyInFlight
 from controller.sessions import Sessions
@@ -143,6 +144,10 @@ class ControllerService:
         self._proposer = proposer
         self._log = metadata_log
         self._sessions = sessions
+        self._broker_progress = progress = BrokerProgress()
+        sessions.heartbeat_listeners.append(
+            lambda beat: progress.on_heartbeat(beat, metadata_log.image, clock.wall_ms())
+        )
         self._unclean_elections = unclean_elections
         self._tasks = tasks
         self._voter_changes = voter_changes
@@ -217,6 +222,7 @@ class ControllerService:
             log.info("controller %d is no longer active: it lost the leadership", self._quorum.node_id)
             self._active_term = None
             self._sessions.deactivate()
+            self._broker_progress.clear()
             for task in self._tasks:
                 task.deactivate()
 
@@ -293,6 +299,8 @@ class ControllerService:
         codec(StatusRequest).decode(data)
         quorum, image = self._quorum, self._log.image
         states = quorum.voter_states()
+        controllers = {*quorum.addresses(), *(state.voter_id for state in states)}
+        brokers = self._broker_progress.observers(image, quorum.applied_index, controllers)
         return codec(StatusResponse).encode(
             StatusResponse(
                 node_id=quorum.node_id,
@@ -304,7 +312,7 @@ class ControllerService:
                 cluster_id=image.cluster_id,
                 voters=tuple(self._voter_status(state) for state in states if state.is_voter),
                 joining=self._is_joining(),
-                observers=tuple(self._voter_status(state) for state in states if not state.is_voter),
+                observers=(*(self._voter_status(state) for state in states if not state.is_voter), *brokers),
                 controllers=known_controllers(quorum),
             )
         )

@@ -190,7 +190,7 @@ class Health:
         quorum = self.quorum
         if isinstance(quorum, KafkaError):
             return []
-        # Apache Kafka lists its brokers as observers too, but without an address.
+        # Brokers are observers too, but without an address.
         return [(each, controller_state(each, quorum)) for each in quorum.observers if each.endpoint is not None]
 
     def leader_count(self, node_id: int) -> int:

@@ -151,7 +151,7 @@ class StatusResponse:
     voters: tuple[VoterStatus, ...] = ()
     #: Whether this controller is still copying the metadata, or about to become a voter by itself.
     joining: bool = False
-    #: The controllers that copy the log without being voters, sorted by id. Empty unless this node is the leader.
+    #: The other controllers, and then the nodes that are only brokers. Empty unless this node is the leader.
     observers: tuple[VoterStatus, ...] = ()
     #: The controllers that this node knows, sorted by id.
     controllers: tuple[ControllerAddress, ...] = ()

@@ -17,7 +17,7 @@ from tests.e2e.harness import BLUMFELD, Cluster, Load, blumfeld, read_all, runni
 def quorum_of(bootstrap):
     with Admin(bootstrap_servers=bootstrap) as admin:
         quorum = admin.describe_quorum()
-    return [each.node_id for each in quorum.voters], [each.node_id for each in quorum.observers]
+    return [each.node_id for each in quorum.voters], [each.node_id for each in quorum.observers if each.endpoint]
 
 
 def with_a_kill(directory, victim, delay_s, *arguments):
@@ -117,7 +117,9 @@ class Nodes:
         def is_reached():
             done = blumfeld("quorum", "status", "--format", "json", "-b", self.client_address(broker_id), check=False)
             found = json.loads(done.stdout or "{}")
-            ids = [[each["id"] for each in found.get(group, ())] for group in ("voters", "observers")]
+            ids = [
+                [each["id"] for each in found.get(group, ()) if each["address"]] for group in ("voters", "observers")
+            ]
             return ids == [list(voters), list(observers)] or None
 
         wait_for(is_reached, f"voters {voters} and observers {observers}", 60)

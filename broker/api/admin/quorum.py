@@ -4,7 +4,7 @@ The log has the name of Kafka's metadata topic. Offsets are indexes of the Raft 
 the leader has applied.
 
 Differs from Kafka: a voter has no directory id, so none is reported and any is accepted. A new voter is stored with the
-address that it announces itself, not with the listeners of the request. Brokers are not listed as observers.
+address that it announces itself, not with the listeners of the request.
 """
 
 from collections.abc import Mapping
