@@ -36,10 +36,10 @@ def alter(changes: Sequence[tuple[str, int, str | None]], *, validate_only: bool
 
     A logger whose level is deleted inherits that of its nearest parent.
     """
+    if any(operation not in (ConfigOperation.SET, ConfigOperation.DELETE) for _, operation, _ in changes):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "a logger's level supports only SET and DELETE")
     loggers = _loggers()
     for name, operation, level in changes:
-        if operation not in (ConfigOperation.SET, ConfigOperation.DELETE):
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "a logger's level supports only SET and DELETE")
         if name not in loggers:
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"Logger {name[:200]} does not exist!")
         if operation == ConfigOperation.DELETE and name == ROOT:

@@ -29,6 +29,14 @@ _COARSER_UNIT_KEYS: Final = {
     "log.retention.ms": ("log.retention.minutes", "log.retention.hours"),
     "log.roll.ms": ("log.roll.hours",),
 }
+#: Tools take the presence of one of these keys for a throttle, so they are listed only while they are set.
+_THROTTLE_KEYS: Final = frozenset(
+    (
+        "leader.replication.throttled.rate",
+        "follower.replication.throttled.rate",
+        "replica.alter.log.dirs.io.max.bytes.per.second",
+    )
+)
 
 
 class ConfigSource(IntEnum):
@@ -122,7 +130,7 @@ class ConfigEntries:
     def of_broker(self, image: MetadataImage) -> Iterator[ConfigEntry]:
         """Yield the entries of this broker, sorted by name."""
         overrides = image.broker_config(self._broker_id)
-        for name in sorted({*BROKER_KEYS, *overrides}):
+        for name in sorted({*(BROKER_KEYS.keys() - _THROTTLE_KEYS), *overrides}):
             key = BROKER_KEYS.get(name)
             if key is None:
                 yield _unknown_key_entry(name, ConfigSource.DYNAMIC_BROKER)

@@ -66,16 +66,15 @@ class ScramCredentialsApi:
     ) -> AlterUserScramCredentialsResponse:
         """Return one result for each user."""
         items: list[ScramCredentialDeletion | ScramCredentialUpsertion] = [*request.deletions, *request.upsertions]
-        unknown = {item.name for item in items if item.mechanism not in frozenset(ScramMechanism)}
-        requested = tuple(_user_credential(item) for item in items if item.name not in unknown)
+        rejected = {item.name: outcome for item in items if (outcome := _rejection(item)) is not None}
+        requested = tuple(_user_credential(item) for item in items if item.name not in rejected)
         decision = await submit_and_wait(self._controller, AlterScramCredentials(credentials=requested), _TIMEOUT_MS)
         if isinstance(decision, CommandFailed):
             failed = Outcome(error_code=decision.error_code, error_message=decision.message)
             outcomes = {item.user: failed for item in requested}
         else:
             outcomes = {item.user: outcome for item, outcome in zip(requested, decision.items, strict=True)}
-        rejected = Outcome(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, error_message="Unknown SCRAM mechanism")
-        outcomes.update(dict.fromkeys(unknown, rejected))
+        outcomes |= rejected
         return AlterUserScramCredentialsResponse(
             results=[
                 AlterUserScramCredentialsResult(
@@ -101,6 +100,15 @@ def _describe_user(user: str, infos: list[CredentialInfo] | None, times: int) ->
             error_message=f"Attempt to describe a user credential that does not exist: {user}",
         )
     return DescribeUserScramCredentialsResult(user=user, credential_infos=infos)
+
+
+def _rejection(item: ScramCredentialDeletion | ScramCredentialUpsertion) -> Outcome | None:
+    """Return the errors that take precedence over those of the controller."""
+    if not item.name:
+        return Outcome(error_code=ErrorCode.UNACCEPTABLE_CREDENTIAL, error_message="the user name is empty")
+    if item.mechanism not in frozenset(ScramMechanism):
+        return Outcome(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, error_message="Unknown SCRAM mechanism")
+    return None
 
 
 def _user_credential(item: ScramCredentialDeletion | ScramCredentialUpsertion) -> UserCredential:

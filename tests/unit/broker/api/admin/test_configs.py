@@ -6,11 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from broker.api.admin import broker_loggers
 from broker.api.admin.config_entries import ConfigEntries
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import (
     ConfigChange,
     ConfigChanges,
@@ -210,7 +211,7 @@ def test_a_broker_describes_its_own_config(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, own={"message.max.bytes": "2"}, settings={"num.partitions": "4"})
     result = described(broker, BROKER, "1")
     reported = {config.name: (config.value, config.config_source, config.read_only) for config in result.configs}
-    assert set(reported) == set(BROKER_KEYS)
+    assert set(reported) == {name for name in BROKER_KEYS if "throttled" not in name and "alter.log.dirs" not in name}
     assert reported["message.max.bytes"] == ("2", 2, False)
     assert reported["num.partitions"] == ("4", 4, False)
     assert reported["node.id"] == ("1", 5, True)
@@ -542,3 +543,10 @@ def test_version_0_lists_only_client_metrics(tmp_path: Path) -> None:
 def test_listing_an_unknown_resource_type_is_rejected(tmp_path: Path) -> None:
     response = broker_with(tmp_path).ask(ListConfigResourcesRequest(resource_types=[TOPIC, 99]), 1)
     assert (response.error_code, list(response.config_resources)) == (ErrorCode.UNSUPPORTED_VERSION, [])
+
+
+def test_an_unsupported_operation_on_a_logger_is_reported_before_an_unknown_logger():
+    changes = [("unknown", ConfigOperation.SET, "INFO"), ("root", ConfigOperation.APPEND, "INFO")]
+    with pytest.raises(KafkaError) as raised:
+        broker_loggers.alter(changes, validate_only=True)
+    assert raised.value.code is ErrorCode.INVALID_REQUEST

@@ -9,7 +9,7 @@ from broker.api.security.quotas import QuotasApi
 from broker.api.security.scram_credentials import ScramCredentialsApi
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
-from cluster.metadata.results import CommandFailed
+from cluster.metadata.results import CommandFailed, Outcomes
 from cluster.security.scram import ScramMechanism, credential, salted_password
 from cluster.wire.messages.acls import (
     AclCreation,
@@ -33,6 +33,7 @@ from cluster.wire.messages.scram import (
     ScramCredentialUpsertion,
     UserName,
 )
+from tests.unit.broker.api.rig import Broker
 from tests.unit.broker.network.wire_rig import on_loop
 from tests.unit.controller.world import World, registration
 
@@ -206,3 +207,12 @@ def test_an_invalid_quota_filter_is_rejected(components, code):
     )
     response = QuotasApi(controller=ImmediateController()).describe_client_quotas(request, CONTEXT)
     assert (response.error_code, response.entries) == (code, None)
+
+
+@on_loop
+async def test_an_empty_user_name_is_unacceptable_however_often_it_occurs(tmp_path):
+    broker = Broker(tmp_path)
+    broker.controller.script = [Outcomes(items=())]
+    request = AlterUserScramCredentialsRequest(deletions=[ScramCredentialDeletion(name="", mechanism=1)] * 2)
+    (result,) = (await broker.await_answer(request, 0)).results
+    assert result.error_code == ErrorCode.UNACCEPTABLE_CREDENTIAL
