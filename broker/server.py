@@ -397,6 +397,7 @@ class BrokerServer:
         followers.watch(failover)
         coordinators = BrokerCoordinators(
             config=config,
+            topic_configs=self._configs,
             replicas=replicas,
             controller=link,
             net=self._net,

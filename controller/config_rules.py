@@ -23,6 +23,7 @@ from cluster.metadata.mirroring import (
 )
 from cluster.metadata.records import ResourceType
 from controller.rule_versions import (
+    KAFKA_4_4_RULES,
     MACHINE_RULES,
     MIRROR_RULES,
     MIRROR_STATE_RULES,
@@ -66,6 +67,12 @@ _ADDED_IN_RULES_4: Final = (
     "blumfeld.disk.reserve.",
     "blumfeld.balance.",
 )
+_ADDED_IN_RULES_9: Final = frozenset(
+    (
+        "group.coordinator.rebalance.protocols",
+        "producer.id.expiration.check.interval.ms",
+    )
+)
 _TIERING_PREFIXES: Final = ("blumfeld.remote.", "remote.")
 #: The bounds of group keys before rules version 4. Now each broker checks its own configured bounds.
 _BOUNDS_BEFORE_RULES_4: Final = {
@@ -79,7 +86,9 @@ _BOUNDS_BEFORE_RULES_4: Final = {
     "streams.session.timeout.ms": (45_000, 60_000),
 }
 
-VALUE_CHARS_MAX = 4096
+#: Kafka's limit. A throttled move lists every replica of a topic in one value.
+VALUE_BYTES_MAX: Final = 2**15 - 1
+_VALUE_CHARS_MAX_BEFORE_RULES_9: Final = 4096
 #: The switch of a mirrored topic lists an offset for each partition.
 _SWITCH_CHARS_MAX: Final = 2**18
 NAME_CHARS_MAX = 249
@@ -120,6 +129,8 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
         key = _key_before_rules_4(key)
     if rules < MACHINE_RULES and name in ("blumfeld.machine", "blumfeld.brokers"):
         key = None
+    if rules < KAFKA_4_4_RULES and name in _ADDED_IN_RULES_9:
+        key = None
     if rules < TIERING_RULES and resource_type is ResourceType.BROKER and name.startswith(_TIERING_PREFIXES):
         key = None
     if key is not None and rules < RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):
@@ -155,9 +166,13 @@ def validate(rules: int, resource_type: ResourceType, name: str, value: str) -> 
     """Validate one value. Raises KafkaError that names the key, the value and the allowed values."""
     code = ErrorCode.INVALID_REQUEST if resource_type is ResourceType.BROKER else ErrorCode.INVALID_CONFIG
     key = key_definition(rules, resource_type, name)
-    chars_max = _SWITCH_CHARS_MAX if key is not None and name == MIRROR_SWITCH else VALUE_CHARS_MAX
-    if len(value) > chars_max:
-        raise KafkaError(code, f"{name} has {len(value)} characters; at most {chars_max} are allowed")
+    size, size_max, unit = len(value.encode()), VALUE_BYTES_MAX, "bytes"
+    if key is not None and name == MIRROR_SWITCH:
+        size, size_max, unit = len(value), _SWITCH_CHARS_MAX, "characters"
+    elif rules < KAFKA_4_4_RULES:
+        size, size_max, unit = len(value), _VALUE_CHARS_MAX_BEFORE_RULES_9, "characters"
+    if size > size_max:
+        raise KafkaError(code, f"{name} has {size} {unit}; at most {size_max} are allowed")
     if key is None:
         return
     try:

@@ -48,7 +48,7 @@ def decide_update_feature(context: Context, command: UpdateFeature) -> Decision:
 
 def _decide_adjustable(context: Context, command: UpdateFeature, feature: AdjustableFeature) -> Decision:
     """Raise or lower a feature. Brokers need no check: these rules apply only if all of them support it."""
-    current = context.image.features.get(command.name, 0)
+    current = context.image.feature_level(command.name)
     problem = ""
     if not 0 <= command.level <= feature.level_max:
         problem = f"The controllers only support versions 0-{feature.level_max}."

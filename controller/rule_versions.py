@@ -16,6 +16,7 @@ from typing import Final
 #: - 8: a change of configs keeps the state of a mirror; a copy gets no more partitions than its source has;
 #:   replicas are spread over machines; tiered storage.
 #: - 9: an election after a crash waits for all last eligible replicas.
+#:   The feature `group.version`, the keys of Apache Kafka 4.4, and longer values of configs.
 RULES: Final = 9
 
 # The first version with each of these rules.
@@ -29,3 +30,4 @@ MIRROR_STATE_RULES: Final = 8
 MACHINE_RULES: Final = 8
 TIERING_RULES: Final = 8
 LAST_ELIGIBLE_RULES: Final = 9
+KAFKA_4_4_RULES: Final = 9

@@ -4,12 +4,14 @@ This is only the wiring: their internal topics, their request handlers, and the 
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from broker.api.discovery.find_coordinator import CoordinatorsApi
 from broker.api.groups.classic_groups import GroupsApi
 from broker.api.groups.committed_offsets import CommittedOffsetsApi
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
+from broker.api.groups.protocols import PROTOCOLS_KEY, GroupProtocols
 from broker.api.groups.streams_groups import StreamsGroupsApi
 from broker.api.guards.access import AccessControl
 from broker.api.produce.verification_queue import VerificationQueue
@@ -30,6 +32,7 @@ from broker.coordinator.transactions.shard import TransactionConfig, Transaction
 from broker.coordinator.transactions.txn_verifier import CoordinatorTxnVerifier
 from broker.metadata.commands import Controller
 from broker.metadata.producer_ids import ProducerIds
+from broker.replication.topic_configs import TopicConfigs
 from broker.requests.peers import Peers
 from broker.requests.registry import ApiTable
 from cluster.config.node import NodeConfig
@@ -53,6 +56,7 @@ class BrokerCoordinators:
         self,
         *,
         config: NodeConfig,
+        topic_configs: TopicConfigs,
         replicas: CoordinatorLogs,
         controller: Controller,
         net: Net,
@@ -68,19 +72,21 @@ class BrokerCoordinators:
         producer_ids = ProducerIds(broker_id=config.node_id, controller=controller, spawner=spawner)
         #: Used by partition leaders and groups to verify that a partition belongs to a transaction.
         self.txn_verifier = CoordinatorTxnVerifier(peers=peers, images=controller, clock=clock, spawner=spawner)
+        self._topic_configs = topic_configs
+        self._group_context = GroupContext(
+            _group_config(properties),
+            rng,
+            may_describe_topic=None if access is None else access.may_describe_topic,
+            consumer=consumer_config(properties),
+            share=share_config(properties),
+            streams=streams_config(properties),
+        )
         self._groups = group_coordinator(
             topic=CONSUMER_OFFSETS,
             replicas=replicas,
             clock=clock,
             spawner=spawner,
-            context=GroupContext(
-                _group_config(properties),
-                rng,
-                may_describe_topic=None if access is None else access.may_describe_topic,
-                consumer=consumer_config(properties),
-                share=share_config(properties),
-                streams=streams_config(properties),
-            ),
+            context=self._group_context,
             commit_timeout_ms=properties.integer("offsets.commit.timeout.ms"),
         )
         markers = MarkerSender(broker_id=config.node_id, peers=peers, images=controller, clock=clock, spawner=spawner)
@@ -126,6 +132,7 @@ class BrokerCoordinators:
 
         self._share_groups = LazyShareGroups(build_share_groups)
         peers.serve_privately(self._share_groups.broker_route)
+        protocols = GroupProtocols(controller, properties.list(PROTOCOLS_KEY))
         self.handlers = (
             *self._share_groups.client_routes,
             CoordinatorsApi(
@@ -139,8 +146,10 @@ class BrokerCoordinators:
             CommittedOffsetsApi(groups=self._groups),
             TxnOffsetsApi(groups=self._groups, verification=VerificationQueue(self.txn_verifier, replicas, clock)),
             GroupsApi(groups=self._groups, delete_share_group=self._share_groups.delete_group),
-            ConsumerGroupsApi(groups=self._groups, assignors=properties.list("group.consumer.assignors")),
-            StreamsGroupsApi(groups=self._groups, images=controller, table=table),
+            ConsumerGroupsApi(
+                groups=self._groups, protocols=protocols, assignors=properties.list("group.consumer.assignors")
+            ),
+            StreamsGroupsApi(groups=self._groups, protocols=protocols, table=table),
             ProducerIdsApi(producer_ids=producer_ids, transactions=self._transactions),
             TransactionsApi(
                 transactions=self._transactions,
@@ -152,6 +161,9 @@ class BrokerCoordinators:
 
     def on_image(self, image: MetadataImage) -> None:
         """Apply `image`. The replicas must have applied it already."""
+        log_config, context = self._topic_configs.log_config(image, CONSUMER_OFFSETS), self._group_context
+        batch_bytes_max = min(log_config.max_message_bytes, log_config.segment_bytes)
+        context.config = replace(context.config, batch_bytes_max=batch_bytes_max)
         self._groups.on_image(image)
         self._transactions.on_image(image)
         self._share_groups.on_image(image)
@@ -180,5 +192,4 @@ def _group_config(properties: BrokerProperties) -> GroupConfig:
         offset_metadata_bytes_max=properties.integer("offset.metadata.max.bytes"),
         offsets_retention_ms=properties.integer("offsets.retention.minutes") * 60_000,
         offsets_retention_check_interval_ms=properties.integer("offsets.retention.check.interval.ms"),
-        batch_bytes_max=min(GroupConfig().batch_bytes_max, properties.integer("message.max.bytes")),
     )

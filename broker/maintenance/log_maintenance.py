@@ -97,6 +97,7 @@ class LogMaintenance:
         yield "checkpoints", self.checkpoint()
         yield "catalog", self.record_segments()
         yield "retention", self.apply_retention()
+        yield "producer-expiry", self.expire_producers()
         yield "log-tick", self.tick()
         yield "disk-space", self.watch_space()
         yield "empty-segments", self.sync_empty_segments()
@@ -168,13 +169,22 @@ class LogMaintenance:
         self._logs.files.check_deferred()
 
     async def apply_retention(self) -> None:
-        """Drop old segments and idle producers."""
+        """Drop old segments."""
         interval_ms = self._properties.integer("log.retention.check.interval.ms")
         while True:
             await self._clock.sleep_ms(interval_ms)
             pacer = Pacer(self._clock)
             for partition in self._replicas.partitions():
                 await self._reporting_errors(self._apply_retention_to(partition))
+                await pacer.step()
+
+    async def expire_producers(self) -> None:
+        interval_ms = self._properties.integer("producer.id.expiration.check.interval.ms")
+        while True:
+            await self._clock.sleep_ms(interval_ms)
+            pacer = Pacer(self._clock)
+            for partition in self._replicas.partitions():
+                partition.log.expire_producers(self._clock.wall_ms())
                 await pacer.step()
 
     async def tick(self) -> None:
@@ -231,7 +241,6 @@ class LogMaintenance:
             each.delete_all_below_start()
         elif removed := each.delete_old_segments(now_ms, partition.high_watermark):
             log.info("%s: %d segments removed, the log starts at %d", each.partition, removed, each.log_start_offset)
-        each.expire_producers(now_ms)
 
     def _overdue(self) -> list[PartitionLog]:
         """Return the logs whose flush.ms has passed."""

@@ -12,6 +12,7 @@ from broker.security.login import Challenge, LoggedIn, Login, LoginFailure, Mech
 from broker.security.login_backoff import LoginBackoff
 from cluster.errors import ErrorCode
 from cluster.seams import Clock, Timer
+from cluster.wire.messages.api_versions import ApiVersionsResponse
 from cluster.wire.messages.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
 
 #: How long a new connection may take to authenticate.
@@ -85,6 +86,10 @@ class SaslSession:
             self._timer.cancel()
 
     # Requests.
+
+    def on_api_versions(self) -> DeferredResponse[ApiVersionsResponse] | None:
+        failure = self._login.on_api_versions()
+        return None if failure is None else self._fail(failure, lambda: ApiVersionsResponse(error_code=failure.code))
 
     def on_handshake(self, mechanism: str, version: int) -> HandlerResult[SaslHandshakeResponse]:
         failure = self._login.on_handshake(mechanism)

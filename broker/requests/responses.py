@@ -13,6 +13,7 @@ from cluster.security.principals import ANONYMOUS
 from cluster.steps import Steps
 from cluster.value_class import value_class
 from cluster.wire.headers import begin_response, encode_response
+from cluster.wire.messages.api_versions import ApiVersionsResponse
 from cluster.wire.messages.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
 from cluster.wire.schema import Response
 
@@ -25,6 +26,10 @@ _CORRELATION_ID_SIZE: Final = 4
 
 class SaslHandler(Protocol):
     """The SASL session of a connection, as the SASL handlers use it."""
+
+    def on_api_versions(self) -> "DeferredResponse[ApiVersionsResponse] | None":
+        """Return the refusal if the request interrupts the first login."""
+        ...
 
     def on_handshake(self, mechanism: str, version: int) -> "HandlerResult[SaslHandshakeResponse]": ...
 

@@ -107,6 +107,13 @@ class Login:
         """Whether the client is authenticated and no re-authentication is in progress."""
         return self.principal is not None and self._exchange is None
 
+    def on_api_versions(self) -> LoginFailure | None:
+        """Return the failure if ApiVersions is not allowed now."""
+        if self._exchange is None or self.principal is not None:
+            return None
+        self._exchange = None
+        return _illegal_state("received ApiVersions after SaslHandshake")
+
     def on_handshake(self, name: str) -> LoginFailure | None:
         """Start a login with the mechanism `name`. Returns the failure, if any."""
         if self._exchange is not None:

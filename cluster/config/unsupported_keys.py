@@ -23,7 +23,7 @@ _IGNORED_PREFIXES: Final = (
     "log.cleaner.", "log.dir.failure.", "log.flush.", "log.initial.task.", "log.message.", "log.roll.jitter.",
     "max.connection.creation.rate", "max.connections.per.ip", "max.incremental.fetch.", "metadata.log.",
     "metadata.max.", "metric.reporters", "metrics.", "num.recovery.threads.", "num.replica.", "offsets.load.",
-    "offsets.topic.compression.codec", "producer.id.expiration.check.", "producer.purgatory.", "queued.max.requests",
+    "offsets.topic.compression.codec", "producer.purgatory.", "queued.max.requests",
     "quota.", "remote.", "replica.fetch.", "replica.socket.", "replication.quota.", "request.timeout.ms", "sasl.",
     "server.max.startup.", "share.coordinator.", "share.fetch.", "socket.", "ssl.", "telemetry.",
     "transaction.", "transactional.id.", "unclean.leader.election.interval.", "unstable.",

@@ -37,6 +37,8 @@ TIERING_MIN_LEVEL: Final = 10
 CLOCK_MIN_LEVEL: Final = 11
 #: The lowest `feature_level_max` of a broker that reports what an election after a crash needs to know of its logs.
 LAST_ELIGIBLE_MIN_LEVEL: Final = 11
+#: The lowest `feature_level_max` of a broker that can switch the consumer protocol off.
+GROUP_VERSION_MIN_LEVEL: Final = 11
 #: The `feature_level_max` of this release's brokers. From 9 on, reports of logs include the high watermark.
 BROKER_LEVEL: Final = 11
 
@@ -46,6 +48,8 @@ KRAFT_VERSION: Final = "kraft.version"
 VOTERS_ARE_FIXED: Final = (
     f"the voters of this cluster are fixed: upgrade all nodes, then run `blumfeld feature update {KRAFT_VERSION} 1`"
 )
+#: Level 1 enables the consumer protocol (KIP-848).
+GROUP_VERSION: Final = "group.version"
 #: Level 1 enables share groups (KIP-932).
 SHARE_VERSION: Final = "share.version"
 #: Level 1 enables Streams groups (KIP-1071).
@@ -53,19 +57,24 @@ STREAMS_VERSION: Final = "streams.version"
 
 
 class AdjustableFeature(NamedTuple):
-    """A feature whose level operators can change. An upgraded cluster has it at level 0."""
+    """A feature whose level operators can change."""
 
     #: The highest supported level. New clusters start at this level.
     level_max: int
-    #: The lowest `feature_level_max` of a broker that supports levels above 0.
+    #: The lowest `feature_level_max` of a broker that supports other levels than `level_unset`.
     broker_level_min: int
     #: The first version of `Stamp.rules` that knows the feature.
     first_rules: int
     can_be_lowered: bool = True
+    #: The level of a cluster that was founded before the feature became adjustable.
+    level_unset: int = 0
 
 
 ADJUSTABLE_FEATURES: Final = {
     TRANSACTION_VERSION: AdjustableFeature(level_max=2, broker_level_min=3, first_rules=2),
+    GROUP_VERSION: AdjustableFeature(
+        level_max=1, broker_level_min=GROUP_VERSION_MIN_LEVEL, first_rules=9, level_unset=1
+    ),
     SHARE_VERSION: AdjustableFeature(level_max=1, broker_level_min=SHARE_GROUPS_MIN_LEVEL, first_rules=4),
     STREAMS_VERSION: AdjustableFeature(level_max=1, broker_level_min=SHARE_GROUPS_MIN_LEVEL, first_rules=4),
     KRAFT_VERSION: AdjustableFeature(

@@ -10,7 +10,7 @@ from typing import TypeVar, assert_never
 
 from cluster.eviction import evict_oldest
 from cluster.ids import Endpoint, Uuid
-from cluster.metadata.features import TRANSACTION_VERSION
+from cluster.metadata.features import ADJUSTABLE_FEATURES, TRANSACTION_VERSION
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import (
     NO_LEADER,
@@ -188,6 +188,10 @@ class MetadataImage:
     def transaction_version(self) -> int:
         """The level of `transaction.version`. Clusters created by the first 0.1.0 have 0 until it is raised."""
         return self.features.get(TRANSACTION_VERSION, 0)
+
+    def feature_level(self, name: str) -> int:
+        """Return the level of one of the `ADJUSTABLE_FEATURES`."""
+        return self.features.get(name, ADJUSTABLE_FEATURES[name].level_unset)
 
     @property
     def has_security(self) -> bool:

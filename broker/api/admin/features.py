@@ -4,8 +4,8 @@ Versions 0-2. Version 1 adds the upgrade type and `validate_only` (KIP-778); ver
 Version 0 can only raise levels, because Kafka also ignores its downgrade flag. If one update is invalid, none is
 applied.
 
-Only the `ADJUSTABLE_FEATURES` can be changed. The others are fixed by the release: `group.version` 1 tells clients that
-they may use the APIs of KIP-848, and tools show `metadata.version` as the version of the cluster.
+Only the `ADJUSTABLE_FEATURES` can be changed. The others are fixed by the release: tools show `metadata.version` as
+the version of the cluster, and eligible leader replicas (KIP-966) are always tracked.
 """
 
 from dataclasses import replace
@@ -47,16 +47,19 @@ class UpgradeType(IntEnum):
     UNSAFE_DOWNGRADE = 3
 
 
-#: 29 is what Kafka calls 4.2-IV1, the first version with Streams groups.
-METADATA_VERSION: Final = Feature("metadata.version", 29, 29, 29)
-GROUP_VERSION: Final = Feature("group.version", 0, 1, 1)
-_FIXED: Final = {feature.name: feature for feature in (METADATA_VERSION, GROUP_VERSION)}
+FIXED_FEATURES: Final = (
+    # 29 is what Kafka calls 4.2-IV1, the first version with Streams groups.
+    Feature("metadata.version", 29, 29, 29),
+    # Differs from Kafka, where it can be lowered: elections after a crash rely on it.
+    Feature("eligible.leader.replicas.version", 1, 1, 1),
+)
+_FIXED: Final = {feature.name: feature for feature in FIXED_FEATURES}
 #: The prefix of the error message. The first problem is appended to it.
 _ALL_FAILED: Final = "The update failed for all features since the following feature had an error: "
 
 
 def adjustable_features(image: MetadataImage) -> list[Feature]:
-    return [Feature(name, 0, each.level_max, image.features.get(name, 0)) for name, each in ADJUSTABLE_FEATURES.items()]
+    return [Feature(name, 0, each.level_max, image.feature_level(name)) for name, each in ADJUSTABLE_FEATURES.items()]
 
 
 class FeaturesApi:

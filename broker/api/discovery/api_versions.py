@@ -10,10 +10,10 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from broker.api.admin.features import GROUP_VERSION, METADATA_VERSION, adjustable_features
+from broker.api.admin.features import FIXED_FEATURES, adjustable_features
 from broker.metadata.cluster_view import Images
 from broker.requests.registry import VersionRange, served_apis, serves
-from broker.requests.responses import Encoded, RequestContext, encoded
+from broker.requests.responses import Encoded, HandlerResult, RequestContext, encoded
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.wire.messages.api_versions import (
@@ -24,7 +24,6 @@ from cluster.wire.messages.api_versions import (
     FinalizedFeatureKey,
     SupportedFeatureKey,
 )
-from cluster.wire.messages.consumer_groups import CONSUMER_GROUP_HEARTBEAT
 
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 _FIRST_VERSION_WITH_SOFTWARE: Final = 3
@@ -33,7 +32,7 @@ _FIRST_VERSION_WITH_LEVEL_0: Final = 4
 
 
 class ApiVersionsApi:
-    """Lists the APIs in `others` and ApiVersions itself. Without `images` it reports no finalized features."""
+    """Lists the APIs in `others` and ApiVersions itself. Without `images`, no feature level has been set."""
 
     def __init__(self, others: Iterable[VersionRange], images: Images | None = None) -> None:
         self._images = images
@@ -48,7 +47,9 @@ class ApiVersionsApi:
         self.unsupported_version = encoded(unsupported, 0)
 
     @serves(API_VERSIONS, "0-4")
-    def api_versions(self, request: ApiVersionsRequest, context: RequestContext) -> Encoded:
+    def api_versions(self, request: ApiVersionsRequest, context: RequestContext) -> HandlerResult[ApiVersionsResponse]:
+        if context.login is not None and (refusal := context.login.on_api_versions()) is not None:
+            return refusal
         version = context.api_version
         if version >= _FIRST_VERSION_WITH_SOFTWARE and not (
             _SOFTWARE.fullmatch(request.client_software_name) and _SOFTWARE.fullmatch(request.client_software_version)
@@ -63,11 +64,7 @@ class ApiVersionsApi:
         return response
 
     def _response(self, version: int) -> ApiVersionsResponse:
-        features = [METADATA_VERSION]
-        if any(item.api_key == CONSUMER_GROUP_HEARTBEAT.key for item in self._api_keys):
-            features.append(GROUP_VERSION)
-        if self._images is not None:
-            features += adjustable_features(self._image)
+        features = [*FIXED_FEATURES, *adjustable_features(self._image)]
         return ApiVersionsResponse(
             api_keys=self._api_keys,
             finalized_features_epoch=self._image.offset,

@@ -13,9 +13,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from broker.api.groups.group_description import describe_each, with_requested_fields
+from broker.api.groups.protocols import GroupProtocols
 from broker.api.pending_response import PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.coordinator import GroupCoordinator
+from broker.coordinator.groups.group import CONSUMER
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -40,7 +42,8 @@ _NAME_BYTES_MAX: Final = 8192
 
 
 class ConsumerGroupsApi:
-    def __init__(self, *, groups: GroupCoordinator, assignors: Sequence[str]) -> None:
+    def __init__(self, *, groups: GroupCoordinator, protocols: GroupProtocols, assignors: Sequence[str]) -> None:
+        self._protocols = protocols
         self._groups = groups
         self._assignors = assignors
 
@@ -48,6 +51,8 @@ class ConsumerGroupsApi:
     def heartbeat(
         self, request: ConsumerGroupHeartbeatRequest, context: RequestContext
     ) -> HandlerResult[ConsumerGroupHeartbeatResponse]:
+        if reason := self._protocols.why_disabled(CONSUMER):
+            return ConsumerGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=reason)
         try:
             check_heartbeat(request, context.api_version, self._assignors)
         except KafkaError as error:
@@ -71,7 +76,9 @@ class ConsumerGroupsApi:
         return describe_each(request.group_ids, self._describe, _describe_error, assemble)
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
-        if group_id:
+        if self._protocols.why_disabled(CONSUMER):
+            waiter.fail(ErrorCode.UNSUPPORTED_VERSION)
+        elif group_id:
             self._groups.query(group_id, lambda shard: shard.consumer.describe(group_id, waiter), waiter)
         else:
             waiter.fail(ErrorCode.INVALID_GROUP_ID)

@@ -10,16 +10,16 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from broker.api.groups.group_description import describe_each, with_requested_fields
+from broker.api.groups.protocols import GroupProtocols
 from broker.api.pending_response import PendingResponse, caller_of
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.coordinator import GroupCoordinator
+from broker.coordinator.groups.group import STREAMS
 from broker.coordinator.groups.streams.group import WAITING_INTERVAL_MS, HeartbeatResult
 from broker.coordinator.groups.streams.topology import check_topology
-from broker.metadata.cluster_view import Images
 from broker.requests.registry import ApiTable, serves
 from broker.requests.responses import HandlerResult, RequestContext, await_response
 from cluster.errors import ErrorCode, KafkaError
-from cluster.metadata.features import STREAMS_VERSION
 from cluster.wire.messages.streams_groups import (
     STREAMS_GROUP_DESCRIBE,
     STREAMS_GROUP_HEARTBEAT,
@@ -43,27 +43,22 @@ _CREATE_TOPICS_VERSION: Final = 7
 _CREATE_TIMEOUT_MS: Final = 1000
 #: A status names at most this many topics that could not be created.
 _FAILURES_NAMED_MAX: Final = 3
-_DISABLED: Final = f"Streams groups are disabled: raise the feature {STREAMS_VERSION} to 1."
 
 
 class StreamsGroupsApi:
     """`table` returns this broker's APIs, with their access checks."""
 
-    def __init__(self, *, groups: GroupCoordinator, images: Images, table: Callable[[], ApiTable]) -> None:
+    def __init__(self, *, groups: GroupCoordinator, protocols: GroupProtocols, table: Callable[[], ApiTable]) -> None:
         self._groups = groups
-        self._images = images
+        self._protocols = protocols
         self._table = table
-
-    @property
-    def _is_enabled(self) -> bool:
-        return self._images.image.features.get(STREAMS_VERSION, 0) > 0
 
     @serves(STREAMS_GROUP_HEARTBEAT, "0")
     async def heartbeat(
         self, request: StreamsGroupHeartbeatRequest, context: RequestContext
     ) -> StreamsGroupHeartbeatResponse:
-        if not self._is_enabled:
-            return StreamsGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=_DISABLED)
+        if reason := self._protocols.why_disabled(STREAMS):
+            return StreamsGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=reason)
         try:
             check_heartbeat(request)
         except KafkaError as error:
@@ -104,7 +99,7 @@ class StreamsGroupsApi:
         return describe_each(request.group_ids, self._describe, _describe_error, assemble)
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
-        if not self._is_enabled:
+        if self._protocols.why_disabled(STREAMS):
             waiter.fail(ErrorCode.UNSUPPORTED_VERSION)
         elif not group_id:
             waiter.fail(ErrorCode.INVALID_GROUP_ID)

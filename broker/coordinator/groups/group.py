@@ -31,6 +31,9 @@ STREAMS: Final = "streams"
 
 EMPTY: Final = "Empty"
 
+#: The end of a message about records that exceed `GroupConfig.batch_bytes_max`, or their share of it.
+RAISE_BATCH_LIMIT: Final = "raise max.message.bytes of __consumer_offsets"
+
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class GroupConfig:
@@ -45,7 +48,7 @@ class GroupConfig:
     offset_metadata_bytes_max: int = 4096
     offsets_retention_ms: int = 7 * 24 * 3600 * 1000
     offsets_retention_check_interval_ms: int = 600_000
-    #: The size limit for the records of one event.
+    #: The size limit for the records of one event. It follows max.message.bytes of the offsets topic.
     batch_bytes_max: int = 1_000_000
     #: The maximum numbers of groups and of committed offsets in one partition of the log.
     groups_max: int = 20_000
@@ -54,7 +57,7 @@ class GroupConfig:
 
 @dataclass(slots=True)
 class GroupContext:
-    """State shared by all groups of a broker. Only the runtime modifies it, before it notifies the groups."""
+    """State shared by all groups of a broker. It changes with the metadata, before the groups are notified."""
 
     config: GroupConfig
     #: Generates member ids.

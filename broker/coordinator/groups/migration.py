@@ -22,7 +22,7 @@ from broker.coordinator.groups.consumer.config import ConsumerConfig
 from broker.coordinator.groups.consumer.group import ConsumerGroup
 from broker.coordinator.groups.consumer.reconciliation import CurrentAssignment, MemberState
 from broker.coordinator.groups.consumer.state import ownership_value, rows_of
-from broker.coordinator.groups.group import GroupContext
+from broker.coordinator.groups.group import RAISE_BATCH_LIMIT, GroupContext
 from broker.coordinator.groups.rebalance_history import Cause
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
@@ -101,7 +101,7 @@ def upgrade(classic: ClassicGroup, context: GroupContext, now: Now) -> tuple[Con
         ConsumerGroupTargetAssignmentMetadataValue(assignment_epoch=generation),
     )
     if size_bytes(effects.records) > context.config.batch_bytes_max // 2:
-        raise _cannot_upgrade(classic, "the group is too large to be written in one step")
+        raise _cannot_upgrade(classic, f"the group is too large to be written in one step: {RAISE_BATCH_LIMIT}")
     group.rebalance.history.prepend(classic.history)
     group.rebalance.record_cause(now, "upgraded from a classic group: a member joined with the consumer protocol")
     group.rebalance.start_timers(now)

@@ -30,7 +30,7 @@ from broker.coordinator.groups.classic.states import (
     Stable,
     State,
 )
-from broker.coordinator.groups.group import GroupContext
+from broker.coordinator.groups.group import RAISE_BATCH_LIMIT, GroupContext
 from broker.coordinator.groups.rebalance_history import LOADED, Cause, RebalanceHistory, format_log_line
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.groups import JoinGroupResponse, SyncGroupRequest, SyncGroupResponse
@@ -327,7 +327,7 @@ class Lifecycle:
         size_max = self._context.config.batch_bytes_max
         if size_bytes((record,)) > size_max:
             self._respond_to_syncs(now, ErrorCode.UNKNOWN_SERVER_ERROR, effects)
-            reason = f"the assignment of leader {request.member_id} needs a record of more than {size_max} bytes"
+            reason = f"the assignment needs a record of more than {size_max} bytes: {RAISE_BATCH_LIMIT}"
             self.prepare_rebalance(now, [Cause(reason)], effects)
             return
         for member in self.members:

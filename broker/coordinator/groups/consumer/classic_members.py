@@ -16,6 +16,7 @@ from broker.coordinator.groups.consumer.assignments import Assignment, assignmen
 from broker.coordinator.groups.consumer.rebalance import Rebalance
 from broker.coordinator.groups.consumer.reconciliation import MemberState
 from broker.coordinator.groups.consumer.state import record_of
+from broker.coordinator.groups.group import RAISE_BATCH_LIMIT
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import format_uuid
 from cluster.metadata.image import MetadataImage
@@ -149,7 +150,7 @@ class ClassicMembers:
         return Effects(replies=[Reply(waiter, HeartbeatResponse(error_code=code))])
 
     def leave(self, now: Now, caller: Caller, request: LeaveGroupRequest, waiter: Waiter) -> Effects:
-        """Remove members. The response has one result for each of `request.members`, in order."""
+        """Remove members of either protocol. The response has one result for each of `request.members`, in order."""
         batched = caller.api_version >= _FIRST_BATCHED_LEAVE_VERSION
         leaving = request.members if batched else (MemberIdentity(member_id=request.member_id),)
         removed: dict[str, str] = {}
@@ -168,11 +169,11 @@ class ClassicMembers:
                 member_id = self._static_member_id(instance_id, member_id or None)
             if member_id in removed:
                 raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"member {member_id} left in the same request")
-            _classic(self._member(member_id))
+            self._member(member_id)
             removed[member_id] = f"left{reason_suffix(identity.reason)}"
         except KafkaError as error:
-            code, member_id = error.code, identity.member_id
-        return MemberResponse(member_id=member_id, group_instance_id=instance_id, error_code=code)
+            code = error.code
+        return MemberResponse(member_id=identity.member_id, group_instance_id=instance_id, error_code=code)
 
     # Checks.
 
@@ -219,7 +220,9 @@ class ClassicMembers:
         key = ConsumerGroupMemberMetadataKey(group_id=self._rebalance.group_id, member_id=member_id)
         size_max = self._rebalance.context.config.batch_bytes_max // _MEMBER_SIZE_DIVISOR
         if size_bytes((record_of(key, member),)) > size_max:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, f"the subscription is larger than {size_max} bytes")
+            raise KafkaError(
+                ErrorCode.INVALID_REQUEST, f"the subscription is larger than {size_max} bytes: {RAISE_BATCH_LIMIT}"
+            )
 
     def _get_member(self, member_id: str, instance_id: str | None, generation: int) -> ConsumerGroupMemberMetadataValue:
         if instance_id is not None:

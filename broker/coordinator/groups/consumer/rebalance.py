@@ -30,7 +30,7 @@ from broker.coordinator.groups.consumer.subscriptions import (
     resolve,
     topics_of,
 )
-from broker.coordinator.groups.group import GroupContext
+from broker.coordinator.groups.group import RAISE_BATCH_LIMIT, GroupContext
 from broker.coordinator.groups.member_epochs import MemberTimeouts, must_delay_assignment
 from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory, format_log_line
 from cluster.errors import KafkaError
@@ -283,7 +283,9 @@ class Rebalance:
             member_id: target for member_id, target in sorted(targets.items()) if target != state.target(member_id)
         }
         if self._bytes_of(changed) > self.context.config.batch_bytes_max // _BATCH_SIZE_DIVISOR:
-            self.record_cause(now, "the new assignment is too large to be written, so the old one is kept")
+            self.record_cause(
+                now, f"the new assignment is too large to be written, so the old one is kept: {RAISE_BATCH_LIMIT}"
+            )
             return
         for member_id, target in changed.items():
             self.write(

@@ -39,6 +39,14 @@ class ConsumerRequests:
             group.replay(parsed, value)
 
     def heartbeat(self, now: Now, caller: Caller, request: ConsumerGroupHeartbeatRequest, waiter: Waiter) -> Effects:
+        """A refusal is a reply, so that the member gets its message."""
+        try:
+            return self._heartbeat(now, caller, request, waiter)
+        except KafkaError as error:
+            response = ConsumerGroupHeartbeatResponse(error_code=error.code, error_message=error.message)
+            return Effects(replies=[Reply(waiter, response)])
+
+    def _heartbeat(self, now: Now, caller: Caller, request: ConsumerGroupHeartbeatRequest, waiter: Waiter) -> Effects:
         group = self._groups.get(request.group_id)
         if isinstance(group, ConsumerGroup):
             return self._groups.finish_event(group, group.consumer_group_heartbeat(now, caller, request, waiter))
@@ -51,9 +59,7 @@ class ConsumerRequests:
         if group is None:
             self._groups.check_limit(request.group_id)
         elif not is_replaceable(group):
-            message = f"Group {group.group_id} is not a consumer group."
-            response = ConsumerGroupHeartbeatResponse(error_code=ErrorCode.GROUP_ID_NOT_FOUND, error_message=message)
-            return Effects(replies=[Reply(waiter, response)])
+            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group.group_id} is not a consumer group.")
         new_group = make_consumer_group(request.group_id, self._context)
         return self._groups.replace_if_used(
             group, new_group, new_group.consumer_group_heartbeat(now, caller, request, waiter)

@@ -12,7 +12,7 @@ from typing import Final
 from broker.coordinator.effects import Caller, Effects, Now, Record, size_bytes
 from broker.coordinator.groups import member_epochs
 from broker.coordinator.groups.consumer.subscriptions import metadata_hash, topics_of
-from broker.coordinator.groups.group import EMPTY, SHARE, GroupContext
+from broker.coordinator.groups.group import EMPTY, RAISE_BATCH_LIMIT, SHARE, GroupContext
 from broker.coordinator.groups.member_epochs import JOIN_EPOCH, LEAVE_EPOCH, MemberTimeouts
 from broker.coordinator.groups.offsets import OffsetRef
 from broker.coordinator.groups.share.assignor import ASSIGNOR_NAME, ShareAssignment, assign
@@ -237,7 +237,7 @@ class ShareGroup:
     def _check_record_size(self, record: Record, what: str) -> Record:
         size_max = self._context.config.batch_bytes_max // _RECORD_SIZE_DIVISOR
         if size_bytes((record,)) > size_max:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, f"{what} is larger than {size_max} bytes")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"{what} is larger than {size_max} bytes: {RAISE_BATCH_LIMIT}")
         return record
 
     # Events without a request.

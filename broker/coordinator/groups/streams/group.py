@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from broker.coordinator.effects import Caller, Effects, Now, Record, size_bytes
 from broker.coordinator.groups import member_epochs
-from broker.coordinator.groups.group import EMPTY, STREAMS, GroupContext
+from broker.coordinator.groups.group import EMPTY, RAISE_BATCH_LIMIT, STREAMS, GroupContext
 from broker.coordinator.groups.member_epochs import JOIN_EPOCH, MemberTimeouts
 from broker.coordinator.groups.offsets import OffsetRef
 from broker.coordinator.groups.rebalance_history import LOADED, Cause, RebalanceHistory, format_log_line
@@ -325,7 +325,10 @@ class StreamsGroup:
     ) -> None:
         bytes_max = self._context.config.batch_bytes_max // _RECORD_SIZE_DIVISOR
         if size_bytes([encode_record(key, value)]) > bytes_max:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, f"A topology or a member must not exceed {bytes_max} bytes.")
+            raise KafkaError(
+                ErrorCode.INVALID_REQUEST,
+                f"A topology or a member must not exceed {bytes_max} bytes: {RAISE_BATCH_LIMIT}.",
+            )
 
     def _check_subtopology_ids(self, topology: StreamsGroupTopologyValue) -> None:
         bytes_max = self._context.config.batch_bytes_max // _RECORD_SIZE_DIVISOR // _ROWS_PER_SUBTOPOLOGY

@@ -14,7 +14,7 @@ from broker.security.login_backoff import DELAY_INTERVALS_MAX, FREE_FAILURES, Lo
 from broker.security.plain import PlainExchange
 from cluster.errors import ErrorCode
 from cluster.wire.headers import decode_response
-from cluster.wire.messages.api_versions import ApiVersionsRequest
+from cluster.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from cluster.wire.messages.sasl import (
     SaslAuthenticateRequest,
     SaslAuthenticateResponse,
@@ -89,6 +89,15 @@ async def test_other_requests_are_rejected_before_authentication() -> None:
         (error_text,) = client.owner.complaints
         assert "Heartbeat is rejected because the client has not logged in" in error_text
         assert "security.protocol=SASL_PLAINTEXT" in error_text
+
+
+@on_loop
+async def test_api_versions_after_the_handshake_ends_the_login():
+    client = SaslClient()
+    client.send(shake() + sent(ApiVersionsRequest(), 0, 2))
+    await client.after(FAILURE_MS)
+    assert client.last(ApiVersionsResponse, 0).error_code == ErrorCode.ILLEGAL_SASL_STATE
+    assert client.transport.closed
 
 
 @on_loop

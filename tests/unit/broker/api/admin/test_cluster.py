@@ -235,7 +235,9 @@ def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     supported = [
         ("metadata.version", 29, 29),
+        ("eligible.leader.replicas.version", 1, 1),
         ("transaction.version", 0, 2),
+        ("group.version", 0, 1),
         ("share.version", 0, 1),
         ("streams.version", 0, 1),
         ("kraft.version", 0, 1),
@@ -247,14 +249,18 @@ def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
         response = api_versions(broker, 4)
         assert [(each.name, each.min_version, each.max_version) for each in response.supported_features] == supported
         finalized = {each.name: each.max_version_level for each in response.finalized_features}
-        assert finalized == {"metadata.version": 29} | ({"transaction.version": level} if level else {})
+        always = {"metadata.version": 29, "eligible.leader.replicas.version": 1, "group.version": 1}
+        assert finalized == always | ({"transaction.version": level} if level else {})
         assert response.finalized_features_epoch == offset
 
 
 def test_features_with_min_level_0_are_hidden_from_older_clients(tmp_path: Path) -> None:
     """Older clients cannot parse a minimum level of 0 (KAFKA-17011)."""
     response = api_versions(Broker(tmp_path), 3)
-    assert [each.name for each in response.supported_features] == ["metadata.version"]
+    assert [each.name for each in response.supported_features] == [
+        "metadata.version",
+        "eligible.leader.replicas.version",
+    ]
 
 
 @on_loop

@@ -67,7 +67,7 @@ async def test_a_controller_rejection_is_returned_with_its_reason(tmp_path: Path
     [
         (wish("nonsense", 1), "does not support this feature"),
         (wish("metadata.version", 25), "supports only version 29"),
-        (wish("group.version", 0, kind=2), "supports only version 1"),
+        (wish("eligible.leader.replicas.version", 0, kind=2), "supports only version 1"),
         (wish(TRANSACTIONS, -1), "cannot be less than 0"),
         (wish(TRANSACTIONS, 1, kind=0), "given upgrade type"),
     ],
@@ -87,7 +87,7 @@ async def test_invalid_updates_are_rejected_without_calling_the_controller(
 async def test_requesting_the_current_level_succeeds(tmp_path: Path) -> None:
     """Tools do this when they set all features to the levels of a release."""
     broker = broker_of(tmp_path)
-    for name, level in (("metadata.version", 29), ("group.version", 1)):
+    for name, level in (("metadata.version", 29), ("eligible.leader.replicas.version", 1)):
         assert (await broker.await_answer(wish(name, level), 2)).error_code == 0
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from broker.api.discovery.api_versions import ApiVersionsApi
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
+from broker.api.groups.protocols import GroupProtocols
 from broker.api.operations import GROUP_OPERATIONS
 from broker.coordinator.effects import Effects, Waiter
 from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
@@ -21,6 +22,7 @@ from cluster.wire.messages.consumer_groups import (
     ConsumerGroupHeartbeatResponse,
     TopicPartitions,
 )
+from tests.unit.broker.api.rig import ScriptedController, cluster_image
 from tests.unit.broker.coordinator.groups.consumer_rig import GROUP, Rig, topic_id
 
 #: The first heartbeat of a member.
@@ -70,7 +72,8 @@ def groups() -> OneShard:
 
 @pytest.fixture
 def api(groups: OneShard) -> ConsumerGroupsApi:
-    return ConsumerGroupsApi(groups=groups, assignors=("uniform", "range"))
+    protocols = GroupProtocols(ScriptedController(cluster_image()), ["consumer"])
+    return ConsumerGroupsApi(groups=groups, protocols=protocols, assignors=("uniform", "range"))
 
 
 def beat(api: ConsumerGroupsApi, version: int = 1, **fields: Any) -> ConsumerGroupHeartbeatResponse:
@@ -170,9 +173,9 @@ def test_the_group_version_feature_is_advertised(
     encoded = versions.api_versions(request, RequestContext(version, "client", "PLAINTEXT", "127.0.0.1:5"))
     response = decode_message(ApiVersionsResponse, version, encoded.body)
     features = [(feature.name, feature.min_version, feature.max_version) for feature in response.supported_features]
-    assert features == [("metadata.version", 29, 29), *supported]
+    assert [each for each in features if each[0] == "group.version"] == supported
     finalized = [(feature.name, feature.max_version_level) for feature in response.finalized_features]
-    assert finalized == [("metadata.version", 29), ("group.version", 1)]
+    assert finalized == [("metadata.version", 29), ("eligible.leader.replicas.version", 1), ("group.version", 1)]
     assert {(key.api_key, key.min_version, key.max_version) for key in response.api_keys} >= {(68, 0, 1), (69, 0, 1)}
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from broker.api.assembly import build_apis
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
+from broker.api.groups.protocols import PROTOCOLS_KEY, GroupProtocols
 from broker.api.groups.streams_groups import StreamsGroupsApi
 from broker.api.guards.access import access_control_of
 from broker.api.guards.common import map_response
@@ -97,6 +98,7 @@ class GuardedBroker(Rig):
             unsent_bytes=lambda: 0,
             access=access,
         )
+        protocols = GroupProtocols(self.controller, properties.list(PROTOCOLS_KEY))
         self.table = build_apis(
             broker_id=BROKER_ID,
             replicas=self.replicas,
@@ -114,8 +116,8 @@ class GuardedBroker(Rig):
             extra_handlers=(
                 *self.handlers,
                 *LazyShareGroups(lambda: share_groups).client_routes,
-                ConsumerGroupsApi(groups=self.groups, assignors=("uniform",)),
-                StreamsGroupsApi(groups=self.groups, images=self.controller, table=lambda: self.table),
+                ConsumerGroupsApi(groups=self.groups, protocols=protocols, assignors=("uniform",)),
+                StreamsGroupsApi(groups=self.groups, protocols=protocols, table=lambda: self.table),
                 ProducerIdsApi(producer_ids=producer_ids, transactions=Nobody()),
                 TransactionsApi(
                     transactions=Nobody(), images=self.controller, clock=self.clock, create_offsets_topic=self._create

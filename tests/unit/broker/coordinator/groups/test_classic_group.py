@@ -413,7 +413,7 @@ def test_an_assignment_too_large_for_a_record_fails_all_syncs_and_is_in_the_hist
     huge = client.send(sync(GROUP, prepared.leader, prepared.generation, assignments={prepared.leader: bytes(3000)}), 5)
     assert code_of(huge.answer()) == code_of(waiting.answer()) == ErrorCode.UNKNOWN_SERVER_ERROR
     assert state_of(client, GROUP) == "PreparingRebalance"
-    assert history(client)[-1] == f"the assignment of leader {prepared.leader} needs a record of more than 2000 bytes"
+    assert "needs a record of more than 2000 bytes: raise max.message.bytes" in history(client)[-1]
 
 
 def test_an_instance_id_too_long_for_a_record_is_rejected() -> None:

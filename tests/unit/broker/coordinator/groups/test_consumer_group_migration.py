@@ -248,7 +248,7 @@ class TestClassicMembers:
         assert rig.beat_classic(member_id, 99) is ErrorCode.ILLEGAL_GENERATION
         assert rig.beat_classic("nobody", 1) is ErrorCode.UNKNOWN_MEMBER_ID
         assert rig.beat_classic("new", epoch_of(rig, "new")) is ErrorCode.UNKNOWN_MEMBER_ID
-        assert rig.leave_classic("nobody", "new") == [ErrorCode.UNKNOWN_MEMBER_ID] * 2
+        assert rig.leave_classic("nobody") == [ErrorCode.UNKNOWN_MEMBER_ID]
 
     def test_only_consumers_may_join(self) -> None:
         rig, _, _ = mixed_group()
