@@ -62,6 +62,7 @@ from cluster.ids import Endpoint
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
 from cluster.metrics import Metric
+from cluster.net.identity import CertificateExpiry
 from cluster.seams import Clock, Disk, Net, Rng, Spawner, Unreadable
 
 log = logging.getLogger(__name__)
@@ -112,6 +113,7 @@ class BrokerServer:
         secure_port: Callable[[BoundListener], SecurePort | None] | None = None,
         fetch: Callable[[str], Awaitable[bytes]] | None = None,
         read_stores: StoreReader | None = None,
+        certificate_expiries: Callable[[], list[CertificateExpiry]] = list,
         latencies: RequestLatencies | None = None,
         bucket: Bucket | None = None,
     ) -> None:
@@ -119,6 +121,7 @@ class BrokerServer:
         self._objects = None if bucket is None else ObjectCache(bucket, clock, spawner)
         self._latencies = latencies
         self._read_stores = read_stores
+        self._certificate_expiries = certificate_expiries
         self._config = config
         self._properties = config.properties
         self._net = net
@@ -442,6 +445,7 @@ class BrokerServer:
             client_quotas=self._client_quotas,
             access=self._access,
             read_stores=self._read_stores,
+            certificate_expiries=self._certificate_expiries,
             is_disk_hung=lambda: self.disk_watchdog.is_hung,
             repair=repair,
             tiering=self._tiering,

@@ -3,6 +3,7 @@
 Source: KIP-113 and KIP-827 (log dirs), KIP-183 and KIP-460 (elections), KIP-455 (reassignments), KIP-700.
 """
 
+import time
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
@@ -113,6 +114,11 @@ class LogDir:
     export_problem: str = ""
     #: The tiered partitions that the broker leads. Their sizes in `replicas` are those of the local logs.
     tiered: Mapping[TopicPartition, TieredLog] = field(default_factory=dict)
+    #: How far the broker's clock is at least ahead of the client's; negative if behind. None if it is not reported.
+    clock_offset_ms: int | None = field(default=None, compare=False)
+    #: Which of the broker's certificates and their CAs expires first, and when. Only Blumfeld reports that.
+    certificate: str = ""
+    certificate_expiry_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +159,9 @@ class ClusterAdmin(AdminCalls):
         request = DescribeLogDirsRequest(topics=None, include_strays=True)
 
         async def describe_on_broker(node_id: int) -> list[LogDir]:
-            return _log_dirs(await self._call(node_id, request, deadline), node_id)
+            sent_ms = time.time_ns() // 1_000_000
+            response = await self._call(node_id, request, deadline)
+            return _log_dirs(response, node_id, sent_ms, time.time_ns() // 1_000_000)
 
         return await self._for_each_broker(node_ids, describe_on_broker, deadline)
 
@@ -312,7 +320,7 @@ def _replicas(targets: Mapping[TopicPartition, Sequence[int] | None], topic: str
     return None if replicas is None else list(replicas)
 
 
-def _log_dirs(response: DescribeLogDirsResponse, node_id: int) -> list[LogDir]:
+def _log_dirs(response: DescribeLogDirsResponse, node_id: int, sent_ms: int, received_ms: int) -> list[LogDir]:
     """Convert a DescribeLogDirs response. Raises KafkaError."""
     if response.error_code != ErrorCode.NONE:
         raise failure(response.error_code, f"broker {node_id}")
@@ -330,6 +338,9 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int) -> list[LogDir]:
                 for replica in topic.partitions
             },
             is_hung=result.is_hung,
+            clock_offset_ms=None if (at_ms := result.wall_ms) < 0 else at_ms - min(max(at_ms, sent_ms), received_ms),
+            certificate=result.certificate,
+            certificate_expiry_ms=result.certificate_expiry_ms if result.certificate else None,
             strays=tuple(result.strays),
             damage=tuple(
                 DamagedOffsets(

@@ -18,13 +18,18 @@ from cryptography.hazmat.primitives import serialization
 
 from cluster.config.tls import CertificateStores, Store
 from cluster.config.values import ConfigError
-from cluster.net.identity import CertificateSource, NodeCertificates, node_name
+from cluster.net.identity import (
+    EXPIRY_WARNING_PERIOD,
+    CertificateExpiry,
+    CertificateSource,
+    NodeCertificates,
+    node_name,
+)
 from cluster.net.key_stores import file_states, read_ca_certificates, read_file, read_key_pair
 
 log = logging.getLogger(__name__)
 
-#: How long before its expiry a certificate causes warnings, and how often they are repeated.
-EXPIRY_WARNING_PERIOD: Final = timedelta(days=30)
+#: How often the warning about an expiry is repeated.
 EXPIRY_WARNING_INTERVAL: Final = timedelta(days=1)
 #: How often the files are checked when there are no new connections.
 _WATCH_S: Final = 60.0
@@ -54,6 +59,7 @@ class RenewableCertificates:
         self._last_state = self._state()
         self._current = self._load()
         self._expiries = _expiries(self._current, stores)
+        self._first_expiry = _first_expiry(self._current, stores)
         self._warned_at: datetime | None = None
 
     def current(self) -> NodeCertificates:
@@ -65,6 +71,11 @@ class RenewableCertificates:
                 self._reload()
             self._warn_of_expiry()
             return self._current
+
+    def first_expiry(self) -> CertificateExpiry:
+        """Return when peers begin to refuse the current certificate."""
+        self.current()
+        return self._first_expiry
 
     def _state(self) -> list[tuple[int, int, int] | None]:
         """Return a fingerprint that changes whenever one of the files changes."""
@@ -85,6 +96,7 @@ class RenewableCertificates:
         if renewed != self._current:
             self._current = renewed
             self._expiries = _expiries(renewed, self._stores)
+            self._first_expiry = _first_expiry(renewed, self._stores)
             self._warned_at = None
             files = filter(None, (self._stores.key_store, self._stores.trust_store))
             log.info("loaded the renewed certificates from %s", " and ".join(map(str, files)))
@@ -140,15 +152,28 @@ async def watch_expiry(source: CertificateSource) -> None:
 def _expiries(certificates: NodeCertificates, stores: CertificateStores) -> list[tuple[datetime, str]]:
     """Return the expiry time and a description of each certificate."""
     return [
-        (certificate.not_valid_after_utc, f"the certificate of {_owner(certificate)} in {store}")
+        (certificate.not_valid_after_utc, _describe(certificate, store))
         for pem, store in ((certificates.chain, stores.key_store), (certificates.ca_certificates, stores.trust_store))
         if pem
         for certificate in x509.load_pem_x509_certificates(pem)
     ]
 
 
-def _owner(certificate: x509.Certificate) -> str:
-    return ", ".join(dns_names(certificate)) or certificate.subject.rfc4514_string()
+def _first_expiry(certificates: NodeCertificates, stores: CertificateStores) -> CertificateExpiry:
+    """Return the first expiry in the node's chain and its CAs. A trust store may also have unrelated or former CAs."""
+    trusted = x509.load_pem_x509_certificates(certificates.ca_certificates) if certificates.ca_certificates else []
+    newest = {each.subject: each for each in sorted(trusted, key=lambda each: each.not_valid_after_utc)}
+    chain = x509.load_pem_x509_certificates(certificates.chain)
+    path = [chain[-1]]
+    while path[-1].issuer in newest:
+        path.append(newest.pop(path[-1].issuer))
+    first = min(*chain, *path, key=lambda each: each.not_valid_after_utc)
+    store = stores.key_store if first in chain else stores.trust_store
+    return CertificateExpiry(int(first.not_valid_after_utc.timestamp()) * 1000, _describe(first, store))
+
+
+def _describe(certificate: x509.Certificate, store: Store | None) -> str:
+    return f"the certificate of {', '.join(dns_names(certificate)) or certificate.subject.rfc4514_string()} in {store}"
 
 
 def read_stores(stores: CertificateStores) -> NodeCertificates:

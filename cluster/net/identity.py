@@ -7,10 +7,13 @@ authenticates both roles of the node, `controller-N` and `broker-N`.
 import re
 from collections.abc import Iterable
 from dataclasses import field
-from typing import Protocol
+from datetime import timedelta
+from typing import Final, NamedTuple, Protocol
 
 from cluster.value_class import value_class
 
+#: How long before its expiry a certificate causes warnings.
+EXPIRY_WARNING_PERIOD: Final = timedelta(days=30)
 _ROLE = re.compile(r"(?:broker|controller)-(\d+)")
 
 
@@ -21,6 +24,13 @@ class NodeCertificates:
     private_key: bytes = field(repr=False)
     chain: bytes = field(repr=False)
     ca_certificates: bytes = field(repr=False)
+
+
+class CertificateExpiry(NamedTuple):
+    #: The wall time.
+    at_ms: int
+    #: Names the certificate and its store.
+    description: str
 
 
 class CertificateSource(Protocol):

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from cluster.config.node_links import NodeLink
 from cluster.net.certificates import RenewableCertificates, RenewableContext, dns_names, watch_expiry
-from cluster.net.identity import NodeCertificates, node_name
+from cluster.net.identity import CertificateExpiry, NodeCertificates, node_name
 from cluster.net.key_stores import trust
 from cluster.net.port import Connect, NodeServer, Port
 from cluster.net.tls_port import TlsPort
@@ -50,6 +50,9 @@ class NodeTls:
         A Kafka client that connects to it also completes the TLS handshake, so that it can be sent an error.
         """
         return TlsPort(name, self._link.protocol, self._settings, self._source, nodes)
+
+    def first_expiry(self) -> CertificateExpiry:
+        return self._source.first_expiry()
 
     async def watch_expiry(self) -> None:
         await watch_expiry(self._source)

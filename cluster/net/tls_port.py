@@ -9,7 +9,7 @@ from cluster.config.node import BoundListener
 from cluster.config.tls import CertificateStores, TlsSettings
 from cluster.net.certificates import RenewableCertificates, RenewableContext, watch_expiry
 from cluster.net.first_bytes import TLS_HANDSHAKE
-from cluster.net.identity import CertificateSource
+from cluster.net.identity import CertificateExpiry, CertificateSource
 from cluster.net.port import Connect, HandshakeObserver, NodeServer, Port, peek
 from cluster.net.tls_server import (
     HANDSHAKE_S,
@@ -39,6 +39,9 @@ class TlsPorts:
         if source is None:
             source = self._sources[settings.stores] = RenewableCertificates(settings.stores, None)
         return TlsPort(advertised.name, advertised.security_protocol, settings, source, nodes)
+
+    def expiries(self) -> list[CertificateExpiry]:
+        return [source.first_expiry() for source in self._sources.values()]
 
 
 class TlsPort(Port):

@@ -84,6 +84,12 @@ groups:
         annotations:
           summary: "A log directory of {{ $labels.instance }} is not in use. Check its mount, and see the node's /readyz."
 
+      - alert: BlumfeldCertificateExpires
+        expr: min by (instance) (blumfeld_certificate_expiry_timestamp_seconds{job="blumfeld"}) - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left. The node's log names it."
+
       - alert: BlumfeldDiskFull
         expr: blumfeld_disk_full{job="blumfeld"} > 0
         labels: {severity: critical}

@@ -29,7 +29,7 @@ from cluster.ids import Endpoint
 from cluster.metadata.features import NODE_KEY_MIN_LEVEL
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import PROBE
-from cluster.net.identity import authenticates
+from cluster.net.identity import CertificateExpiry, authenticates
 from cluster.net.node_security import Caller, Credentials, LoginFailed, NoSecurity
 from cluster.net.port import Connect, NodeServer, Port
 from cluster.seams import Stream
@@ -92,6 +92,9 @@ class NodeAuth:
         for link in dict.fromkeys((self._to_controllers, self._to_brokers)):
             if link.tls is not None:
                 yield "certificate-expiry", link.tls.watch_expiry()
+
+    def expiries(self) -> list[CertificateExpiry]:
+        return [link.tls.first_expiry() for link in (self._to_controllers, self._to_brokers) if link.tls is not None]
 
     def credentials(self, peer: Endpoint) -> Credentials | None:
         """Return the credentials for a registered broker at `peer`. Any other peer is a controller."""

@@ -1,12 +1,13 @@
-"""The readiness and the metrics of a role, for the monitor and the readiness file. Nothing here waits for the disk."""
+"""The readiness and the metrics of a role, for the monitor and the readiness file. Nothing here waits for log.dir."""
 
 import asyncio
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.server import BrokerServer
 from cluster.metrics import Metric, limit_series
+from cluster.net.identity import CertificateExpiry
 from cluster.steps import Budget
 from controller.server import ControllerServer
 from node.monitoring.channel import Report, Request
@@ -20,6 +21,7 @@ class RoleStatus:
         server: BrokerServer | ControllerServer,
         disk_watchdog: DiskWatchdog,
         stalls: StallWatch,
+        certificate_expiries: Callable[[], list[CertificateExpiry]],
         *,
         series_max: int,
     ) -> None:
@@ -27,6 +29,7 @@ class RoleStatus:
         self._server = server
         self._disk_watchdog = disk_watchdog
         self._stalls = stalls
+        self._certificate_expiries = certificate_expiries
         self._series_max = series_max
 
     def why_not_ready(self) -> str | None:
@@ -53,3 +56,7 @@ class RoleStatus:
         yield from self._stalls.metrics()
         series = [(self._role, int(self._disk_watchdog.is_hung))]
         yield Metric("blumfeld_disk_hung", "gauge", "1 while the role's disk counts as hung.", ("role",), series)
+        if expiries := self._certificate_expiries():
+            description = "When the first of the role's certificates and their CAs expires."
+            series = [(self._role, min(expiries).at_ms // 1000)]
+            yield Metric("blumfeld_certificate_expiry_timestamp_seconds", "gauge", description, ("role",), series)

@@ -13,7 +13,7 @@ import signal
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import uvloop
 
@@ -37,6 +37,7 @@ from cluster.host.stores import open_bucket
 from cluster.metadata.messages import SESSION, WATCH
 from cluster.net import web
 from cluster.net.grpc_net import GrpcNet
+from cluster.net.identity import CertificateExpiry
 from cluster.net.loop_net import LoopNet
 from cluster.net.port import Port
 from cluster.seams import Net, StoreError
@@ -53,6 +54,9 @@ from node.runtime.readiness_file import report_readiness, why_others_not_ready
 from node.runtime.registry_role import run_registry
 from node.runtime.role_status import RoleStatus
 from node.runtime.stall_watch import StallWatch
+
+if TYPE_CHECKING:
+    from cluster.net.tls_port import TlsPorts
 
 log = logging.getLogger(__name__)
 
@@ -133,7 +137,7 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Cha
             # An active controller gives way after half of the timeout.
             watchdog = DiskWatchdog(disk, SystemClock(), config.properties.integer("blumfeld.disk.timeout.ms") // 2)
             spawner.spawn(watchdog.run(), "disk-watchdog")
-            channel.serve(_status("controller", config, server, watchdog, stalls).report, spawner)
+            channel.serve(_status("controller", config, server, watchdog, stalls, auth.expiries).report, spawner)
         return server
 
     return _run("controller", config, build)
@@ -157,6 +161,11 @@ def run_broker(
         disk = HostDisk(config.log_dir)
         if not disk.can_write_back_ranges():
             log.info("%s is not on ext4, XFS or btrfs, so logs are written back with full syncs", config.log_dir)
+        tls_ports = _tls_ports(config)
+
+        def expiries() -> list[CertificateExpiry]:
+            return auth.expiries() + ([] if tls_ports is None else tls_ports.expiries())
+
         server = BrokerServer(
             config=config,
             net=net if wrap_net is None else wrap_net(net),
@@ -168,14 +177,15 @@ def run_broker(
             exit_disk_full=lambda reason: _exit_now("broker", reason, EXIT_DISK_FULL),
             restart=_exit_for_restart,
             files_max=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
-            secure_port=_port_factory(config, net),
+            secure_port=_port_factory(config, net, tls_ports),
             fetch=web.fetch,
             read_stores=_read_stores,
+            certificate_expiries=expiries,
             latencies=None if channel is None else RequestLatencies(time.perf_counter),
             bucket=_open_bucket(config),
         )
         auth.image = lambda: server.image
-        status = _status("broker", config, server, server.disk_watchdog, stalls)
+        status = _status("broker", config, server, server.disk_watchdog, stalls, expiries)
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
             others = readiness_files(config, broker_ids)
             reporting = report_readiness(readiness_file, lambda: status.why_not_ready() or why_others_not_ready(others))
@@ -206,22 +216,28 @@ def _status(
     server: BrokerServer | ControllerServer,
     disk_watchdog: DiskWatchdog,
     stalls: StallWatch,
+    expiries: Callable[[], list[CertificateExpiry]],
 ) -> RoleStatus:
     series_max = config.properties.integer("blumfeld.metrics.series.max")
-    return RoleStatus(role, server, disk_watchdog, stalls, series_max=series_max)
+    return RoleStatus(role, server, disk_watchdog, stalls, expiries, series_max=series_max)
 
 
-def _port_factory(config: NodeConfig, net: LoopNet) -> Callable[[BoundListener], SecurePort | None]:
+def _tls_ports(config: NodeConfig) -> "TlsPorts | None":
+    if not any(listener.tls for listener in config.listeners):
+        return None
+    # Imported late because nodes without TLS do not need the library.
+    from cluster.net.tls_port import TlsPorts
+
+    return TlsPorts()
+
+
+def _port_factory(
+    config: NodeConfig, net: LoopNet, tls_ports: "TlsPorts | None"
+) -> Callable[[BoundListener], SecurePort | None]:
     """Return a factory for the listeners' ports.
 
     Traffic between nodes shares the inter-broker port, unless blumfeld.node.port is set.
     """
-    tls_ports = None
-    if any(listener.tls for listener in config.listeners):
-        # Imported late because nodes without TLS do not need the library.
-        from cluster.net.tls_port import TlsPorts
-
-        tls_ports = TlsPorts()
 
     def port(listener: BoundListener) -> SecurePort | None:
         nodes = net if listener is config.inter_broker_listener and config.node_bind is None else None

@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 import sys
+import time
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -47,8 +48,10 @@ def namespaces():
 
 
 @pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
-def test_three_empty_machines_become_a_secured_cluster(namespaces, tmp_path):
-    common, own, use = re.findall(r"```sh\n(.*?)```", (ROOT / "docs" / "servers.md").read_text(), re.DOTALL)
+def test_three_empty_machines_become_a_secured_cluster_whose_certificate_is_renewed(namespaces, tmp_path):
+    common, own, use, issue, install = re.findall(
+        r"```sh\n(.*?)```", (ROOT / "docs" / "servers.md").read_text(), re.DOTALL
+    )
 
     def on(host, script):
         script = re.sub(r"/(etc|var/lib)/blumfeld", rf"{tmp_path}/host-{host}/\1", script)
@@ -56,10 +59,19 @@ def test_three_empty_machines_become_a_secured_cluster(namespaces, tmp_path):
         return ["ip", "netns", "exec", namespaces[host], "env", *variables, "bash", "-ec", script]
 
     def ready():
-        probe = "curl -fs --noproxy '*' http://127.0.0.1:9404/readyz"
+        probe = "curl -fs --noproxy '*' http://10.0.0.$ID:9404/readyz"
         return all(subprocess.call(on(host, probe)) == 0 for host in namespaces) or None
 
+    def doctor(options=""):
+        return subprocess.check_output(on(1, f"blumfeld doctor -F /etc/blumfeld/admin.properties {options}"), text=True)
+
+    def days_left(host):
+        page = subprocess.check_output(on(1, f"curl -fs --noproxy '*' http://10.0.0.{host}:9404/metrics"), text=True)
+        found = re.findall(r"^blumfeld_certificate_expiry_timestamp_seconds\S+ (.*)", page, re.MULTILINE)
+        return [round((float(each) - time.time()) / 86400) for each in found]
+
     subprocess.check_call(on(1, common))
+    subprocess.check_call(on(1, "sed 's/-days 365/-days 5/' /etc/blumfeld-ca/issue | sh > /etc/blumfeld/node.pem"))
     for host in (2, 3):
         settings = shutil.copytree(tmp_path / "host-1", tmp_path / f"host-{host}") / "etc" / "server.properties"
         settings.write_text(settings.read_text().replace("/host-1/", f"/host-{host}/"))
@@ -71,4 +83,12 @@ def test_three_empty_machines_become_a_secured_cluster(namespaces, tmp_path):
             stack.callback(node.kill)
         wait_for(ready, "all nodes are ready", 90)
         assert "share one machine" not in subprocess.check_output(on(1, use), text=True)
+        subprocess.check_call(on(1, issue))
+        for host in (2, 3):
+            shutil.copy(tmp_path / "host-1/etc/node.new", tmp_path / f"host-{host}/etc")
+            subprocess.check_call(on(host, install))
+        assert re.search(r"warning +certificates: on brokers 1,1001, .*node.pem.* expires in 4 days", doctor())
+        assert (days_left(1), days_left(2)) == ([5] * 3, [365] * 3)
+        subprocess.check_call(on(1, install))
+        assert re.search(r"ok +clocks: 6 brokers.*\nok +certificates: .* 364 days", doctor("-X sasl.mechanism=PLAIN"))
     assert "Traceback" not in (tmp_path / "log").read_text()

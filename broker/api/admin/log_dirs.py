@@ -7,8 +7,8 @@ unknown partition.
 
 DescribeLogDirs, versions 1-5. Version 3 adds a top-level error (KIP-784), version 4 the size of the disk (KIP-827),
 version 5 whether a directory is cordoned (KIP-1066), which it never is. From version 2, a client can request the stray
-logs, the damaged offsets, the log ends of leaderless partitions, whether the disk hangs, and the state of tiered
-storage with a tagged field of ours. A partition's size is that of its local log.
+logs, the damaged offsets, the log ends of leaderless partitions, whether the disk hangs, the state of tiered storage,
+the time, and the expiry of certificates with a tagged field of ours. A partition's size is that of its local log.
 A broker whose disk is full reports no usable bytes, because its reserve is not for records. A hung disk is reported
 without its size and its stray logs, because asking for them could block the event loop.
 """
@@ -28,6 +28,8 @@ from broker.tiering.status import TierStatus, tier_status
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
+from cluster.net.identity import CertificateExpiry
+from cluster.seams import Clock
 from cluster.steps import Budget, Steps, collect
 from cluster.wire.messages.log_dirs import (
     ALTER_REPLICA_LOG_DIRS,
@@ -82,6 +84,8 @@ class LogDirsApi:
         disk: DiskSpace,
         repair: LogRepair | None,
         is_disk_hung: Callable[[], bool],
+        clock: Clock,
+        certificate_expiries: Callable[[], list[CertificateExpiry]],
         tiering: Tiering | None = None,
     ) -> None:
         self._tiering = tiering
@@ -90,6 +94,8 @@ class LogDirsApi:
         self._replicas = replicas
         self._disk = disk
         self._is_disk_hung = is_disk_hung
+        self._clock = clock
+        self._certificate_expiries = certificate_expiries
 
     @serves(ALTER_REPLICA_LOG_DIRS, "1-2")
     def alter_replica_log_dirs(
@@ -148,6 +154,9 @@ class LogDirsApi:
         is_hung = self._is_disk_hung()
         if request.include_strays:
             result.is_hung = is_hung
+            result.wall_ms = self._clock.wall_ms()
+            if expiries := self._certificate_expiries():
+                result.certificate_expiry_ms, result.certificate = min(expiries)
             result.strays = [] if is_hung else self._replicas.strays()
             result.damage = [
                 DescribeLogDirsDamage(

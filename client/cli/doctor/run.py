@@ -1,6 +1,7 @@
 """Implements `doctor`. Imported only when it runs."""
 
 import asyncio
+import time
 from dataclasses import asdict
 
 from client.admin.admin import Admin
@@ -9,6 +10,7 @@ from client.cli.doctor.addresses import bootstrap_finding, broker_findings
 from client.cli.doctor.findings import Finding, Severity, format_findings
 from client.cli.doctor.probe import Failure, Probe, Step, probe
 from client.cli.doctor.resilience import health_findings
+from client.cli.doctor.times import time_findings
 from client.cli.failures import EXIT_UNHEALTHY, CommandFailed, format_error
 from client.cli.options import Target
 from client.cli.output import as_json
@@ -62,6 +64,7 @@ async def _examine_cluster(
             health = await check_health(admin, target.timeout_ms)
     except KafkaError as error:
         return [], [*findings, Finding(Severity.PROBLEM, "cluster", format_error(error))]
+    times = time_findings(health.log_dirs, time.time_ns() // 1_000_000)
     if health.has_no_controller:
-        return list(health_findings(health)), list(broker_findings(bootstrap, cluster, probes, may_be_dead=True))
-    return [], [*findings, *health_findings(health)]
+        return list(health_findings(health)), [*broker_findings(bootstrap, cluster, probes, may_be_dead=True), *times]
+    return [], [*findings, *times, *health_findings(health)]

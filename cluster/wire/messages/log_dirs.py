@@ -83,6 +83,10 @@ class DescribeLogDirsResult(Struct):
     tiered: Array[DescribeLogDirsTiered] = field("2+", tag=PRIVATE_TAG + 6)
     #: Sent to the same clients: why the metadata, the groups' offsets or the schemas in the store are outdated.
     export_problem: str = field("2+", tag=PRIVATE_TAG + 7)
+    #: Sent to the same clients: the broker's time, and the fields of its first `CertificateExpiry` if it has TLS.
+    wall_ms: int64 = field("2+", tag=PRIVATE_TAG + 8, default=-1)
+    certificate_expiry_ms: int64 = field("2+", tag=PRIVATE_TAG + 9)
+    certificate: str = field("2+", tag=PRIVATE_TAG + 10)
 
 
 class DescribeLogDirsTiered(Struct):

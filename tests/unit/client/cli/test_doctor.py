@@ -1,6 +1,7 @@
 """Tests of `doctor`. tests/e2e/test_monitoring.py runs it on real clusters, also with TLS and logins."""
 
 import socket
+import time
 
 import pytest
 
@@ -11,6 +12,7 @@ from client.cli.doctor.probe import Failure, Probe, Step
 from client.cli.doctor.resilience import health_findings
 from client.network.metadata import Broker, ClusterDescription, PartitionMetadata, TopicMetadata
 from cluster.ids import ZERO_UUID, Endpoint
+from cluster.wire.messages.log_dirs import DESCRIBE_LOG_DIRS, DescribeLogDirsResponse, DescribeLogDirsResult
 
 
 def described(*hosts, cluster_id="ours"):
@@ -22,6 +24,33 @@ def test_a_reachable_cluster_passes(run):
     result = run("doctor")
     assert result.exit_code == 0, result.output
     assert result.stdout.count(": reachable at 127.0.0.1") == 3
+    assert "skipped  clocks and certificates: not reported by brokers 1,2,3" in result.stdout
+
+
+@pytest.mark.parametrize(
+    ("ahead_hours", "valid_hours", "code", "line"),
+    [
+        (0, 1000, 0, "ok       clocks: 3 brokers within 10 seconds"),
+        (0.51, 1000, 0, "warning  clocks: broker 2 is 30 minutes ahead of this machine"),
+        (-2.5, 1000, 10, "problem  clocks: broker 2 is 2 hours behind this machine"),
+        (0, 1000, 0, "ok       certificates: the brokers' next expiry is in 41 days"),
+        (0, 130, 0, "warning  certificates: on broker 2, its certificate expires in 5 days"),
+        (0, -3.5, 10, "problem  certificates: on broker 2, its certificate expired 3 hours ago"),
+    ],
+)
+def test_a_wrong_clock_and_an_expiring_certificate_are_named(run, fake, ahead_hours, valid_hours, code, line):
+    def describe(broker, _request):
+        result = DescribeLogDirsResult(log_dir="/data", wall_ms=time.time_ns() // 1_000_000)
+        if broker.node_id == 2:
+            result.certificate = "its certificate"
+            result.certificate_expiry_ms = result.wall_ms + int(valid_hours * 3_600_000)
+            result.wall_ms += int(ahead_hours * 3_600_000)
+        return DescribeLogDirsResponse(results=[result])
+
+    fake.script(DESCRIBE_LOG_DIRS, *[describe] * 3)
+    result = run("doctor")
+    assert line in result.stdout
+    assert result.exit_code == code
 
 
 def test_each_bad_bootstrap_address_is_reported_with_its_own_cause(run, fake):

@@ -23,6 +23,7 @@ NODE_FAULTS = {
     "DamagedRecords": ("blumfeld_damaged_ranges", 0, "1x20"),
     "LostRecords": ("blumfeld_lost_ranges", 0, "1x20"),
     "LogDirectoryOffline": ("kafka_log_logmanager_offlinelogdirectorycount", 0, "1x20"),
+    "CertificateExpires": ("blumfeld_certificate_expiry_timestamp_seconds", 15 * 86400, f"{14 * 86400}x20"),
     "DiskFull": ("blumfeld_disk_full", 0, "1x20"),
     "DiskHung": ("blumfeld_disk_hung", 0, "1x20"),
     "UncleanElection": ("kafka_controller_controllerstats_uncleanleaderelections_total", 3, "3x15 4x4"),
