@@ -84,7 +84,7 @@ class _Inbox:
 class StreamTransport:
     """Carries Raft messages over streams. Calls `wake` whenever `take_events` has new events.
 
-    `configured` holds the addresses from the configuration, which override all others, and this node's own address.
+    `configured` holds the addresses from the configuration, which override the stored ones, and this node's own.
     """
 
     def __init__(
@@ -187,11 +187,14 @@ class StreamTransport:
 
     def _candidates(self, peer: int) -> list[Endpoint]:
         """Return the addresses at which `peer` may listen, the most likely first."""
-        if peer in self._configured:
-            return [self._configured[peer]]
         link = self._links.get(peer)
         connected = link.address if link is not None and link.stream is not None else None
-        known = (connected, self.announced_address(peer), self._contacts.get(peer), self._voters.addresses.get(peer))
+        announced = self.announced_address(peer)
+        if peer in self._configured:
+            # The peer may have moved. A stored address may be that of the cluster from which this one was copied.
+            known = [connected, self._configured[peer], announced]
+        else:
+            known = [connected, announced, self._contacts.get(peer), self._voters.addresses.get(peer)]
         return [address for address in dict.fromkeys(known) if address is not None]
 
     def _is_foreign(self, inbox: _Inbox) -> bool:

@@ -176,6 +176,21 @@ def test_voters_that_all_have_new_addresses_find_each_other_through_the_bootstra
             nodes.port = port
 
 
+def test_a_voter_with_a_new_address_rejoins_nodes_that_still_list_the_old_one(tmp_path):
+    with served_nodes(tmp_path) as nodes:
+        for node_id, roles in ((1, "controller"), (2, "controller"), (6, "broker")):
+            nodes.start(node_id, roles, nodes.voters(1, 2))
+        nodes.wait_for_quorum(6, [1, 2])
+        nodes.kill(2)
+        moved = nodes.controller_address(5)
+        nodes.start(2, "controller", f"{nodes.voters(1)},2@{moved}", f"listeners=CONTROLLER://{moved}")
+        broker = ("-b", nodes.client_address(6), "--timeout", "30s")
+        blumfeld("topic", "create", "needs-both", *broker)
+        blumfeld("quorum", "remove", "1", *broker)
+        nodes.kill(1)
+        blumfeld("topic", "create", "needs-the-new-address", *broker)
+
+
 def test_extending_the_list_of_a_single_node_creates_no_second_cluster(tmp_path):
     with served_nodes(tmp_path) as nodes:
         both = "broker,controller"

@@ -1,6 +1,7 @@
 """The addresses of the controllers, from the configuration and from the controllers themselves. No I/O."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
+from itertools import chain
 
 from cluster.ids import Endpoint
 from cluster.metadata.messages import ControllerAddress, StatusResponse
@@ -14,6 +15,8 @@ class ControllerAddresses:
         self._configured = dict(sorted(configured.items()))
         self._servers = servers
         self._learned: dict[int, ControllerAddress] = {}
+        #: The controllers in the last status of each controller, which may know of a move before this broker does.
+        self._reported: dict[int, Sequence[ControllerAddress]] = {}
         #: The address at which each controller last responded.
         self._responded: dict[int, Endpoint] = {}
 
@@ -27,9 +30,15 @@ class ControllerAddresses:
         ids = {each.controller_id for each in self._learned.values() if each.is_voter} or self._configured.keys()
         return {controller_id: address for controller_id, address in self.all().items() if controller_id in ids}
 
-    def candidates(self) -> list[Endpoint]:
-        """Return all addresses at which a controller may be."""
-        learned = (each.endpoint for each in self._learned.values() if each.controller_id not in self._configured)
+    def candidates(self, failed: Container[Endpoint] = ()) -> list[Endpoint]:
+        """Return all addresses at which a controller may be. One whose usual address has `failed` may have moved."""
+        usual = {key: each.endpoint for key, each in self._learned.items()} | self._configured
+        moved = (
+            each.endpoint
+            for each in chain(self._learned.values(), *self._reported.values())
+            if each.controller_id in usual and usual[each.controller_id] in failed
+        )
+        learned = (*usual.values(), *moved)
         return list(dict.fromkeys((*self._configured.values(), *self._servers, *learned, *self._responded.values())))
 
     def is_configured(self, address: Endpoint) -> bool:
@@ -39,12 +48,13 @@ class ControllerAddresses:
         """Learn from any controller's status. It may be outdated, so it only adds to what is known."""
         self._responded = {key: at for key, at in self._responded.items() if at != address} | {status.node_id: address}
         self._learned = {each.controller_id: each for each in status.controllers} | self._learned
+        self._reported[status.node_id] = status.controllers
 
     def on_active_controller(self, controllers: Iterable[ControllerAddress]) -> None:
         """Replace the known controllers with those that the active controller reports."""
         learned = {each.controller_id: each for each in controllers}
         if learned and learned != self._learned:
-            self._learned = learned
+            self._learned, self._reported = learned, {}
             self._responded = {key: address for key, address in self._responded.items() if key in learned}
 
     def describe_outage(self, errors: Mapping[Endpoint, str], duration_ms: int) -> str:

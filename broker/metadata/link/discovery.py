@@ -135,7 +135,7 @@ class ControllerDiscovery:
 
     async def _find_active(self) -> int | None:
         """Request the status of all controllers at once, and return the first that reports being active."""
-        addresses = self._context.controllers.candidates()
+        addresses = self._context.controllers.candidates(failed=self._errors)
         self._errors = {address: error for address, error in self._errors.items() if address in addresses}
         requests = [asyncio.ensure_future(self._id_if_active(address)) for address in addresses]
         try:

@@ -32,6 +32,15 @@ def test_a_configured_address_overrides_the_reported_one():
     assert addresses.candidates() == [A]
 
 
+def test_a_controller_whose_address_fails_is_looked_for_where_another_reports_it():
+    addresses = ControllerAddresses({1: A, 2: B})
+    addresses.on_active_controller(reported({1: A, 2: B}))
+    addresses.on_status(A, status(1, voters={1: A, 2: C}))
+    assert (addresses.candidates(), addresses.candidates(failed=[B])) == ([A, B], [A, B, C])
+    addresses.on_status(C, status(2))
+    assert addresses.voters() == {1: A, 2: C}
+
+
 def test_a_bootstrap_server_names_the_controllers_and_keeps_the_address_that_worked():
     addresses = ControllerAddresses({}, [A])
     assert "refused" in addresses.describe_outage({A: "refused"}, 3000)
