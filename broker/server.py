@@ -18,6 +18,7 @@ from broker.api.fetch.replica_selector import RACK_AWARE
 from broker.api.guards.access import access_control_of
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
+from broker.maintenance.deleted_records import DeletedRecords
 from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.maintenance.log_maintenance import LogMaintenance
 from broker.maintenance.peer_clocks import PeerClocks
@@ -220,6 +221,7 @@ class BrokerServer:
         except WrongDirectory as error:
             raise StartRefused(f"log directory {self._config.log_dir}: {error}") from None
         self._logs = logs
+        deleted_records = DeletedRecords(logs.files, self._clock, self._properties)
         self._load(logs)
         identity = BrokerIdentity(
             broker_id=self._config.node_id,
@@ -233,7 +235,7 @@ class BrokerServer:
             directory_id=logs.meta.directory_id,
             founding_id=logs.meta.founding_id,
         )
-        self._assemble(logs, identity)
+        self._assemble(logs, deleted_records, identity)
         assert self._link is not None, "_assemble creates the link"
         self._check_reserve()
         self._link.start()
@@ -340,7 +342,7 @@ class BrokerServer:
                     each.lost_until,
                 )
 
-    def _assemble(self, logs: LogDir, identity: BrokerIdentity) -> None:
+    def _assemble(self, logs: LogDir, deleted_records: DeletedRecords, identity: BrokerIdentity) -> None:
         config, clock = self._config, self._clock
         flusher = Flusher(self._disk)
         group_commit = GroupCommit(flusher, clock, self._on_storage_error)
@@ -478,6 +480,7 @@ class BrokerServer:
             ("deadlines", isr_updater.run_timers()),
             ("redirects", redirects.run()),
             *repair.tasks(),
+            ("deleted-records", deleted_records.run(lambda: maintenance.is_short_of_space)),
             ("scrubber", scrubber.run()),
             ("disk-reserve", self._watch_reserve()),
             ("disk-watchdog", self._watch_disk()),

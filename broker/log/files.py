@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
+from broker.log.deletion.set_aside import SetAside
 from cluster.seams import Disk, File, Job, ResultT, WouldBlock
 
 #: Per log directory. A lookup in a sealed segment needs up to three files at a time.
@@ -42,6 +43,9 @@ class FileCache:
         self.left_behind: list[LeftBehind] = []
         #: The bytes appended to all logs, for the policy of writing them back.
         self.appended_bytes = 0
+        self.set_aside = SetAside(disk)
+        #: Called with a sentence about each deletion of records, and one about their copy if they needed one.
+        self.on_deletion: Callable[[str, str], None] = lambda deletion, copy: None
 
     def __len__(self) -> int:
         return len(self._files)

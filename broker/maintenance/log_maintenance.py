@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any
 
 from broker.log import names
+from broker.log.deletion import delete
 from broker.log.log_dir import VANISHED, LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
@@ -231,16 +232,17 @@ class LogMaintenance:
 
     async def _apply_retention_to(self, partition: Partition) -> None:
         time = await self._peer_clocks.agreed_time(partition) or NO_TIME
-        each, now_ms = partition.log, time.earliest_ms
+        each = partition.log
         # This reads the timestamps that retention needs.
-        await when_cached(each.files, lambda: each.closed or each.retention_start_offset(now_ms))
+        await when_cached(each.files, lambda: each.closed or each.retention_start_offset(time, each.high_watermark))
         if each.closed:
             return
         if partition.tiers.remote is not None:
             # The leader decides what leaves the disks.
             each.delete_all_below_start()
-        elif removed := each.delete_old_segments(now_ms, partition.high_watermark):
-            log.info("%s: %d segments removed, the log starts at %d", each.partition, removed, each.log_start_offset)
+        else:
+            delete.expired_segments(each, time)
+        each.expire_producers(time.earliest_ms)
 
     def _overdue(self) -> list[PartitionLog]:
         """Return the logs whose flush.ms has passed."""

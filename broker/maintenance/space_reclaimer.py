@@ -9,6 +9,7 @@ from functools import partial
 
 from broker.log import names
 from broker.log.catalog.entry import Damage
+from broker.log.deletion import delete, reasons
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
@@ -28,10 +29,11 @@ TRIM_BYTES_MIN = 64 * 1024
 async def reclaim_space(
     logs: LogDir, partition: Partition, time: AgreedTime, reserve: DiskReserve, flusher: Flusher, clock: Clock
 ) -> None:
-    """Apply retention to one log, or evict all that is uploaded, and remove that from the disk. Raises OSError."""
-    log, remote = partition.log, partition.tiers.remote
-    start_offset = log.retention_start_offset(time.earliest_ms) if remote is None else remote.end_offset
-    log.increment_log_start_offset(min(start_offset, partition.high_watermark))
+    """Apply retention to one log unless it is tiered, and remove its deleted records from the disk. Raises OSError."""
+    log = partition.log
+    if partition.tiers.remote is None:
+        start_offset = min(log.retention_start_offset(time, log.log_end_offset), log.high_watermark)
+        partition.raise_log_start(start_offset, reasons.Expired(time))
     log.delete_all_below_start()
     first = log.segments.first
     found = first.locate(log.log_start_offset) if first.base_offset < log.log_start_offset and first.size else None
@@ -63,6 +65,6 @@ async def _cut_start(log: PartitionLog, first: Segment, offset: int, runner: Ste
         else:
             writer.segment.txn_index.rewrite([each for each in aborted if each.last_offset >= base_offset])
         await runner.run(writer.finish(first.next_offset))
-        await log.replace_segments([first], [writer.segment]).wait()
+        await delete.by_replacement(log, [first], [writer.segment], reasons.AlreadyDeleted()).wait()
     disk, removed = log.files.disk, first.path(names.LOG_SUFFIX) + names.DELETED_SUFFIX
     await disk.start(partial(free_files, disk, log.directory, [removed])).wait()

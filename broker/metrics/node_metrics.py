@@ -9,7 +9,8 @@ from typing import Final
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.replication.manager import ReplicaManager
-from broker.replication.partition import LeaderRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.roles import LeaderRole
 from broker.replication.traffic import TrafficByTopic
 from broker.requests.latencies import RequestLatencies
 from cluster.metrics import Metric, Series, counter, gauge

@@ -7,7 +7,8 @@ appends the pushed batches, and acknowledges each partition that grew.
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from broker.log.config import LONG_MAX
+from broker.log.deletion import delete, reasons
+from broker.log.epochs import EpochEnd
 from broker.log.producers.snapshot import parse_snapshot
 from broker.log.producers.state import ProducerStates
 from broker.replication.frames import (
@@ -19,8 +20,10 @@ from broker.replication.frames import (
     encode_short_follower_frame,
     is_short,
 )
-from broker.replication.partition import FollowerRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.refusals import ask_for_epoch_end, cause_of
 from broker.replication.removals import purge_in, removals_of, spans_in
+from broker.replication.roles import FollowerRole
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.rpc.replication_pb2 import FollowerFrame, Hello, Refusal, Subscribe
@@ -99,21 +102,23 @@ class FollowerSession:
         if existing is not None and existing.leader_epoch == role.leader_epoch:
             return
         self.unfollow(partition.key)
-        self._request(partition, role.leader_epoch, partition.log.latest_epoch, partition.log.log_end_offset)
+        self._request(partition, role.leader_epoch)
 
-    def _request(self, partition: Partition, leader_epoch: int, last_epoch: int, end_offset: int) -> None:
+    def _request(self, partition: Partition, leader_epoch: int) -> Subscribe:
+        """Queue a subscription for the next frame, and return its message."""
+        assert partition.key not in self._by_key
         subscription = _Subscription(self._next_handle, partition, leader_epoch)
         self._next_handle += 1
         self._by_handle[subscription.handle] = subscription
         self._by_key[partition.key] = subscription
         log = partition.log
-        self._subscribe[subscription.handle] = Subscribe(
+        request = self._subscribe[subscription.handle] = Subscribe(
             handle=subscription.handle,
             topic_id=partition.topic_id,
             partition=partition.partition,
             leader_epoch=leader_epoch,
-            end_offset=end_offset,
-            last_epoch=last_epoch,
+            end_offset=log.log_end_offset,
+            last_epoch=log.latest_epoch,
             acked_offset=partition.acknowledgeable_end_offset,
             removals=removals_of(log),
             claimed_start_offset=max(log.log_start_offset, log.unconfirmed_start_offset),
@@ -121,6 +126,7 @@ class FollowerSession:
         if partition.acknowledgeable_end_offset < log.log_end_offset:
             self._unsynced[subscription.handle] = subscription
         self._wake()
+        return request
 
     def unfollow(self, key: TopicIdPartition) -> None:
         subscription = self._by_key.pop(key, None)
@@ -248,12 +254,22 @@ class FollowerSession:
     def _resolve(self, partition: Partition, leader_epoch: int, refusal: Refusal) -> None:
         """Truncate the log if `refusal` asks for that, and subscribe again."""
         partition.give_up(spans_in(refusal.removals))
-        if refusal.diverging and partition.log.latest_epoch >= 0:
+        cause, not_comparable = (
+            cause_of(refusal, partition.log),
+            reasons.NotComparable(partition.tiers.remote is not None),
+        )
+        if cause == Refusal.DIVERGED and partition.log.latest_epoch >= 0:
             self._truncate(partition, leader_epoch, refusal)
-        elif refusal.diverging:
-            self._start_anew(partition, refusal.diverging_end_offset, refusal)
-        elif refusal.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-            self._start_anew(partition, refusal.log_start_offset, refusal)
+        elif cause == Refusal.DIVERGED:
+            self._start_anew(partition, refusal.diverging_end_offset, not_comparable, refusal)
+        elif cause == Refusal.EPOCH_EVICTED:
+            self._start_anew(partition, refusal.log_start_offset, not_comparable, refusal)
+        elif cause == Refusal.BELOW_LOG_START:
+            self._start_anew(partition, refusal.log_start_offset, reasons.BelowSourceStart(), refusal)
+        elif cause == Refusal.MISSED_PURGE:
+            self._start_anew(
+                partition, refusal.log_start_offset, reasons.MissedPurge(purge_in(refusal.removals)), refusal
+            )
         else:
             self._retry_later(partition.key)
 
@@ -263,27 +279,31 @@ class FollowerSession:
         The next subscription shows whether that was enough. Each round goes back at least one epoch. A truncation
         within damaged offsets waits for their repair, but only for offsets that the leader has.
         """
-        own_epoch, own_end_offset = partition.log.end_offset_for_epoch(refusal.diverging_epoch)
-        offset = _checked_offset(min(refusal.diverging_end_offset, own_end_offset))
+        reason = reasons.Diverged(EpochEnd(refusal.diverging_epoch, refusal.diverging_end_offset))
+        own_epoch = partition.log.end_offset_for_epoch(refusal.diverging_epoch).epoch
+        offset = _checked_offset(reason.first_offset(partition.log))
         try:
-            partition.truncate(offset)
+            partition.truncate(reason)
         except Unreadable as error:
             self._on_damage(error)
             if own_epoch < refusal.diverging_epoch:
-                # Go on with the next round. The leader rejects this end offset, and names its own for the epoch.
-                self._request(partition, leader_epoch, own_epoch, LONG_MAX)
+                ask_for_epoch_end(self._request(partition, leader_epoch), own_epoch)
             elif offset <= refusal.log_start_offset:
-                self._start_anew(partition, refusal.log_start_offset, refusal)
+                self._start_anew(partition, refusal.log_start_offset, reason, refusal)
             else:
                 partition.append_from_leader(memoryview(b""), partition.high_watermark, refusal.log_start_offset)
                 self._retry_later(partition.key)
         else:
             self.follow(partition)
 
-    def _start_anew(self, partition: Partition, offset: int, refusal: Refusal) -> None:
+    def _start_anew(self, partition: Partition, offset: int, reason: reasons.RestartReason, refusal: Refusal) -> None:
+        if not reason.allows(partition.log, _checked_offset(offset)):
+            # The log has changed since it was subscribed, or the two brokers have different metadata.
+            self._retry_later(partition.key)
+            return
         purge = purge_in(refusal.removals)
         producers = _producers_in(refusal) if offset == refusal.log_start_offset else None
-        partition.truncate_fully(_checked_offset(offset), may_block=False, purge=purge, producers=producers)
+        delete.all_records(partition.log, offset, reason, may_block=False, purge=purge, producers=producers)
         self.follow(partition)
 
 

@@ -10,7 +10,8 @@ Differs from Kafka, whose isolated leader acknowledges writes with acks=1 for as
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from broker.replication.partition import LeaderRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.roles import LeaderRole
 
 #: How long a heartbeat response must be overdue. With the default interval, the broker's lease has then expired.
 OVERDUE_MS: Final = 1500

@@ -14,9 +14,9 @@ from functools import partial
 
 from broker.log.catalog.entry import Purge
 from broker.log.file_records import records_to_send
-from broker.log.producers.snapshot import WINDOWS_MAX, render_snapshot
 from broker.log.read.reader import RecordsToSend
 from broker.quotas.token_bucket import TokenBucket
+from broker.replication import imported_start
 from broker.replication.frames import (
     Acknowledgement,
     FrameError,
@@ -28,7 +28,8 @@ from broker.replication.frames import (
     is_short,
 )
 from broker.replication.partition import Partition
-from broker.replication.removals import purge_in, removals_of, spans_in
+from broker.replication.refusals import log_refusal, metadata_refusal
+from broker.replication.removals import purge_in, spans_in
 from broker.replication.send_window import SendWindow
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, Uuid
@@ -70,6 +71,7 @@ class Subscription:
         "partition",
         "purge",
         "queued",
+        "role",
         "session",
         "verify_until",
     )
@@ -82,6 +84,8 @@ class Subscription:
         self.session = session
         self.handle = handle
         self.partition = partition
+        #: A subscription ends with this role.
+        self.role = partition.leader_role()
         #: The first offset that has not been sent.
         self.next_offset = next_offset
         #: The batches that the log had at the time of subscribing are verified before they are sent. A follower
@@ -113,12 +117,13 @@ class Subscription:
     def request_echo(self) -> int:
         """Send an echo request, which asks the follower to confirm that it still follows this leader.
 
-        Returns the number that `Partition.on_echo` will be called with, or 0 for a follower of release 66422b8,
+        Returns the number that `LeaderRole.on_echo` will be called with, or 0 for a follower of release 66422b8,
         which cannot confirm.
         """
         return self.session.request_echo(self)
 
     def sent(self, end_offset: int, size: int, now_ms: int) -> None:
+        assert end_offset > self.next_offset, "each batch is sent once, in order"
         self.next_offset = end_offset
         self._in_flight.append((end_offset, size, now_ms))
         self.in_flight_bytes += size
@@ -217,7 +222,7 @@ class LeaderSession:
         while self._awaiting_echo and self._awaiting_echo[0][0] <= frame.echo:
             number, subscription = self._awaiting_echo.popleft()
             if subscription.handle in self._subscriptions:
-                subscription.partition.on_echo(self.broker_id, number)
+                subscription.role.on_echo(self.broker_id, number)
 
     def close(self, now_ms: int) -> None:
         """End all subscriptions, because the stream has ended."""
@@ -273,7 +278,7 @@ class LeaderSession:
 
     def on_role_change(self, subscription: Subscription) -> None:
         self._drop(subscription.handle)
-        self._reject(subscription.handle, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        self._refuse(metadata_refusal(subscription.handle, ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
     # Subscribing.
 
@@ -286,31 +291,33 @@ class LeaderSession:
             raise FrameError("a subscription has an invalid topic id or offset")
         partition = self._find(TopicIdPartition(Uuid(request.topic_id), request.partition))
         if partition is None:
-            self._reject(request.handle, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+            self._refuse(metadata_refusal(request.handle, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
             return
         try:
             role = partition.leader_role(request.leader_epoch)
         except KafkaError as error:
-            self._reject(request.handle, error.code)
+            self._refuse(metadata_refusal(request.handle, error.code))
             return
         if self.broker_id not in role.followers:
-            self._reject(request.handle, ErrorCode.UNKNOWN_LEADER_EPOCH)
+            self._refuse(metadata_refusal(request.handle, ErrorCode.UNKNOWN_LEADER_EPOCH))
             return
-        if partition.log.unconfirmed_start_offset:
-            partition.confirm_start(self.broker_id, request.claimed_start_offset)
+        if partition.log.unconfirmed_start_offset and imported_start.compare(
+            partition.log, role, self.broker_id, request.claimed_start_offset
+        ):
+            partition.notify_high_watermark()
         if self._reject_if_diverged(partition, request):
             return
         purge = purge_in(request.removals) if request.HasField("removals") else None
         if purge is not None:
             partition.give_up(spans_in(request.removals))
             if len(partition.log.given_up) > len(request.removals.given_up):
-                self._reject(request.handle, ErrorCode.KAFKA_STORAGE_ERROR, partition)
+                self._refuse(log_refusal(request.handle, Refusal.MISSED_GIVE_UP, partition))
                 return
         subscription = Subscription(self, request.handle, partition, request.end_offset, purge)
         self._subscriptions[request.handle] = subscription
         partition.watchers[subscription] = None
         partition.on_follower_end_offset(self.broker_id, self.broker_epoch, request.acked_offset, now_ms)
-        partition.on_followed(self.broker_id, subscription.request_echo)
+        subscription.role.on_followed(self.broker_id, subscription.request_echo)
         subscription.on_append()
 
     def _reject_if_diverged(self, partition: Partition, request: Subscribe) -> bool:
@@ -319,31 +326,26 @@ class LeaderSession:
         # Once an epoch is evicted, the leader cannot tell whether the follower's producer state has diverged in it.
         is_evicted = partition.tiers.remote is not None and 0 <= request.last_epoch < log.epochs.earliest
         if request.end_offset < log.log_start_offset or (is_evicted and log.log_start_offset > 0):
-            self._reject(request.handle, ErrorCode.OFFSET_OUT_OF_RANGE, partition)
+            cause = Refusal.BELOW_LOG_START if request.end_offset < log.log_start_offset else Refusal.EPOCH_EVICTED
+            self._refuse(log_refusal(request.handle, cause, partition))
             return True
         if request.last_epoch < 0:
             # The follower's log is empty, so it cannot diverge, but it may start beyond the leader's end.
             epoch, end_offset = -1, log.log_end_offset
         else:
             epoch, end_offset = log.end_offset_for_epoch(request.last_epoch)
-        if epoch == request.last_epoch and request.end_offset <= end_offset:
+        if epoch == request.last_epoch and request.end_offset <= end_offset and not request.asks_for_epoch_end:
             return False
-        refusal = Refusal(handle=request.handle, diverging=True, diverging_epoch=epoch, diverging_end_offset=end_offset)
-        self._send_refusal(refusal, partition)
+        refusal = log_refusal(request.handle, Refusal.DIVERGED, partition)
+        refusal.diverging_epoch, refusal.diverging_end_offset = epoch, end_offset
+        self._refuse(refusal)
         return True
 
-    def _reject(self, handle: int, code: ErrorCode, partition: Partition | None = None) -> None:
-        self._send_refusal(Refusal(handle=handle, error_code=code, log_start_offset=-1), partition)
+    def _cancel(self, subscription: Subscription, cause: "Refusal.Cause", now_ms: int) -> None:
+        self._end(subscription.handle, now_ms)
+        self._refuse(log_refusal(subscription.handle, cause, subscription.partition))
 
-    def _send_refusal(self, refusal: Refusal, partition: Partition | None) -> None:
-        """With `partition`, add what a follower needs to start its log anew."""
-        if partition is not None:
-            log = partition.log
-            refusal.log_start_offset = log.log_start_offset
-            refusal.removals.CopyFrom(removals_of(log))
-            if partition.tiers.remote is not None and log.knows_producers:
-                # Evicted batches may be seconds old, so their producers may still retry them.
-                refusal.producers = render_snapshot(log.producers.before(log.log_start_offset, WINDOWS_MAX))
+    def _refuse(self, refusal: Refusal) -> None:
         self._refusals.append(refusal)
         self._wake()
 
@@ -362,7 +364,7 @@ class LeaderSession:
         if subscription is None:
             return None
         subscription.partition.watchers.pop(subscription, None)
-        subscription.partition.on_unfollowed(self.broker_id, subscription.request_echo)
+        subscription.role.on_unfollowed(self.broker_id, subscription.request_echo)
         self._release(subscription.in_flight_bytes)
         return subscription
 
@@ -384,6 +386,7 @@ class LeaderSession:
     def _release(self, size: int) -> None:
         """Release `size` bytes from the in-flight window."""
         self._in_flight_bytes -= size
+        assert self._in_flight_bytes >= 0
         if self._waits_for_window:
             self._wake()
 
@@ -447,20 +450,18 @@ class LeaderSession:
         """Add the pending data of `subscription` to the frame and return its size. Requeue it if more remains."""
         partition = subscription.partition
         log = partition.log
+        assert partition.role is subscription.role
         size = 0
         if subscription.next_offset < log.log_start_offset:
             # The records that the follower needs next were deleted meanwhile.
-            self._end(subscription.handle, now_ms)
-            self._reject(subscription.handle, ErrorCode.OFFSET_OUT_OF_RANGE, partition)
+            self._cancel(subscription, Refusal.BELOW_LOG_START, now_ms)
             return 0
         if subscription.next_offset < log.purge.offset and self._has_missed_purge(subscription):
-            self._end(subscription.handle, now_ms)
             # The follower keeps its log for as long as it may have the last copy of a batch.
-            code = ErrorCode.KAFKA_STORAGE_ERROR if log.damage() else ErrorCode.OFFSET_OUT_OF_RANGE
-            self._reject(subscription.handle, code, partition)
+            self._cancel(subscription, Refusal.LEADER_DAMAGED if log.damage() else Refusal.MISSED_PURGE, now_ms)
             return 0
         if subscription.data_due and not subscription.is_loading:
-            is_in_sync = self.broker_id in partition.leader_role().isr.maximal
+            is_in_sync = self.broker_id in subscription.role.isr.maximal
             throttles = () if is_in_sync else self._throttles(partition.topic, partition.partition, self.broker_id)
             pause_ms = max([throttle.deficit_ms(now_ms) for throttle in throttles]) if throttles else 0
             for throttle in throttles:
@@ -475,14 +476,13 @@ class LeaderSession:
                     )
                 except WouldBlock as blocked:
                     subscription.is_loading = True
-                    partition.on_loading_for(self.broker_id, is_loading=True)
+                    subscription.role.on_loading_for(self.broker_id, is_loading=True)
                     blocked.job.on_done(partial(self._on_loaded, subscription))
                     return 0
                 except Unreadable as error:
                     # The follower retries until the damage is repaired. Its other partitions are not affected.
                     self._on_failure(error)
-                    self._end(subscription.handle, now_ms)
-                    self._reject(subscription.handle, ErrorCode.KAFKA_STORAGE_ERROR)
+                    self._cancel(subscription, Refusal.LEADER_DAMAGED, now_ms)
                     return 0
                 size = len(result.data)
             if size:
@@ -497,7 +497,7 @@ class LeaderSession:
             elif not subscription.queued:
                 subscription.queued = True
                 self._queue.append(subscription)
-        high_watermark = partition.high_watermark
+        high_watermark = log.high_watermark
         log_start = log.log_start_offset
         if size or high_watermark != subscription.high_watermark_sent or log_start != subscription.log_start_sent:
             rows.append((subscription.handle, high_watermark, log_start, size))
@@ -508,7 +508,7 @@ class LeaderSession:
     def _has_missed_purge(self, subscription: Subscription) -> bool:
         """Return whether a follower below the purge offset may have records whose tombstones it will never get."""
         partition = subscription.partition
-        is_in_sync = self.broker_id in partition.leader_role().isr.maximal
+        is_in_sync = self.broker_id in subscription.role.isr.maximal
         return subscription.purge is not None and subscription.purge != partition.log.purge and not is_in_sync
 
     def _read(self, subscription: Subscription, max_bytes: int, min_one_batch: bool) -> RecordsToSend:
@@ -520,13 +520,13 @@ class LeaderSession:
             partition.log.log_end_offset,
             min_one_batch=min_one_batch,
             on_failure=self._on_failure,
-            verify=start < subscription.verify_until or start < partition.high_watermark,
+            verify=start < subscription.verify_until or start < partition.log.high_watermark,
         )
 
     def _on_loaded(self, subscription: Subscription) -> None:
         subscription.is_loading = False
         if self._is_current(subscription):
-            subscription.partition.on_loading_for(self.broker_id, is_loading=False)
+            subscription.role.on_loading_for(self.broker_id, is_loading=False)
             self.enqueue(subscription)
 
     def _is_current(self, subscription: Subscription) -> bool:

@@ -14,7 +14,8 @@ from typing import Final, NamedTuple, Protocol
 
 from broker.coordinator.share_state.client import ShareStateClient
 from broker.metadata.cluster_view import Images
-from broker.replication.partition import LeaderRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.roles import LeaderRole
 from broker.share.acknowledgements import Acknowledgement
 from broker.share.dead_letters import DeadLetterWriter
 from broker.share.log_scan import LogAccess, Scan, batches_with, scan_batches

@@ -1,6 +1,6 @@
 """The work of one leader on its tiered partition.
 
-`upload → read back → write the manifest → commit → write its copy → check the objects → evict`. Objects are deleted
+`upload → read back → write the manifest → commit → write its copy → verify the objects → evict`. Objects are deleted
 only after a committed manifest has ceased to list them, and the log start offset has moved before that.
 """
 
@@ -17,15 +17,17 @@ from broker.replication.partition import Partition
 from broker.tiering import policy
 from broker.tiering.cache import ObjectCache
 from broker.tiering.commits import Commits, alteration
+from broker.tiering.eviction import evict
 from broker.tiering.store_watch import StoreWatch
 from broker.tiering.upload import Uploader
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
+from cluster.bucket.documents import ObjectCorrupt
 from cluster.bucket.manifest import RemoteManifest, RemoteSegment, render_manifest
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.remote_log import RemoteLog
-from cluster.seams import Clock, Rng, StoreError
+from cluster.seams import Clock, ObjectMissing, Rng, StoreError
 
 log = logging.getLogger(__name__)
 
@@ -175,7 +177,7 @@ class TieredLeader:
         return image.remote
 
     def _current_inputs(self) -> object:
-        return self._remote, self._log.config, self.upload_end()
+        return self._remote, self._log.config, self.upload_end(), self._is_short_of_space
 
     # The committed manifest.
 
@@ -339,34 +341,32 @@ class TieredLeader:
         due_offset = policy.eviction_end(local, committed.manifest.segments, log.config, self._clock.wall_ms())
         lost_ends = self._services.lost_ends(self.partition) if log.damage() else []
         due_offset = max([due_offset, *(end for end in lost_ends if end <= committed.manifest.end_offset)])
-        leaving = [
-            each
-            for each in committed.manifest.segments
-            if each.next_offset > log.log_start_offset and each.base_offset < due_offset
-        ]
-        if len(leaving) > ROUND_SEGMENTS:
-            due_offset, leaving, self.is_behind = leaving[ROUND_SEGMENTS].base_offset, leaving[:ROUND_SEGMENTS], True
-        for segment in leaving:
-            if not await self._is_present(segment):
-                due_offset = min(due_offset, segment.base_offset)
-        self._check()
-        if leaving and self._remote.sequence == committed.sequence:
-            self.partition.raise_log_start(due_offset)
-            log.delete_all_below_start()
+        if self._is_short_of_space:
+            due_offset = committed.manifest.end_offset
+        try:
+            eviction = await evict(self.partition, committed.manifest, due_offset, self._services.uploader)
+        except (ObjectMissing, ObjectCorrupt):
+            # Both copies of the manifest are lost. The next round finds them again.
+            for name in names.manifest_copies(committed.name):
+                await self._services.bucket.write(name, render_manifest(committed.manifest))
+            raise
+        self.is_behind |= eviction.has_more
+        for segment in eviction.corrupt:
+            self._check()
+            await self._upload_again(segment)
 
-    async def _is_present(self, segment: RemoteSegment) -> bool:
-        """Return whether the store still has a segment's objects. If it has not, upload them again."""
-        listed = await self._services.bucket.children(segment.directory)
-        if {names.INDEX, *(names.part_name("", number) for number in range(segment.parts))} <= set(listed):
-            return True
+    @property
+    def _is_short_of_space(self) -> bool:
+        return self._services.pending_bytes_max() is not None
+
+    async def _upload_again(self, segment: RemoteSegment) -> None:
         first_offset = max(segment.base_offset, self.partition.tiers.start_offset)
         offsets = offsets_text(first_offset, segment.next_offset)
         if first_offset < self._log.log_start_offset:
-            raise _Blocked(f"{offsets} lack objects in {segment.directory}")
+            raise _Blocked(f"{offsets} have missing or corrupt objects in {segment.directory}")
         if all(each.next_offset != segment.next_offset for each in self._added):
-            log.warning("%s: %s lack objects, and are uploaded again", self._log.partition, offsets)
+            log.warning("%s: %s have missing or corrupt objects, and are uploaded again", self._log.partition, offsets)
             await self._upload_range(range(first_offset, segment.next_offset))
-        return False
 
     async def _collect(self) -> None:
         """Delete the objects that were garbage file.delete.delay.ms ago."""
@@ -403,4 +403,10 @@ class TieredLeader:
         await bucket.delete(manifests, policy.garbage(manifests, listed, committed.sequence, referenced))
         segments = self._directory + names.SEGMENTS
         listed = await bucket.children(segments)
-        await bucket.delete(segments, policy.garbage(segments, listed, committed.sequence, referenced))
+        if garbage := policy.garbage(segments, listed, committed.sequence, referenced):
+            await bucket.delete(segments, garbage)
+            log.info(
+                "%s: %d segments that the manifest does not list are deleted from the object store",
+                self._log.partition,
+                len(garbage),
+            )

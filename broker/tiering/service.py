@@ -11,12 +11,14 @@ from broker.maintenance.peer_clocks import PeerClocks
 from broker.maintenance.repair.ranges import DamagedRange
 from broker.metadata.commands import Controller
 from broker.replication.manager import ReplicaManager
-from broker.replication.partition import LeaderRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.roles import FollowerRole, LeaderRole
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.registry import ApiTable
 from broker.tiering import policy
 from broker.tiering.cache import ObjectCache
 from broker.tiering.commits import Commits, alteration, next_sequence
+from broker.tiering.eviction import committed_manifest, evict
 from broker.tiering.leader import TieredLeader, TieringServices
 from broker.tiering.state_export import StateExport
 from broker.tiering.store_watch import StoreWatch
@@ -29,13 +31,16 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.metadata.features import TIERING_MIN_LEVEL
 from cluster.metadata.remote_log import Uploaded
-from cluster.seams import Clock, Disk, Rng, Spawner
+from cluster.seams import Clock, Disk, Rng, Spawner, StoreError
 from cluster.topic_names import INTERNAL_TOPICS
 
 log = logging.getLogger(__name__)
 
 #: The partitions that have a round at once.
 WORKERS_MAX: Final = 8
+#: The pause between two evictions on a follower whose disk is nearly full, and the pause after a failure.
+EVICTION_MS: Final = 1000
+EVICTION_RETRY_MS: Final = 8000
 
 
 class Tiering:
@@ -100,6 +105,7 @@ class Tiering:
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
         """Yield each task with its name."""
         yield "tiering", self._run()
+        yield "follower-eviction", self._evict_followers()
         yield "store-watch", self.watch.run()
         yield "state-export", self._export.run()
 
@@ -156,6 +162,32 @@ class Tiering:
                 self._measure_space(tiered[0].log.files.disk, len(tiered))
             self.cache.tidy(self._is_needed)
             await self._begin(new)
+
+    async def _evict_followers(self) -> None:
+        """A leader evicts by the space on its own disk, so a follower whose disk is nearly full does not wait."""
+        failure = ""
+        while True:
+            await self._clock.sleep_ms(EVICTION_RETRY_MS if failure else EVICTION_MS)
+            has_failed, failure = bool(failure), ""
+            for partition in () if self._pending_bytes_max is None else self._replicas.partitions():
+                try:
+                    await self._evict_follower(partition)
+                except StoreError as error:
+                    failure = f"{partition.log.partition}: {error}"
+                except OSError as error:
+                    self._replicas.on_storage_error(error)
+            if failure and not has_failed:
+                log.warning("the disk is nearly full, but uploaded records stay until they are verified: %s", failure)
+
+    async def _evict_follower(self, partition: Partition) -> None:
+        remote = partition.tiers.remote
+        if remote is None or not isinstance(partition.role, FollowerRole):
+            return
+        is_due = partition.log.log_start_offset < min(remote.end_offset, partition.high_watermark)
+        if is_due and (manifest := await committed_manifest(partition, self.bucket)) and not partition.log.closed:
+            eviction = await evict(partition, manifest, manifest.end_offset, self.uploader)
+            if eviction.corrupt:
+                raise StoreError(f"an object in {eviction.corrupt[0].directory} is missing or corrupt")
 
     def _measure_space(self, disk: Disk, replicas: int) -> None:
         try:

@@ -15,7 +15,8 @@ from broker.coordinator.routing import partition_for
 from broker.maintenance.pacing import Pacer
 from broker.replication.cached_reads import when_cached
 from broker.replication.manager import ReplicaManager
-from broker.replication.partition import LeaderRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.roles import LeaderRole
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.registry import ApiTable
 from broker.tiering.group_offsets import read_groups

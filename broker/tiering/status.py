@@ -3,7 +3,8 @@
 from typing import NamedTuple
 
 from broker.maintenance.repair.ranges import offsets_text
-from broker.replication.partition import LeaderRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.roles import LeaderRole
 from broker.tiering.policy import bytes_between
 from broker.tiering.service import Tiering
 from cluster.config.store import URL_KEY

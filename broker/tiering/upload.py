@@ -1,4 +1,4 @@
-"""Copies offsets of a local log into the store, as the parts and the index of one segment."""
+"""Copies offsets of a local log into the store, as the parts and the index of one segment, and verifies them."""
 
 import asyncio
 from collections.abc import Callable
@@ -8,16 +8,17 @@ from crc32c import crc32c
 
 from broker.log.partition_log import PartitionLog
 from broker.log.read.reader import LogSlice
-from broker.log.remote.index import Block, SegmentIndex, render_index
+from broker.log.remote.index import Block, SegmentIndex, parse_index, render_index
 from broker.maintenance.pacing import Pacer
 from broker.maintenance.step_runner import LogChanged
 from broker.replication.cached_reads import when_cached
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
+from cluster.bucket.documents import ObjectCorrupt
 from cluster.bucket.manifest import RemoteSegment
 from cluster.net.failures import cancel_and_wait
 from cluster.records.batch import iterate_batches
-from cluster.seams import Clock, ResultT
+from cluster.seams import Clock, ObjectMissing, ResultT
 
 #: The limits for one read of the log, for a block and for an object. A larger batch exceeds them.
 READ_BYTES = 256 * 1024
@@ -29,7 +30,7 @@ PARTS_MAX: Final = 4
 
 class Uploader:
     def __init__(self, bucket: Bucket, clock: Clock) -> None:
-        self._bucket = bucket
+        self.bucket = bucket
         self._clock = clock
         self._parts = asyncio.Semaphore(PARTS_MAX)
         #: The total since the process started.
@@ -57,13 +58,31 @@ class Uploader:
         next_offset = source.blocks[-1].next_offset
         aborted = await source.when_cached(lambda: log.aborted_transactions(offsets.start, next_offset))
         index = SegmentIndex(tuple(source.blocks), tuple(aborted))
-        await self._bucket.write(directory + names.INDEX, render_index(index))
+        await self.bucket.write(directory + names.INDEX, render_index(index))
         size = sum(block.size for block in index.blocks)
         self.uploaded_bytes += size
         max_timestamp = max(block.max_timestamp for block in index.blocks)
         return RemoteSegment(
             offsets.start, next_offset, size, len(puts), max_timestamp, self._clock.wall_ms(), directory
         )
+
+    async def is_intact(self, segment: RemoteSegment) -> bool:
+        """Read all objects of a segment, and return whether they match their checksums. Raises StoreError."""
+        try:
+            blocks = parse_index(await self.bucket.read(segment.directory + names.INDEX)).blocks
+            for number in range(segment.parts):
+                async with self._parts:
+                    if not await self._has_blocks(
+                        names.part_name(segment.directory, number), [each for each in blocks if each.part == number]
+                    ):
+                        return False
+        except (ObjectMissing, ObjectCorrupt):
+            return False
+        return True
+
+    async def _has_blocks(self, name: str, blocks: list[Block]) -> bool:
+        content = await self.bucket.view(name)
+        return all(crc32c(content[each.position : each.position + each.size]) == each.crc for each in blocks)
 
     async def _start_part(self, source: "_Source", directory: str, puts: list[asyncio.Task[None]]) -> None:
         await self._parts.acquire()
@@ -74,7 +93,7 @@ class Uploader:
             if not content:
                 self._parts.release()
         if content:
-            puts.append(asyncio.create_task(self._bucket.put(names.part_name(directory, number), content)))
+            puts.append(asyncio.create_task(self.bucket.put(names.part_name(directory, number), content)))
             puts[-1].add_done_callback(lambda _: self._parts.release())
 
 

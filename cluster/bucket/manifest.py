@@ -35,6 +35,12 @@ class RemoteManifest(NamedTuple):
     def end_offset(self) -> int:
         return self.segments[-1].next_offset if self.segments else self.start_offset
 
+    def between(self, first_offset: int, next_offset: int) -> list[RemoteSegment]:
+        """Return the segments that have some of these offsets. `next_offset` is exclusive."""
+        return [
+            each for each in self.segments if max(each.base_offset, first_offset) < min(each.next_offset, next_offset)
+        ]
+
     def summary(self, name: str) -> Uploaded:
         return Uploaded(
             manifest=name,

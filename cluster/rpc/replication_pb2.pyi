@@ -1,4 +1,5 @@
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
@@ -34,7 +35,7 @@ class Hello(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., echoes: bool = ..., reads_short_frames: bool = ...) -> None: ...
 
 class Subscribe(_message.Message):
-    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "end_offset", "last_epoch", "acked_offset", "removals", "claimed_start_offset")
+    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "end_offset", "last_epoch", "acked_offset", "removals", "claimed_start_offset", "asks_for_epoch_end")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -44,6 +45,7 @@ class Subscribe(_message.Message):
     ACKED_OFFSET_FIELD_NUMBER: _ClassVar[int]
     REMOVALS_FIELD_NUMBER: _ClassVar[int]
     CLAIMED_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    ASKS_FOR_EPOCH_END_FIELD_NUMBER: _ClassVar[int]
     handle: int
     topic_id: bytes
     partition: int
@@ -53,7 +55,8 @@ class Subscribe(_message.Message):
     acked_offset: int
     removals: Removals
     claimed_start_offset: int
-    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., acked_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., claimed_start_offset: _Optional[int] = ...) -> None: ...
+    asks_for_epoch_end: bool
+    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., acked_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., claimed_start_offset: _Optional[int] = ..., asks_for_epoch_end: bool = ...) -> None: ...
 
 class Removals(_message.Message):
     __slots__ = ("purge_offset", "purge_stamp", "given_up")
@@ -92,7 +95,25 @@ class LeaderFrame(_message.Message):
     def __init__(self, handles: _Optional[_Iterable[int]] = ..., high_watermarks: _Optional[_Iterable[int]] = ..., log_start_offsets: _Optional[_Iterable[int]] = ..., lengths: _Optional[_Iterable[int]] = ..., refusals: _Optional[_Iterable[_Union[Refusal, _Mapping]]] = ..., echo: _Optional[int] = ...) -> None: ...
 
 class Refusal(_message.Message):
-    __slots__ = ("handle", "error_code", "diverging", "diverging_epoch", "diverging_end_offset", "log_start_offset", "removals", "producers")
+    __slots__ = ("handle", "error_code", "diverging", "diverging_epoch", "diverging_end_offset", "log_start_offset", "removals", "producers", "cause")
+    class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        UNNAMED: _ClassVar[Refusal.Cause]
+        METADATA_DIFFERS: _ClassVar[Refusal.Cause]
+        DIVERGED: _ClassVar[Refusal.Cause]
+        BELOW_LOG_START: _ClassVar[Refusal.Cause]
+        EPOCH_EVICTED: _ClassVar[Refusal.Cause]
+        MISSED_PURGE: _ClassVar[Refusal.Cause]
+        MISSED_GIVE_UP: _ClassVar[Refusal.Cause]
+        LEADER_DAMAGED: _ClassVar[Refusal.Cause]
+    UNNAMED: Refusal.Cause
+    METADATA_DIFFERS: Refusal.Cause
+    DIVERGED: Refusal.Cause
+    BELOW_LOG_START: Refusal.Cause
+    EPOCH_EVICTED: Refusal.Cause
+    MISSED_PURGE: Refusal.Cause
+    MISSED_GIVE_UP: Refusal.Cause
+    LEADER_DAMAGED: Refusal.Cause
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     ERROR_CODE_FIELD_NUMBER: _ClassVar[int]
     DIVERGING_FIELD_NUMBER: _ClassVar[int]
@@ -101,6 +122,7 @@ class Refusal(_message.Message):
     LOG_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     REMOVALS_FIELD_NUMBER: _ClassVar[int]
     PRODUCERS_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
     handle: int
     error_code: int
     diverging: bool
@@ -109,4 +131,5 @@ class Refusal(_message.Message):
     log_start_offset: int
     removals: Removals
     producers: bytes
-    def __init__(self, handle: _Optional[int] = ..., error_code: _Optional[int] = ..., diverging: bool = ..., diverging_epoch: _Optional[int] = ..., diverging_end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., producers: _Optional[bytes] = ...) -> None: ...
+    cause: Refusal.Cause
+    def __init__(self, handle: _Optional[int] = ..., error_code: _Optional[int] = ..., diverging: bool = ..., diverging_epoch: _Optional[int] = ..., diverging_end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., producers: _Optional[bytes] = ..., cause: _Optional[_Union[Refusal.Cause, str]] = ...) -> None: ...

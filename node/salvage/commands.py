@@ -1,5 +1,6 @@
 """`blumfeld salvage`: commands for recovery after disk loss."""
 
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -50,6 +51,9 @@ def salvage() -> None:
     No node has the metadata for some logs: reset the node, create the topics and write the records back.
       blumfeld salvage aside data
       blumfeld salvage records data
+    \b
+    An unclean election or topic give-up has removed records: print the copies that the broker has kept.
+      blumfeld salvage read data/deleted-records/orders-0.*
 
     Only the records on this disk are salvaged. For those of tiered topics in the object store: blumfeld restore --help
     """
@@ -111,3 +115,30 @@ def records(data: Path, topics: tuple[str, ...], target: Target) -> None:
 
     with _reporting_errors():
         run(restore_records(target, HostDisk(str(data)), topics))
+
+
+@salvage.command()
+@click.argument("files", type=click.Path(path_type=Path, exists=True, dir_okay=False), nargs=-1, required=True)
+@click.option("-f", "--format", "template", metavar="TEXT", help=r"As for blumfeld consume.  [default: %s\n]")
+@click.option("--json", "as_json", is_flag=True, help="A line of JSON for each record.")
+def read(files: tuple[Path, ...], template: str | None, as_json: bool) -> None:
+    """Print the records in files of DATA/deleted-records. The node may be running.
+
+    A broker copies records there before a truncation or topic give-up removes them. They include records that were
+    never acknowledged, and records of transactions that were never committed.
+    """
+    from client.cli.records.record_format import FormatError, compile_format, render_json
+    from node.salvage.deleted_records import read_deleted
+
+    if as_json and template is not None:
+        raise click.UsageError("--json and -f cannot be combined")
+    try:
+        render = render_json if as_json else compile_format(template or "%s\\n", for_terminal=sys.stdout.isatty())
+    except FormatError as error:
+        raise click.BadParameter(str(error), param_hint="-f") from None
+    with _reporting_errors():
+        for path in files:
+            warnings = read_deleted(path, lambda record: sys.stdout.buffer.write(render(record)))
+            sys.stdout.buffer.flush()
+            for warning in warnings:
+                click.echo(f"warning: {path}: {warning}", err=True)

@@ -22,7 +22,8 @@ from typing import Any, Final
 from broker.log.partition_log import PartitionLog
 from broker.replication.isr import CommittedIsr, IsrState, PendingExpand, PendingShrink
 from broker.replication.leader_session import Subscription
-from broker.replication.partition import FollowerRole, LeaderRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.roles import FollowerRole, LeaderRole
 from broker.server import BrokerServer
 from cluster.ids import ZERO_UUID, TopicIdPartition, TopicPartition, Uuid
 from cluster.metadata.commands import CommandEnvelope

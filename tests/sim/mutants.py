@@ -34,7 +34,8 @@ from broker.coordinator.transactions.shard import Decision, TransactionShard
 from broker.coordinator.transactions.transaction import State, Transaction
 from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.entry import SegmentEntry
-from broker.log.epochs import LeaderEpochs
+from broker.log.deletion.reasons import Diverged
+from broker.log.epochs import EpochEnd, LeaderEpochs
 from broker.log.partition_log import PartitionLog
 from broker.log.producers.state import ProducerEntry, ProducerStates
 from broker.log.read import reader
@@ -47,7 +48,8 @@ from broker.maintenance.repair.sources import Sources
 from broker.replication.follower_session import FollowerSession
 from broker.replication.isr import CommittedIsr, PendingExpand
 from broker.replication.leader_session import LeaderSession
-from broker.replication.partition import LeaderRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.roles import LeaderRole
 from broker.share.dead_letters import DeadLetterWriter
 from broker.share.partition import SharePartition
 from broker.share.settings import DeliveryDefaults
@@ -217,7 +219,7 @@ def the_high_watermark_is_one_too_high(patch: Patch) -> None:
     def advance(self: Partition, role: LeaderRole) -> None:
         right(self, role)
         if role.followers and self.high_watermark < self.log.log_end_offset and len(role.isr.isr) >= self.min_isr:
-            self.high_watermark += 1
+            self.log.high_watermark += 1
 
     patch.setattr(Partition, "_advance_high_watermark", advance)
 
@@ -234,16 +236,15 @@ def a_joiner_is_not_waited_for(patch: Patch) -> None:
 
 
 def joiners_need_not_have_caught_up(patch: Patch) -> None:
-    patch.setattr("broker.replication.partition.may_join", lambda _end, _committed, _start: True)
-    patch.setattr(Partition, "_joining", _anybody)
+    patch.setattr("broker.replication.roles.may_join", lambda _end, _committed, _start: True)
+    patch.setattr(LeaderRole, "_joining", _anybody)
 
 
 def _anybody(
-    _self: Partition,
     role: LeaderRole,
     committed: CommittedIsr,
     joinable: Callable[[int, int], bool],
-    _now_ms: int,
+    *_limits: int,
 ) -> int | None:
     candidates = (broker for broker in role.followers if broker not in committed.isr)
     return next((broker for broker in candidates if joinable(broker, role.followers[broker].broker_epoch)), None)
@@ -305,7 +306,7 @@ def followers_cut_at_their_high_watermark(patch: Patch) -> None:
 
     def follow(self: FollowerSession, partition: Partition) -> None:
         if partition.key not in self._by_key and partition.high_watermark < partition.log.log_end_offset:
-            partition.truncate(partition.high_watermark)
+            partition.truncate(Diverged(EpochEnd(partition.log.latest_epoch, partition.high_watermark)))
         right(self, partition)
 
     patch.setattr(FollowerSession, "follow", follow)

@@ -24,7 +24,12 @@ def test_a_replica_that_leads_at_once_neither_deletes_nor_revives_records(monkey
     monkeypatch.setattr(importer, "_read_epochs", lambda *_: [(0, 0)])
 
     async def story(lab):
-        await lab.create(remote_storage_enable=False, segment_bytes=1 << 20, min_insync_replicas=1)
+        await lab.create(
+            remote_storage_enable=False,
+            segment_bytes=1 << 20,
+            min_insync_replicas=1,
+            unclean_leader_election_enable=True,
+        )
         await lab.write(range(30))
         await lab.delete_before(10)
         await asyncio.sleep(2)

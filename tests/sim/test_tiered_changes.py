@@ -383,7 +383,7 @@ async def test_no_record_waits_longer_than_the_lag_for_its_upload(lab):
 
 
 @simulated()
-async def test_a_nearly_full_disk_evicts_what_is_uploaded_and_nothing_else(lab):
+async def test_a_nearly_full_disk_evicts_only_what_it_can_verify_in_the_store(lab):
     await lab.create(local_retention_ms=-1)
     await lab.write(range(30))
     await asyncio.sleep(2)
@@ -392,8 +392,9 @@ async def test_a_nearly_full_disk_evicts_what_is_uploaded_and_nothing_else(lab):
     end_offset = lab.state().remote.end_offset
     limit_disks(lab, 2**20)
     await asyncio.sleep(4)
-    assert {lab.replica(node).log.log_start_offset for node in (1, 2, 3)} == {end_offset}
+    assert {lab.replica(node).log.log_start_offset for node in (1, 2, 3)} == {0}
     lab.store.weather = StoreWeather()
+    await lab.until(lambda: all(lab.replica(node).log.log_start_offset >= end_offset for node in (1, 2, 3)))
     assert await lab.read() == values(range(50))
 
 

@@ -7,6 +7,7 @@ from broker.replication.tiers import Tiers
 from broker.tiering import policy
 from broker.tiering.leader import TieredLeader
 from broker.tiering.store_watch import StoreWatch
+from broker.tiering.upload import Uploader
 from controller import remote_logs
 
 
@@ -19,10 +20,10 @@ def open_transactions_are_uploaded(patch):
 
 
 def eviction_does_not_look_for_the_objects(patch):
-    async def is_present(self, segment):
+    async def is_intact(self, segment):
         return True
 
-    patch.setattr(TieredLeader, "_is_present", is_present)
+    patch.setattr(Uploader, "is_intact", is_intact)
 
 
 def the_objects_of_later_commits_count_as_garbage(patch):

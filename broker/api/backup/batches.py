@@ -23,11 +23,11 @@ class RestoreTarget(ReplicaLookup, Protocol):
     def append_restored(
         self, partition: Partition, batches: bytearray, previous_end_offset: int, log_start_offset: int
     ) -> int:
-        """See `Partition.append_restored`."""
+        """See `copied_logs.append_restored`."""
         ...
 
     def follow_log_start(self, partition: Partition, offset: int) -> None:
-        """See `Partition.follow_log_start`."""
+        """See `copied_logs.follow_log_start`."""
         ...
 
 

@@ -32,7 +32,8 @@ from broker.log.read.reader import RecordsToSend
 from broker.log.remote.reader import RemoteReader, RemoteRecords, WaitsForStore
 from broker.metadata.cluster_view import Address, Images, leader_hint
 from broker.replication.lookup import ReplicaLookup
-from broker.replication.partition import LeaderRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.roles import LeaderRole
 from broker.requests.registry import serves
 from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -309,7 +310,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
             if self._context.api_version < _FIRST_VERSION_FROM_FOLLOWERS:
                 partition.leader_role()
         log = partition.log
-        data.high_watermark = limit = partition.high_watermark
+        data.high_watermark = limit = partition.log.high_watermark
         data.last_stable_offset = log.last_stable_offset(limit)
         data.log_start_offset = partition.tiers.start_offset
         if not part.buffers:

@@ -5,7 +5,7 @@ This is the rule of Kafka's rack-aware selector, applied to the metadata and the
 
 from typing import Final
 
-from broker.replication.partition import FollowerProgress, LeaderRole
+from broker.replication.roles import FollowerProgress, LeaderRole
 from cluster.metadata.image import MetadataImage
 
 #: The value of replica.selector.class. It is Kafka's class name, so that configurations carry over unchanged.

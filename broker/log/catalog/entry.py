@@ -128,8 +128,8 @@ class LogEntry(NamedTuple):
     to_remove: tuple[Span, ...] = ()
     #: If a start has found that the log lost its end, the offset that it had reached at least, until it is in sync.
     lost_until: int = NOTHING_LOST
-    #: A higher start offset that the importer has read from a single file without a checksum, or 0. A follower forgets
-    #: it. A leader applies it as far as a follower's files confirm it, or at once if it is the only replica.
+    #: A higher start offset that the importer has read from a single file without a checksum, or 0.
+    #: `broker/replication/imported_start.py` settles it.
     unconfirmed_start_offset: int = 0
     sync_state: SyncState = NOT_SYNCED
 

@@ -2,7 +2,8 @@
 
 This module decides which segments are read, in which order, and when the compacted segments replace them. It works in
 short steps and never waits for the disk: it yields a `SyncDue` instead. Compaction stops if the log is truncated,
-deleted or loses segments meanwhile. Source: KIP-58 (compaction lag), KIP-354 (maximum lag), KIP-534 (tombstones).
+deleted, loses segments or gets another cleanup policy meanwhile.
+Source: KIP-58 (compaction lag), KIP-354 (maximum lag), KIP-534 (tombstones).
 """
 
 from collections.abc import Iterator, Sequence
@@ -14,6 +15,7 @@ from broker.log.cleaner.policy import DirtyPart, SealedSegment, find_dirty_part,
 from broker.log.cleaner.rewrite import Rewriter, is_last_of_producer
 from broker.log.cleaner.transactions import TransactionTracker
 from broker.log.config import LONG_MAX
+from broker.log.deletion import delete, reasons
 from broker.log.partition_log import PartitionLog
 from broker.log.retention import AgreedTime
 from broker.log.storage.scan import LogCorrupt
@@ -97,7 +99,7 @@ class CompactionPass:
         """
         for step in self._run():
             yield step
-            if self._log.layout_version != self._layout_version:
+            if self._log.layout_version != self._layout_version or not self._log.config.compacted:
                 self.abandon()
                 return
         self.completed = True
@@ -188,7 +190,7 @@ class CompactionPass:
         purge = log.purge
         if rewriter.purged_until > old[0].base_offset:
             purge = Purge(max(purge.offset, rewriter.purged_until), max(purge.stamp + 1, self._time.latest_ms))
-        replaced = log.replace_segments(old, [writer.segment], purge)
+        replaced = delete.by_replacement(log, old, [writer.segment], reasons.Compacted(self._latest.end_offset), purge)
         self._layout_version = log.layout_version
         yield SyncDue(jobs=(replaced,))
 

@@ -14,12 +14,12 @@ from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.entry import EMPTY, LogEntry, SegmentEntry
 from broker.log.checkpoints import render_partition_metadata
 from broker.log.config import LogConfig
+from broker.log.deletion import delete, reasons
 from broker.log.epochs import LeaderEpochs
 from broker.log.files import FileCache
 from broker.log.integrity import lacks_derived_state, restore_derived_state, size_if_present
 from broker.log.partition_log import LogParts, PartitionLog
 from broker.log.storage.damage import locate_damage, locate_lost_end
-from broker.log.storage.removal import removal_of
 from broker.log.storage.scan import LogCorrupt
 from broker.log.storage.segment import Segment
 from broker.log.storage.segments import SegmentList
@@ -76,13 +76,13 @@ def load_log(
 ) -> PartitionLog:
     """Open a log, and put what it holds into the catalog. The caller must commit that before anything is appended."""
     directory = names.partition_directory(partition)
-    recovery = _Recovery(files, directory, entry, config.index_interval_bytes, is_clean=is_clean)
+    recovery = _Recovery(files, partition, entry, config.index_interval_bytes, is_clean=is_clean)
     log = PartitionLog(partition, directory, files, catalog, config, recovery.run())
     for base_offset, suffixes in recovery.leftovers():
-        log.remove_files(removal_of(directory, base_offset, suffixes))
+        delete.leftover_files(log, base_offset, suffixes)
     if log.log_end_offset < entry.start_offset:
         # The lost tail reached below the log start offset, so no remaining record may be read.
-        log.truncate_fully_and_start_at(entry.start_offset)
+        delete.all_records(log, entry.start_offset, reasons.Empty(), may_block=True)
     if lacks_derived_state(log):
         _restore_derived_state(log)
     if log.segments.active.is_lost:
@@ -111,10 +111,13 @@ def _run(steps: Iterable[Step]) -> None:
 
 
 class _Recovery:
-    def __init__(self, files: FileCache, directory: str, entry: LogEntry, interval_bytes: int, *, is_clean: bool):
+    def __init__(
+        self, files: FileCache, partition: TopicPartition, entry: LogEntry, interval_bytes: int, *, is_clean: bool
+    ):
         self._files = files
         self._disk = files.disk
-        self._directory = directory
+        self._partition = partition
+        self._directory = names.partition_directory(partition)
         self._entry = entry
         self._recovery_point = entry.recovery_point
         self._interval_bytes = interval_bytes
@@ -274,4 +277,5 @@ class _Recovery:
                     segment.txn_index.invalidate()
                 segment.index_batch(header, header.last_offset)
         self._has_lost_tail |= segment.file.size() > segment.size and segment.next_offset != following
+        delete.unsynced_tail(self._files, self._partition, segment, reasons.UnsyncedTail(self._recovery_point))
         segment.end_scan(following)

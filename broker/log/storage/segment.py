@@ -356,9 +356,7 @@ class Segment:
         )
 
     def end_scan(self, following: int | None) -> None:
-        """Cut off what follows the indexed batches, except for a gap up to the next segment at `following`."""
-        if self.file.size() > self.size:
-            self.file.truncate(self.size)
+        """Forget the gaps after the indexed batches, except for one up to the next segment at `following`."""
         if following is not None and self.gap_index.between(self.size, self.size).get(self.size) == (following, 0):
             self.next_offset = following
         self.gap_index.truncate(self.size + self.ends_in_gap)

@@ -11,6 +11,7 @@ from contextlib import ExitStack, closing
 
 from broker.log import names
 from broker.log.catalog.entry import Damage, Purge
+from broker.log.deletion import delete, reasons
 from broker.log.partition_log import PartitionLog
 from broker.log.storage.damage import COPY_BYTES, Copy, repair_in_place
 from broker.log.storage.segment import Segment, SegmentState
@@ -20,6 +21,7 @@ from broker.maintenance.repair.ranges import DamagedRange, offsets_text
 from broker.maintenance.repair.rewrite import Rewrite, SoleSource
 from broker.maintenance.repair.sources import Sources, Unavailable, given_up_in
 from broker.maintenance.step_runner import LogChanged, StepRunner
+from cluster.seams import WouldBlock
 
 log = logging.getLogger(__name__)
 
@@ -134,6 +136,8 @@ class RepairAttempt:
                 writers.append(stack.enter_context(closing(partition_log.stage_segment(segment.base_offset))))
                 if not await rewrite.write(segment, writers[-1]):
                     return []
+            reason = reasons.Repaired(rewrite.spans)
+            await self._set_aside(old, reason, runner)
             if not await self._sources.are_unchanged(rewrite.senders, old[0].base_offset):
                 raise LogChanged
             runner.check()
@@ -141,7 +145,7 @@ class RepairAttempt:
             if only_from is not None:
                 offset, stamp = self._sources.histories[only_from.broker].purge
                 purge = Purge(min(offset, old[-1].next_offset, only_from.own_tail_start), stamp)
-            await self._install(old, writers, purge, has_given_up=rewrite.has_given_up)
+            await self._install(old, writers, reason, purge, has_given_up=rewrite.has_given_up)
         for first_offset, next_offset, size in rewrite.copied:
             self._on_copied(first_offset, next_offset, size)
         for line in rewrite.given_up:
@@ -149,8 +153,23 @@ class RepairAttempt:
         self._runner_for([writer.segment for writer in writers]).check()
         return [writer.segment for writer in writers]
 
+    async def _set_aside(self, old: list[Segment], reason: reasons.Repaired, runner: StepRunner) -> None:
+        while True:
+            try:
+                delete.set_aside_given_up(self._log, old, reason, may_block=False)
+            except WouldBlock as blocked:
+                await runner.step(SyncDue(jobs=(blocked.job,)))
+            else:
+                return
+
     async def _install(
-        self, old: list[Segment], writers: list[SegmentWriter], purge: Purge, *, has_given_up: bool
+        self,
+        old: list[Segment],
+        writers: list[SegmentWriter],
+        reason: reasons.Repaired,
+        purge: Purge,
+        *,
+        has_given_up: bool,
     ) -> None:
         partition_log, new = self._log, [writer.segment for writer in writers]
         is_changed = has_given_up or [each.size for each in old] != [each.size for each in new]
@@ -161,7 +180,7 @@ class RepairAttempt:
                     segment.txn_index.invalidate()
         if is_changed:
             partition_log.set_clean_end(min(partition_log.clean_end_offset, old[0].base_offset))
-        await partition_log.replace_segments(old, new, purge).wait()
+        await delete.by_replacement(partition_log, old, new, reason, purge).wait()
 
     def _on_copied(self, first_offset: int, next_offset: int, size: int) -> None:
         self.copied.append(size)

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from broker.log import names
 from broker.log.catalog.entry import Damage
+from broker.log.deletion import reasons
 from broker.log.integrity import check_files, lacks_derived_state, restore_derived_state
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
@@ -255,13 +256,8 @@ class LogRepair:
             each.next_offset for each in attempt.without_copy if each.is_lost and each.next_offset <= deleted_until
         ]
         if deleted and partition_log.log_start_offset < deleted[-1] <= partition.high_watermark:
-            partition.raise_log_start(deleted[-1])
+            partition.raise_log_start(deleted[-1], reasons.DeletedByReplica(deleted_until))
             partition_log.delete_segments_below_start()
-            log.warning(
-                "%s: the log now starts at %d, as another replica has deleted the missing offsets",
-                partition_log.partition,
-                deleted[-1],
-            )
         without_copy = joined(each for each in attempt.without_copy if each.next_offset not in deleted)
         advice = UNUSABLE_COPY if attempt.has_unusable_copy else "see `blumfeld topic give-up --help`"
         advice = f"waiting for brokers {sources.silent}" if sources.silent else advice

@@ -36,7 +36,8 @@ class Rewrite:
         self._sources = sources
         self._runner = runner
         self._only_from = only_from
-        self._spans = given_up_in(partition_log, partition_log.given_up)
+        #: The offsets that are left out.
+        self.spans = given_up_in(partition_log, partition_log.given_up)
         #: The producer state after the batches written so far. It is kept only in segments with offsets to give up.
         self._replay: Replay | None = None
         #: The replicas whose copies are used, the offsets and size of each copied range, and what was given up.
@@ -47,7 +48,7 @@ class Rewrite:
 
     async def write(self, old: Segment, writer: SegmentWriter) -> bool:
         partition_log, end_offset, self._replay = self._log, old.next_offset, None
-        if any(span.first_offset < end_offset and old.base_offset < span.next_offset for span in self._spans):
+        if any(span.first_offset < end_offset and old.base_offset < span.next_offset for span in self.spans):
             self.has_given_up = True
             self._replay = partition_log.replay_towards(old.base_offset)
             await self._runner.run(self._replay.run(old.base_offset))
@@ -74,7 +75,7 @@ class Rewrite:
         # The markers in a hole are known from the old index alone, which holds if compaction has not thinned it out.
         aborted = old.txn_index.entries() if own_start == old.base_offset else None
         written = self._replay.aborted if self._replay is not None else []
-        if any(_span_with(self._spans, each.last_offset) for each in (*(aborted or ()), *written)):
+        if any(_span_with(self.spans, each.last_offset) for each in (*(aborted or ()), *written)):
             # Such a marker is gone or has moved. A consumer that waits for it would skip committed records.
             aborted = None
         if writer.segment.holes and aborted is not None and not old.gap_index.checksum.size:
@@ -157,7 +158,7 @@ class Rewrite:
     async def _add(self, writer: SegmentWriter, batch: Buffer) -> None:
         if self._replay is not None:
             header = parse_header(batch)
-            if _span_with(self._spans, header.last_offset) is not None and not header.is_control:
+            if _span_with(self.spans, header.last_offset) is not None and not header.is_control:
                 return
             self._replay.apply(header, batch)
         if (due := writer.add(batch)) is not None:

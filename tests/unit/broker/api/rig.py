@@ -16,7 +16,9 @@ from broker.log.partition_log import AppendInfo
 from broker.log.read.reader import LogSlice
 from broker.metadata.producer_ids import ProducerIds
 from broker.quotas.client_quotas import ClientQuotas
-from broker.replication.partition import ACKS_ALL, LeaderRole, Partition, ReplicationConfig
+from broker.replication import copied_logs
+from broker.replication.partition import ACKS_ALL, Partition, ReplicationConfig
+from broker.replication.roles import LeaderRole
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.registry import ApiTable
 from broker.requests.responses import DeferredResponse, RequestContext
@@ -103,7 +105,6 @@ class Replicas:
             partition=number,
             broker_id=BROKER_ID,
             log=log,
-            high_watermark=0,
             config=ReplicationConfig(min_insync_replicas=min_isr, group_commit=False, replica_lag_time_max_ms=1000),
         )
         partition.on_image(image.partitions[number], 0)
@@ -142,10 +143,10 @@ class Replicas:
         return partition.append(batches, ACKS_ALL, wall_ms, origin=AppendOrigin.COORDINATOR)
 
     def follow_log_start(self, partition: Partition, offset: int) -> None:
-        partition.follow_log_start(offset)
+        copied_logs.follow_log_start(partition, offset)
 
     def append_restored(self, partition, batches, previous_end_offset, log_start_offset):
-        return partition.append_restored(batches, previous_end_offset, log_start_offset)
+        return copied_logs.append_restored(partition, batches, previous_end_offset, log_start_offset)
 
     def read(
         self, partition: Partition, offset: int, max_bytes: int, limit_offset: int, *, min_one_batch: bool

@@ -79,10 +79,10 @@ async def test_stable_offsets_are_returned_after_the_isr_confirms_the_leadership
     request = fetch_of()
     request.require_stable = True
     first = rig.ask_later(request, 7)
-    rig.partition.on_followed(2, lambda: 1)
+    rig.partition.role.on_followed(2, lambda: 1)
     assert first.responses == []
-    rig.partition.on_echo(2, 1)
-    rig.partition.on_followed(3, lambda: 0)
+    rig.partition.role.on_echo(2, 1)
+    rig.partition.role.on_followed(3, lambda: 0)
     assert offset_of(first.response) == 5
     second = rig.ask_later(request, 7)
     rig.lead(leader=2, epoch=6)

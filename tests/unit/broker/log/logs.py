@@ -6,6 +6,9 @@ from broker.log import names
 from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.edits import NOTHING
 from broker.log.config import LogConfig
+from broker.log.deletion import delete
+from broker.log.deletion.reasons import Diverged
+from broker.log.epochs import EpochEnd
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.opening.importer import read_topic_id
 from broker.log.opening.recovery import create_files, empty_log
@@ -13,6 +16,7 @@ from broker.log.partition_log import PartitionLog
 from broker.log.producers.replay import Replay
 from broker.log.producers.snapshot import render_snapshot
 from broker.log.producers.state import ProducerStates
+from broker.log.retention import AgreedTime
 from broker.log.storage.segment import Segment
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
@@ -64,6 +68,18 @@ def remove_catalog(root):
     """Leave a log directory as a release without a catalog would."""
     for name in (*names.CATALOGS, names.CATALOG_SEQUENCE):
         (root / name).unlink(missing_ok=True)
+
+
+def apply_retention(log, now_ms, high_watermark):
+    """Return the number of segments that are removed."""
+    before = set(log.segments)
+    log.on_high_watermark(max(high_watermark, log.high_watermark))
+    delete.expired_segments(log, AgreedTime(now_ms, now_ms))
+    return len(before - set(log.segments))
+
+
+def diverged_at(log, offset):
+    return Diverged(EpochEnd(log.latest_epoch, offset))
 
 
 def damaged_logs(directory):

@@ -9,9 +9,10 @@ from broker.log import names
 from broker.log.config import LogConfig
 from broker.log.storage.damage import locate_damage
 from broker.log.storage.scan import LogCorrupt
+from broker.replication import imported_start
 from cluster.records.batch import iterate_batches
 from cluster.records.record import NewRecord, build_batch
-from tests.unit.broker.log.logs import NOW, Broker, plain, read_bytes, remove_catalog
+from tests.unit.broker.log.logs import NOW, Broker, apply_retention, plain, read_bytes, remove_catalog
 
 #: The positions in a batch of its magic, and of a byte that only the checksum covers.
 MAGIC, RECORD = 16, 63
@@ -84,7 +85,7 @@ def test_an_import_finds_the_leader_epochs_after_a_corrupt_deleted_batch(tmp_pat
     remove_catalog(tmp_path)
     (broker.folder / names.LEADER_EPOCH_CHECKPOINT).unlink()
     log = broker.start()
-    log.trust_unconfirmed_start()
+    imported_start.trust(log)
     list(locate_damage(log.segments.first, log.epochs))
     assert log.epochs.entries == [(0, 2), (1, 3), (2, 5)]
     assert read_bytes(log) == expected
@@ -100,5 +101,5 @@ def test_a_segment_of_which_compaction_left_only_holes_does_not_hold_up_retentio
     list(writer.finish(6))
     log.replace_segments([log.segments.first], [writer.segment]).finish()
     log.update_config(LogConfig(retention_ms=1000))
-    log.delete_old_segments(NOW + 2000, log.log_end_offset)
+    apply_retention(log, NOW + 2000, log.log_end_offset)
     assert log.log_start_offset == 7

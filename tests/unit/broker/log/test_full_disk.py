@@ -12,6 +12,7 @@ from tests.unit.broker.log.logs import (
     PARTITION,
     SMALL,
     TOPIC_ID,
+    apply_retention,
     damaged_logs,
     load_all,
     plain,
@@ -66,6 +67,6 @@ def test_a_full_disk_takes_the_edits_that_free_space() -> None:
     write_catalog(directory)
     medium.health.full = True
     log.increment_log_start_offset(2)
-    assert log.delete_old_segments(NOW, 3) == 2
+    assert apply_retention(log, NOW, 3) == 2
     assert medium.find(f"{PARTITION}/{0:020}.log") is None
     assert medium.find(directory.delete_partition(PARTITION)) is not None

@@ -24,6 +24,7 @@ from tests.unit.broker.log.logs import (
     SMALL,
     TOPIC_ID,
     Broker,
+    apply_retention,
     idempotent,
     marker,
     plain,
@@ -76,8 +77,8 @@ def test_records_are_found_by_time_with_an_incomplete_time_index(broker: Broker,
 
 
 def test_retention_deletes_batches_without_a_max_timestamp(broker: Broker) -> None:
-    assert broker.log.delete_old_segments(NOW + HOUR, 40) == 0
-    assert broker.log.delete_old_segments(NOW + HOUR + 20 * 60_000, 40) > 0
+    assert apply_retention(broker.log, NOW + HOUR, 40) == 0
+    assert apply_retention(broker.log, NOW + HOUR + 20 * 60_000, 40) > 0
     assert 10 < broker.log.log_start_offset <= 20
 
 
@@ -184,7 +185,7 @@ def start_in_role(broker, leader, replicas=(1, 2, 3)):
     broker.kill()
     config = ReplicationConfig(min_insync_replicas=1, group_commit=False, replica_lag_time_max_ms=1000)
     partition = Partition(
-        topic="orders", topic_id=TOPIC_ID, partition=0, broker_id=1, log=broker.start(), high_watermark=0, config=config
+        topic="orders", topic_id=TOPIC_ID, partition=0, broker_id=1, log=broker.start(), config=config
     )
     partition.on_image(replace(image(leader, 1, isr=replicas), replicas=replicas), 0)
     return partition

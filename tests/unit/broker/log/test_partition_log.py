@@ -18,6 +18,7 @@ from tests.unit.broker.log.logs import (
     NOW,
     SMALL,
     Broker,
+    apply_retention,
     assert_derived_state_matches_a_rebuild,
     idempotent,
     marker,
@@ -545,7 +546,7 @@ def test_a_coordinator_appends_several_batches_at_once(broker: Broker) -> None:
 def test_deleting_old_segments_advances_the_log_start(broker: Broker) -> None:
     fill(broker, 40)
     broker.set_config(replace(SMALL, retention_bytes=1_200, retention_ms=-1))
-    removed = broker.log.delete_old_segments(NOW, high_watermark=40)
+    removed = apply_retention(broker.log, NOW, high_watermark=40)
     assert removed > 0
     assert broker.log.size_bytes <= 1_200 + SMALL.segment_bytes
     start = broker.log.log_start_offset
@@ -560,14 +561,14 @@ def test_deleting_old_segments_advances_the_log_start(broker: Broker) -> None:
 def test_nothing_above_the_high_watermark_is_deleted(broker: Broker) -> None:
     fill(broker, 40)
     broker.set_config(replace(SMALL, retention_ms=0))
-    broker.log.delete_old_segments(NOW + 10_000_000, high_watermark=10)
+    apply_retention(broker.log, NOW + 10_000_000, high_watermark=10)
     assert broker.log.log_start_offset <= 10
 
 
 def test_a_fully_expired_log_continues_empty_at_its_end_offset(broker: Broker) -> None:
     fill(broker, 40)
     broker.set_config(replace(SMALL, retention_ms=1_000))
-    broker.log.delete_old_segments(NOW + 10_000, high_watermark=40)
+    apply_retention(broker.log, NOW + 10_000, high_watermark=40)
     assert (broker.log.log_start_offset, broker.log.log_end_offset) == (40, 40)
     assert len(broker.log.segments) == 1
     assert broker.log.append_as_leader(plain(b"next"), 0, NOW).base_offset == 40

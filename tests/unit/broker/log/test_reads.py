@@ -13,7 +13,7 @@ from broker.log.read.tail import TAIL_BATCHES_MAX, BatchTail
 from cluster.errors import KafkaError
 from cluster.seams import Buffer
 from tests.unit.broker.log.cleaner.compacted import clean, config, keyed
-from tests.unit.broker.log.logs import NOW, SMALL, Broker, plain, read_values
+from tests.unit.broker.log.logs import NOW, SMALL, Broker, apply_retention, plain, read_values
 
 #: Events that happen to a log, weighted toward appends.
 EVENTS = ["append"] * 6 + ["truncate", "truncate", "roll", "delete", "compact", "restart", "begin anew"]
@@ -86,7 +86,7 @@ def test_reads_stay_right_whatever_happens_to_the_log(tmp_path: Path, seed: int)
                 log.roll()
             case "delete":
                 log.increment_log_start_offset(rng.randint(log.log_start_offset, log.log_end_offset))
-                log.delete_old_segments(NOW, log.log_end_offset)
+                apply_retention(log, NOW, log.log_end_offset)
             case "compact" if log.config.compacted:
                 clean(log)
             case "restart":

@@ -178,7 +178,6 @@ class Broker:
     def append(self, batches):
         if batches:
             self.log.append_as_follower(batches)
-        self.replicas.partition(*NAME).high_watermark = self.log.log_end_offset
         self.log.on_high_watermark(self.log.log_end_offset)
         self.logs.flush(self.log, self.log.flush_plan())
         write_catalog(self.logs)

@@ -16,7 +16,7 @@ from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import carry_out, keyed
-from tests.unit.broker.log.logs import NOW, read_bytes
+from tests.unit.broker.log.logs import NOW, diverged_at, read_bytes
 from tests.unit.broker.maintenance.histories import (
     DAY_MS,
     committed,
@@ -170,7 +170,7 @@ async def interrupt_a_pass(follower):
 async def fetch_the_compacted_log(follower):
     follower.compact()
     batches = read_bytes(follower.log)
-    follower.replicas.partition(*NAME).truncate_fully(0)
+    follower.log.truncate_fully_and_start_at(0)
     follower.append(batches)
 
 
@@ -205,9 +205,9 @@ def test_a_repaired_log_that_was_never_compacted_is_only_truncated(is_given_up):
         await asyncio.sleep(5)
         assert not follower.log.damage()
         with suppress(WouldBlock):
-            partition.truncate(5)
+            partition.truncate(diverged_at(partition.log, 5))
         await asyncio.sleep(1)
-        partition.truncate(5)
+        partition.truncate(diverged_at(partition.log, 5))
         assert follower.offsets() == ([0, 2, 3, 4] if is_given_up else [0, 1, 2, 3, 4])
 
     run(scene)
@@ -220,7 +220,7 @@ def test_a_compacted_log_is_only_truncated_at_its_high_watermark():
         committed_offsets = follower.offsets()
         follower.log.append_as_follower(stamped(keyed((b"uncommitted", b"v")), 6, 0))
         follower.logs.files.settle_all()
-        follower.replicas.partition(*NAME).truncate(6)
+        follower.replicas.partition(*NAME).truncate(diverged_at(follower.log, 6))
         assert follower.offsets() == committed_offsets == [1, 2, 4, 5]
 
     run(scene)
@@ -239,7 +239,7 @@ def test_it_gets_the_producer_state_of_evicted_batches_if_it_starts_anew(leader_
         follower.remove(".log", base_offset=0)
         start(*brokers, policy="delete")
         partitions = [broker.replicas.partition(*NAME) for broker in (leader, follower)]
-        partitions[0].tiers.remote = RemoteLog(sequence=1)
+        partitions[0].tiers.remote = partitions[1].tiers.remote = RemoteLog(sequence=1)
         leader.log.increment_log_start_offset(2)
         for _ in range(4):
             Stream(*partitions, leader_id=2, follower_id=1).follow().pump()

@@ -17,7 +17,7 @@ from tests.fakes.virtual_loop import run
 from tests.sim.disk import SimDisk
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import keyed
-from tests.unit.broker.log.logs import NOW
+from tests.unit.broker.log.logs import NOW, apply_retention
 from tests.unit.broker.maintenance.histories import (
     DAY_MS,
     committed,
@@ -46,7 +46,7 @@ async def start_anew(broker):
 
 async def delete_records(broker):
     broker.log.increment_log_start_offset(34)
-    assert broker.log.delete_old_segments(NOW, 34)
+    assert apply_retention(broker.log, NOW, 34)
 
 
 async def free_space(broker):

@@ -410,14 +410,14 @@ def test_the_log_start_does_not_pass_the_high_watermark_for_a_missing_segment():
     async def scene():
         brokers, _ = three_replicas()
         broker, bases = brokers[0], brokers[0].base_offsets
-        broker.replicas.partition(*NAME).high_watermark = 0
+        broker.log.high_watermark = 0
         lose(broker, "first segment", bases)
         for other in brokers[1:]:
             other.log.increment_log_start_offset(bases[2])
         await settle(brokers)
         assert broker.log.log_start_offset == 0
         assert broker.repair.damaged_ranges() == [DamagedRange(NAME, 0, bases[1], False)]
-        broker.replicas.partition(*NAME).high_watermark = END
+        broker.log.high_watermark = END
         await settle(brokers)
         assert (broker.log.log_start_offset, broker.repair.damaged_ranges()) == (bases[1], [])
 

@@ -17,7 +17,7 @@ from cluster.records.record import ControlType, NewRecord, build_batch
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import SimDisk
-from tests.unit.broker.log.logs import NOW, idempotent, marker, plain, read_bytes, records_of
+from tests.unit.broker.log.logs import NOW, apply_retention, idempotent, marker, plain, read_bytes, records_of
 from tests.unit.broker.maintenance.rig import BATCHES, NAME, assert_whole, settle, stamped, three_replicas
 
 
@@ -236,7 +236,7 @@ def test_the_scrubber_leaves_sound_transaction_indexes_alone_after_compaction_de
                 broker.compact()
             if rng.random() < 0.5:
                 log.increment_log_start_offset(max(log.log_start_offset, log.log_end_offset - 30))
-                log.delete_old_segments(NOW, log.log_end_offset)
+                apply_retention(log, NOW, log.log_end_offset)
             await settle([broker])
         assert log.aborted_transactions(0, log.log_end_offset)
 

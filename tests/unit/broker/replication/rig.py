@@ -55,7 +55,6 @@ def replica(
         partition=0,
         broker_id=broker_id,
         log=log,
-        high_watermark=0,
         config=ReplicationConfig(
             min_insync_replicas=min_insync_replicas,
             group_commit=group_commit,

@@ -127,7 +127,6 @@ def test_group_commit_resumes_when_a_full_disk_has_space_again(tmp_path: Path) -
             partition=0,
             broker_id=1,
             log=log,
-            high_watermark=0,
             config=ReplicationConfig(min_insync_replicas=1, group_commit=True, replica_lag_time_max_ms=1000),
         )
         partition.on_image(image(1, 4, isr=(1,)), now_ms=0)

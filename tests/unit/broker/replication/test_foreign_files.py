@@ -114,3 +114,14 @@ def test_a_directory_that_is_emptied_but_for_its_hidden_files_is_new(tmp_path):
         path.unlink()
     assert serve(tmp_path, *created(NEW, 0)) == []
     assert not list(tmp_path.glob("*-stray"))
+
+
+@pytest.mark.parametrize(
+    ("metadata", "is_kept"),
+    [([ELSEWHERE], False), ([replace(ELSEWHERE, leader_epoch=2)], True), ([], True)],
+    ids=["moved away", "before it was moved here", "before the partition was added"],
+)
+def test_metadata_from_an_old_snapshot_deletes_no_log(tmp_path, metadata, is_kept):
+    serve(tmp_path, TOPIC, HERE, write="a")
+    serve(tmp_path, TOPIC, *metadata)
+    assert [each.name.rpartition("-")[2] for each in tmp_path.glob("t-0*")] == ["stray" if is_kept else "delete"]

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from broker.replication.partition import ACKS_ALL, DISCONNECTED_MS, FollowerRole, LeaderRole
+from broker.replication.partition import ACKS_ALL
+from broker.replication.roles import DISCONNECTED_MS, FollowerRole, LeaderRole
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicIdPartition, Uuid

@@ -9,20 +9,14 @@ import pytest
 from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
 from broker.replication.isr import CommittedIsr, PendingExpand, PendingShrink
-from broker.replication.partition import (
-    ACKS_ALL,
-    ACKS_LEADER,
-    NEW_LEADER_GRACE_MS,
-    LeaderRole,
-    Partition,
-    ReplicationConfig,
-)
+from broker.replication.partition import ACKS_ALL, ACKS_LEADER, NEW_LEADER_GRACE_MS, Partition, ReplicationConfig
+from broker.replication.roles import LeaderRole
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import PartitionAlteration
 from cluster.metadata.results import AlteredPartition
 from cluster.records.record import ControlType
 from tests.unit.broker.log.logs import Broker as LogBroker
-from tests.unit.broker.log.logs import idempotent, marker
+from tests.unit.broker.log.logs import diverged_at, idempotent, marker
 from tests.unit.broker.replication.rig import WALL_MS, image, records, replica
 
 EPOCHS = {1: 101, 2: 102, 3: 103}
@@ -271,9 +265,9 @@ def test_a_lagging_follower_leaves_the_isr_only_when_the_controller_confirms(tmp
 def test_a_follower_that_waits_for_the_leaders_disk_stays_in_the_isr(tmp_path: Path) -> None:
     partition = leader(tmp_path, isr=(1, 2))
     partition.append(records("a"), ACKS_ALL, WALL_MS)
-    partition.on_loading_for(2, is_loading=True)
+    partition.role.on_loading_for(2, is_loading=True)
     assert partition.decide_isr(5000, everybody, EPOCHS) is None
-    partition.on_loading_for(2, is_loading=False)
+    partition.role.on_loading_for(2, is_loading=False)
     assert partition.decide_isr(5000, everybody, EPOCHS) is not None
 
 
@@ -426,6 +420,8 @@ def test_completed_transactions_stay_completed_after_a_crash_and_a_truncation(tm
     log.append_as_leader(idempotent(7, 0, b"in", transactional=True), 0, WALL_MS, transaction_verified=True)
     log.append_as_leader(marker(7, ControlType.COMMIT), 0, WALL_MS, origin=AppendOrigin.COORDINATOR)
     log.append_as_leader(idempotent(8, 0, b"late"), 0, WALL_MS)
+    log.on_high_watermark(2)
+    disk.flush()
     disk.kill()
     log = disk.start()
     partition = Partition(
@@ -434,11 +430,10 @@ def test_completed_transactions_stay_completed_after_a_crash_and_a_truncation(tm
         partition=0,
         broker_id=1,
         log=log,
-        high_watermark=2,
         config=ReplicationConfig(min_insync_replicas=1, group_commit=False, replica_lag_time_max_ms=1000),
     )
     assert log.last_stable_offset(partition.high_watermark) == 2
-    partition.truncate(2)
+    partition.truncate(diverged_at(partition.log, 2))
     assert log.last_stable_offset(partition.high_watermark) == 2
 
 

@@ -8,14 +8,22 @@ import pytest
 from broker.log.catalog.entry import Span
 from broker.log.file_records import RecordsTruncated
 from broker.quotas.token_bucket import TokenBucket
-from broker.replication.frames import FrameError, decode_follower_frame, decode_leader_frame, encode_frame
+from broker.replication.frames import (
+    FrameError,
+    decode_follower_frame,
+    decode_leader_frame,
+    encode_frame,
+    encode_leader_header,
+)
 from broker.replication.leader_session import SMALL_FRAME_BYTES, LeaderSession, SessionLimits
-from broker.replication.partition import ACKS_ALL, DISCONNECTED_MS, Partition
+from broker.replication.partition import ACKS_ALL, Partition
+from broker.replication.roles import DISCONNECTED_MS
 from cluster.errors import ErrorCode, KafkaError
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
 from cluster.seams import Buffer
 from tests.unit.broker.log.cleaner.compacted import clean, final_state, keyed
 from tests.unit.broker.log.cleaner.compacted import config as compacted
+from tests.unit.broker.log.logs import diverged_at
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, Stream, content, image, records, replica
 
 
@@ -555,10 +563,35 @@ def test_a_follower_that_has_missed_a_tombstone_starts_anew_once(tmp_path):
     Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
     assert final_state(follower.log) == {b"kept": b"1", b"busy": b"1"}
     # As if the new fetch had been interrupted below the purge offset.
-    follower.truncate(2)
+    follower.truncate(diverged_at(follower.log, 2))
     generation = follower.log.generation
     Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
     assert (content(follower), follower.log.generation) == (content(leader), generation)
+
+
+@pytest.mark.parametrize("history", ["diverged", "below the start", "missed a purge"])
+def test_a_follower_understands_a_leader_that_names_no_cause(tmp_path, history):
+    """A follower of 0.6.0 acts on the same fields."""
+    leader, follower = out_of_sync_pair(tmp_path)
+    if history == "diverged":
+        follower.log.append_as_leader(keyed((b"kept", b"lost")), 1, WALL_MS)
+    for partition in (leader, follower):
+        partition.on_image(image(1, 2, isr=(1,), partition_epoch=1), now_ms=0)
+    leader.append(keyed((b"deleted", None)), 1, WALL_MS)
+    for seconds in (0, 2):
+        leader.append(keyed((b"busy", b"1")), 1, WALL_MS)
+        if history == "missed a purge":
+            leader.log.roll()
+            clean(leader.log, WALL_MS + 1000 * seconds)
+    if history == "below the start":
+        leader.delete_records(3)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.to_leader()
+    header, _ = decode_leader_frame(stream.leader_frame())
+    header.refusals[0].ClearField("cause")
+    stream.follower_session.on_frame(encode_leader_header(header, []))
+    stream.pump()
+    assert content(follower) == content(leader)
 
 
 def test_leader_and_follower_adopt_the_offsets_that_the_other_has_given_up(tmp_path):

@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from broker.api.backup.commit_holds import CommitHoldsApi
+from broker.replication import copied_logs
 from broker.requests.registry import ApiTable, serves
 from broker.requests.responses import RequestContext, await_response
 from cluster.errors import ErrorCode, KafkaError
@@ -103,13 +104,13 @@ def pair(tmp_path):
 
 def test_a_read_in_a_gap_between_the_newest_batches_begins_with_the_next_batch(pair):
     leader, _, _ = pair
-    leader.append_restored(bytearray(batch_at(0, "a") + batch_at(5, "b")), 0, 0)
+    copied_logs.append_restored(leader, bytearray(batch_at(0, "a") + batch_at(5, "b")), 0, 0)
     assert [parse_header(leader.log.read(offset, 1).data).base_offset for offset in (0, 1, 4, 5)] == [0, 5, 5, 5]
 
 
 def test_followers_copy_a_restored_log_that_starts_late_and_has_gaps(pair):
     leader, follower, stream = pair
-    leader.append_restored(bytearray(batch_at(100, "a", epoch=9) + batch_at(105, "b", epoch=9)), 0, 100)
+    copied_logs.append_restored(leader, bytearray(batch_at(100, "a", epoch=9) + batch_at(105, "b", epoch=9)), 0, 100)
     stream.pump()
     assert content(follower) == content(leader) == batch_at(100, "a", epoch=4) + batch_at(105, "b", epoch=4)
     assert (follower.log.log_start_offset, leader.high_watermark) == (100, 106)
@@ -120,10 +121,10 @@ def test_a_repeated_request_appends_only_what_a_new_leader_lacks(pair, kept):
     leader, follower, stream = pair
     batches = [batch_at(100, "a", epoch=4), batch_at(105, "b", epoch=4)]
     if kept:
-        leader.append_restored(bytearray(b"".join(batches[:kept])), 0, 100)
+        copied_logs.append_restored(leader, bytearray(b"".join(batches[:kept])), 0, 100)
         stream.pump()
     follower.on_image(image(2, 5, isr=(2,)), 0)
-    assert follower.append_restored(bytearray(b"".join(batches)), 0, 100) == 106
+    assert copied_logs.append_restored(follower, bytearray(b"".join(batches)), 0, 100) == 106
     assert len(content(follower)) == len(b"".join(batches))
 
 
@@ -148,10 +149,10 @@ def test_a_repeated_request_appends_only_what_a_new_leader_lacks(pair, kept):
 )
 def test_batches_that_do_not_continue_the_log_or_are_unsound_change_nothing(pair, batches, previous_end_offset):
     leader = pair[0]
-    leader.append_restored(bytearray(batch_at(0, "a")), 0, 0)
+    copied_logs.append_restored(leader, bytearray(batch_at(0, "a")), 0, 0)
     before = content(leader)
     with pytest.raises(KafkaError):
-        leader.append_restored(bytearray(batches), previous_end_offset, 0)
+        copied_logs.append_restored(leader, bytearray(batches), previous_end_offset, 0)
     assert content(leader) == before
 
 

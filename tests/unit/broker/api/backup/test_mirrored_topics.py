@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from broker.replication import copied_logs
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
@@ -69,11 +70,11 @@ def test_retention_begins_with_the_switch():
 
 def test_a_log_start_beyond_the_copy_restarts_every_replica_without_its_open_transactions(pair):
     leader, follower, stream = pair
-    leader.append_restored(by_producer(0, "open", 0, transactional=True), 0, 0)
+    copied_logs.append_restored(leader, by_producer(0, "open", 0, transactional=True), 0, 0)
     stream.pump()
-    leader.follow_log_start(2)
+    copied_logs.follow_log_start(leader, 2)
     stream.pump()
-    leader.append_restored(bytearray(batch_at(2, "b")), 2, 2)
+    copied_logs.append_restored(leader, bytearray(batch_at(2, "b")), 2, 2)
     stream.pump()
     for each in (leader, follower):
         assert (content(each), each.log.producers.first_unstable_offset) == (batch_at(2, "b", epoch=4), None)
@@ -88,7 +89,7 @@ def test_a_producer_with_the_id_of_a_copied_one_is_neither_a_duplicate_nor_fence
     )
     stamp(commit, 2, 0)
     copied = [by_producer(number, "copied", number, source_epoch, transactional=True) for number in (0, 1)]
-    leader.append_restored(copied[0] + copied[1] + commit, 0, 0)
+    copied_logs.append_restored(leader, copied[0] + copied[1] + commit, 0, 0)
     for each in (leader, follower):
         configure(each, mirror_switch=MirrorSwitch(1000, (3,)))
     assert leader.append(by_producer(0, "first", 0), 1, 1000).last_offset == 3

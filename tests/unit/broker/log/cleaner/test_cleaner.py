@@ -26,7 +26,16 @@ from tests.unit.broker.log.cleaner.compacted import (
     keyed,
     visible_records,
 )
-from tests.unit.broker.log.logs import NOW, Broker, marker, plain, read_bytes, records_of, write_catalog
+from tests.unit.broker.log.logs import (
+    NOW,
+    Broker,
+    apply_retention,
+    marker,
+    plain,
+    read_bytes,
+    records_of,
+    write_catalog,
+)
 
 
 @pytest.fixture
@@ -393,6 +402,7 @@ def test_a_cleaning_yields_often_and_requests_the_syncs_that_it_needs(broker: Br
     broker.set_config(config(segment_bytes=1 << 20))
     broker.log.append_as_leader(keyed(*((b"%d" % n, b"v") for n in range(5000))), 0, NOW)
     broker.log.roll()
+    broker.log.on_high_watermark(5000)
     dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=5000)
     assert dirty is not None
     cleaning = CompactionPass(broker.log, dirty, OffsetMap(10_000), AgreedTime(NOW, NOW))
@@ -411,6 +421,7 @@ def test_a_truncation_stops_a_cleaning_at_any_step_and_nothing_comes_back(broker
     for number in range(30):
         write(broker, (b"%d" % (number % 3), b"%d" % number))
     broker.flush()
+    broker.log.on_high_watermark(30)
     dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=30)
     assert dirty is not None
     cleaning = CompactionPass(broker.log, dirty, OffsetMap(100), AgreedTime(NOW, NOW))
@@ -432,6 +443,7 @@ def test_a_truncation_stops_a_cleaning_at_any_step_and_nothing_comes_back(broker
 def test_reads_work_between_all_cleaning_steps(broker: Broker) -> None:
     for number in range(30):
         write(broker, (b"%d" % (number % 3), b"%d" % number))
+    broker.log.on_high_watermark(30)
     dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=30)
     assert dirty is not None
     state = final_state(broker.log)
@@ -460,7 +472,7 @@ def test_compaction_and_retention_work_on_one_log(tmp_path: Path) -> None:
     for number in range(30):
         write(broker, (b"%d" % (number % 10), b"%d" % number), timestamp=NOW + 100 * number)
     clean(broker.log)
-    assert broker.log.delete_old_segments(NOW + 3000, 30) > 0
+    assert apply_retention(broker.log, NOW + 3000, 30) > 0
     assert final_state(broker.log)[b"9"] == b"29"
     broker.kill()
     broker.start()

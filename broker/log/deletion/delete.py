@@ -1,0 +1,196 @@
+"""Deletes records. No other module may call the methods of a log that do so; `tests/test_tidy.py` checks that.
+
+Each function asserts the condition of its reason, sets aside the records that nobody has asked to delete and that may
+have no other copy, changes the log, and reports that to `FileCache.on_deletion`. All raise OSError. With
+`may_block=False` they raise WouldBlock instead of waiting, and no record has changed then.
+"""
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import Protocol
+
+from broker.log import names
+from broker.log.catalog.entry import Purge
+from broker.log.deletion import reasons
+from broker.log.deletion.set_aside import Piece
+from broker.log.files import FileCache
+from broker.log.integrity import size_if_present
+from broker.log.partition_log import PartitionLog
+from broker.log.producers.state import ProducerStates
+from broker.log.retention import AgreedTime
+from broker.log.storage.removal import removal_of
+from broker.log.storage.scan import LogCorrupt
+from broker.log.storage.segment import Segment
+from cluster.ids import TopicPartition
+from cluster.seams import Job, Unreadable
+
+
+class _LogDirectory(Protocol):
+    def delete_partition(self, partition: TopicPartition) -> str: ...
+
+
+def before(log: PartitionLog, offset: int, reason: reasons.StartReason) -> bool:
+    """Raise the log start offset to `offset`, and return whether it has moved. The segments below it stay for now."""
+    offsets = range(log.log_start_offset, offset)
+    if not offsets:
+        return False
+    assert reason.allows(log, offset), f"{log} must not start at {offset}: {reason}"
+    copy = _set_aside(log, [offsets], may_block=True) if isinstance(reason, reasons.ImportedStart) else ""
+    log.increment_log_start_offset(offset)
+    _report(log, offsets, reason.text, copy)
+    return True
+
+
+def expired_segments(log: PartitionLog, time: AgreedTime) -> None:
+    """Remove the committed segments that are past retention or below the log start offset."""
+    before(log, log.retention_start_offset(time, log.high_watermark), reasons.Expired(time))
+    log.delete_all_below_start()
+
+
+def from_offset(log: PartitionLog, offset: int, reason: reasons.TruncationReason, *, may_block: bool) -> None:
+    """Truncate the log. Raises LogCorrupt, and deletes nothing, if batches below `offset` must be repaired first."""
+    assert reason.allows(log, offset), f"{log} must not end at {offset}: {reason}"
+    offsets = range(max(offset, log.log_start_offset), log.log_end_offset)
+    copy = _set_aside(log, [offsets], may_block=may_block)
+    log.truncate_to(offset, may_block=may_block)
+    _report(log, offsets, reason.text, copy)
+
+
+def all_records(
+    log: PartitionLog,
+    offset: int,
+    reason: reasons.RestartReason,
+    *,
+    may_block: bool,
+    purge: Purge | None = None,
+    producers: ProducerStates | None = None,
+) -> None:
+    """Start the log anew at `offset`. `purge` and `producers` are those of the log that is going to be fetched."""
+    assert reason.allows(log, offset), f"{log} must not start anew at {offset}: {reason}"
+    offsets = range(log.log_start_offset, log.log_end_offset)
+    match reason:
+        case reasons.Diverged() | reasons.ContradictsStore():
+            unique_offset = reason.first_offset(log)
+        case reasons.NotComparable():
+            unique_offset = offset
+        case reasons.ImportedStart():
+            unique_offset = offsets.start
+        case _:
+            unique_offset = offsets.stop
+    copy = _set_aside(log, [range(max(unique_offset, offsets.start), offsets.stop)], may_block=may_block)
+    log.truncate_fully_and_start_at(offset, may_block=may_block, purge=purge, producers=producers)
+    _report(log, offsets, reason.text, copy)
+
+
+def by_replacement(
+    log: PartitionLog,
+    old: Sequence[Segment],
+    new: Sequence[Segment],
+    reason: reasons.ReplacementReason,
+    purge: Purge | None = None,
+) -> Job[None]:
+    """See `PartitionLog.replace_segments`. For a repair, this blocks unless `set_aside_given_up` has returned."""
+    assert reason.allows(log, old, new), f"{new} must not replace {old} of {log}: {reason}"
+    copy = set_aside_given_up(log, old, reason, may_block=True) if isinstance(reason, reasons.Repaired) else ""
+    replaced = log.replace_segments(old, new, purge)
+    if isinstance(reason, reasons.Repaired):
+        for offsets in _given_up_in(old, reason):
+            _report(log, offsets, reason.text, copy)
+    elif (size := sum(each.size for each in old) - sum(each.size for each in new)) > 0:
+        subject = f"{size} bytes of offsets {old[0].base_offset} to {old[-1].next_offset - 1}"
+        _report_subject(log.files, log.partition, subject, reason.text, "")
+    return replaced
+
+
+def set_aside_given_up(log: PartitionLog, old: Sequence[Segment], reason: reasons.Repaired, *, may_block: bool) -> str:
+    return _set_aside(log, _given_up_in(old, reason), may_block=may_block)
+
+
+def _given_up_in(old: Sequence[Segment], reason: reasons.Repaired) -> list[range]:
+    start, end = old[0].base_offset, old[-1].next_offset
+    ranges = (range(max(each.first_offset, start), min(each.next_offset, end)) for each in reason.given_up)
+    return list(filter(None, ranges))
+
+
+def unsynced_tail(files: FileCache, partition: TopicPartition, segment: Segment, reason: reasons.UnsyncedTail) -> None:
+    """Cut off what follows the intact batches in the file of a segment that is being opened. Blocks."""
+    if (size := segment.file.size() - segment.size) > 0:
+        assert reason.allows(segment.next_offset), f"{segment} must not end at {segment.next_offset}: {reason}"
+        piece = Piece(segment.path(names.LOG_SUFFIX), segment.size, size, segment.next_offset)
+        copy = files.set_aside.copy(partition, None, [piece], sync=True, may_block=True)
+        segment.file.truncate(segment.size)
+        _report_subject(files, partition, f"the batches from offset {segment.next_offset} on", reason.text, copy)
+
+
+def leftover_files(log: PartitionLog, base_offset: int, suffixes: Sequence[str]) -> None:
+    """Remove files that are no part of a log that was just opened. Blocks.
+
+    Below the log end offset, the catalog has replaced or removed their segment before the last process ended.
+    """
+    if names.LOG_SUFFIX in suffixes:
+        assert log.segments.floor(base_offset).base_offset != base_offset, f"{log} has a segment at {base_offset}"
+        path = f"{log.directory}/{names.segment_file(base_offset, names.LOG_SUFFIX)}"
+        if base_offset >= log.log_end_offset and (size := size_if_present(log.files.disk, path)):
+            pieces, subject = [Piece(path, 0, size, base_offset)], f"the batches from offset {base_offset} on"
+            copy = log.files.set_aside.copy(log.partition, None, pieces, sync=True, may_block=True)
+            _report_subject(log.files, log.partition, subject, "they do not continue the log", copy)
+    log.remove_files(removal_of(log.directory, base_offset, suffixes))
+
+
+def whole_log(logs: _LogDirectory, log: PartitionLog, reason: reasons.NoLongerReplica) -> None:
+    assert reason.allows(log), f"{log} must not be deleted"
+    logs.delete_partition(log.partition)
+    _report_subject(log.files, log.partition, "the log and its directory", reason.text, "")
+
+
+def _set_aside(log: PartitionLog, ranges: Sequence[range], *, may_block: bool) -> str:
+    """Return a sentence about the copy of these offsets, or nothing if there are none."""
+    if not any(ranges):
+        return ""
+    settle = partial(log.files.settle, log.directory)
+    if may_block:
+        settle()
+    else:
+        log.files.without_blocking(settle)
+    pieces = [piece for offsets in ranges for piece in _pieces(log, offsets)]
+    # An ordinary failover cuts only records above the high watermark, and must not wait for a sync.
+    sync = any(offsets.start < log.high_watermark for offsets in ranges)
+    version = log.topic_id, log.generation
+    return log.files.set_aside.copy(log.partition, version, pieces, sync=sync, may_block=may_block)
+
+
+def _pieces(log: PartitionLog, offsets: range) -> Iterator[Piece]:
+    """Yield the bytes that hold `offsets`, or more where damage hides their place."""
+    for segment in log.segments.from_offset(offsets.start):
+        if segment.base_offset >= offsets.stop:
+            return
+        path = segment.path(names.LOG_SUFFIX)
+        (start, first_offset), end = _start_of(segment, offsets.start), size_if_present(log.files.disk, path) or 0
+        if offsets.stop < segment.next_offset:
+            position, offset = _start_of(segment, offsets.stop)
+            end = min(end, position) if offset >= offsets.stop else end
+        if start < end:
+            yield Piece(path, start, end - start, first_offset)
+
+
+def _start_of(segment: Segment, offset: int) -> tuple[int, int]:
+    """Return the position and base offset of the batch with `offset`, or of the damage before that batch."""
+    try:
+        if offset > segment.base_offset:
+            found = segment.locate(offset)
+            return (segment.size, segment.next_offset) if found is None else (found[0], found[1].base_offset)
+    except Unreadable as error:
+        if isinstance(error, LogCorrupt) and error.path == segment.path(names.LOG_SUFFIX) and error.offset <= offset:
+            return error.position, error.offset
+    return 0, segment.base_offset
+
+
+def _report(log: PartitionLog, offsets: range, cause: str, copy: str) -> None:
+    if offsets:
+        _report_subject(log.files, log.partition, f"offsets {offsets.start} to {offsets.stop - 1}", cause, copy)
+
+
+def _report_subject(files: FileCache, partition: TopicPartition, subject: str, cause: str, copy: str) -> None:
+    if copy:
+        files.set_aside.on_deleted(partition)
+    files.on_deletion(f"{partition}: {subject} are deleted from this replica, because {cause}", copy)

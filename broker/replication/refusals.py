@@ -1,0 +1,61 @@
+"""The messages with which a leader refuses a subscription, and what a peer before 0.7.0 understands of them. No I/O."""
+
+from typing import Final
+
+from broker.log.config import LONG_MAX
+from broker.log.partition_log import PartitionLog
+from broker.log.producers.snapshot import WINDOWS_MAX, render_snapshot
+from broker.replication.partition import Partition
+from broker.replication.removals import purge_in, removals_of
+from cluster.errors import ErrorCode
+from cluster.rpc.replication_pb2 import Refusal, Subscribe
+
+#: A follower before 0.7.0 knows only these error codes.
+_ERROR_CODES: Final = {
+    Refusal.DIVERGED: ErrorCode.NONE,
+    Refusal.BELOW_LOG_START: ErrorCode.OFFSET_OUT_OF_RANGE,
+    Refusal.EPOCH_EVICTED: ErrorCode.OFFSET_OUT_OF_RANGE,
+    Refusal.MISSED_PURGE: ErrorCode.OFFSET_OUT_OF_RANGE,
+    Refusal.MISSED_GIVE_UP: ErrorCode.KAFKA_STORAGE_ERROR,
+    Refusal.LEADER_DAMAGED: ErrorCode.KAFKA_STORAGE_ERROR,
+}
+
+
+def metadata_refusal(handle: int, code: ErrorCode) -> Refusal:
+    return Refusal(handle=handle, cause=Refusal.METADATA_DIFFERS, error_code=code, log_start_offset=-1)
+
+
+def log_refusal(handle: int, cause: "Refusal.Cause", partition: Partition) -> Refusal:
+    """Return a refusal with all that a follower needs to start its log anew."""
+    log = partition.log
+    refusal = Refusal(
+        handle=handle,
+        cause=cause,
+        error_code=_ERROR_CODES[cause],
+        diverging=cause == Refusal.DIVERGED,
+        log_start_offset=log.log_start_offset,
+        removals=removals_of(log),
+    )
+    if partition.tiers.remote is not None and log.knows_producers and cause != Refusal.LEADER_DAMAGED:
+        # Evicted batches may be seconds old, so their producers may still retry them.
+        refusal.producers = render_snapshot(log.producers.before(log.log_start_offset, WINDOWS_MAX))
+    return refusal
+
+
+def cause_of(refusal: Refusal, log: PartitionLog) -> "Refusal.Cause":
+    """Return the cause. For a leader before 0.7.0, a cause that changes the follower's `log` is inferred."""
+    if refusal.cause != Refusal.UNNAMED:
+        return refusal.cause
+    if refusal.diverging:
+        return Refusal.DIVERGED
+    if refusal.error_code != ErrorCode.OFFSET_OUT_OF_RANGE:
+        return Refusal.UNNAMED
+    if log.log_end_offset <= refusal.log_start_offset:
+        return Refusal.BELOW_LOG_START
+    purge = purge_in(refusal.removals)
+    return Refusal.MISSED_PURGE if log.log_end_offset < purge.offset and purge != log.purge else Refusal.EPOCH_EVICTED
+
+
+def ask_for_epoch_end(request: Subscribe, epoch: int) -> None:
+    """Turn a subscription into a question. A leader before 0.7.0 answers it too, as no log ends at that offset."""
+    request.asks_for_epoch_end, request.last_epoch, request.end_offset = True, epoch, LONG_MAX

@@ -1,0 +1,51 @@
+"""Removes uploaded records from the local disk, after reading their objects and comparing them with their checksums."""
+
+from typing import Final, NamedTuple
+
+from broker.log.deletion.reasons import Evicted
+from broker.replication.partition import Partition
+from broker.tiering.upload import Uploader
+from cluster.bucket.bucket import Bucket
+from cluster.bucket.manifest import RemoteManifest, RemoteSegment
+
+#: One call ends once it has verified this much, so that other partitions get their turn.
+BYTES_MAX: Final = 256 * 2**20
+SEGMENTS_MAX: Final = 32
+
+
+class Eviction(NamedTuple):
+    #: The segments with a missing or corrupt object. Nothing is evicted from the first of them on.
+    corrupt: list[RemoteSegment]
+    has_more: bool
+
+
+async def committed_manifest(partition: Partition, bucket: Bucket) -> RemoteManifest | None:
+    """Read the manifest from the store. Return None if there is none, or if it was replaced during the read."""
+    remote = partition.tiers.remote
+    if remote is None or remote.is_empty:
+        return None
+    manifest = await bucket.read_manifest(remote.uploaded.manifest)
+    return manifest if partition.tiers.remote == remote else None
+
+
+async def evict(partition: Partition, manifest: RemoteManifest, end_offset: int, uploader: Uploader) -> Eviction:
+    """Evict offsets below `end_offset`. `manifest` is the committed one. Raises StoreError and OSError."""
+    log = partition.log
+    generation, end_offset = log.generation, min(end_offset, manifest.end_offset, log.high_watermark)
+    leaving, size = manifest.between(log.log_start_offset, end_offset), 0
+    verified: list[RemoteSegment] = []
+    corrupt: list[RemoteSegment] = []
+    for segment in leaving[:SEGMENTS_MAX]:
+        if size < BYTES_MAX:
+            (verified if await uploader.is_intact(segment) else corrupt).append(segment)
+            size += segment.size
+    has_more = len(verified) + len(corrupt) < len(leaving)
+    # Readers need the manifest too, and tiering may have ended meanwhile.
+    latest = await committed_manifest(partition, uploader.bucket) if verified else None
+    if latest is not None and log.generation == generation and verified[0] in latest.segments:
+        end_offset = min(end_offset, latest.end_offset)
+        leaving = latest.between(log.log_start_offset, end_offset)
+        end_offset = next((each.base_offset for each in leaving if each not in verified), end_offset)
+        partition.raise_log_start(end_offset, Evicted(latest, verified))
+        log.delete_all_below_start()
+    return Eviction(corrupt, has_more)

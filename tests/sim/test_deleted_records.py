@@ -1,0 +1,82 @@
+"""What a cluster deletes has an intact copy: in the object store, or set aside."""
+
+import asyncio
+
+import pytest
+
+from client.admin.cluster import ElectionType
+from tests.sim.test_tiered_changes import limit_disks
+from tests.sim.tiered_cluster import T0, TieredCluster, simulated, values
+from tests.unit.broker.log.logs import records_of
+
+
+def set_aside(lab, node):
+    files = sorted(lab.world.machines[node].media["broker"].files().items())
+    content = b"".join(bytes(inode.content) for path, inode in files if path.endswith(".batches"))
+    return [record.value for record in records_of(content)]
+
+
+@pytest.mark.parametrize("knows_high_watermark", [False, True])
+def test_the_records_that_an_unclean_election_loses_are_set_aside(knows_high_watermark):
+    async def story(lab):
+        await lab.create(replicas=2, remote_storage_enable=False, min_insync_replicas=1)
+        await lab.write(range(10))
+        leader, follower = lab.state().replicas
+        lab.kill(follower)
+        await lab.write(range(10, 30))
+        await asyncio.sleep(6 * knows_high_watermark)
+        lab.kill(leader)
+        lab.start(follower)
+        await asyncio.sleep(4)
+        await lab.admin.elect_leaders(ElectionType.UNCLEAN, [T0])
+        await lab.write(range(30, 34))
+        lab.start(leader)
+        await lab.until(lambda: len(lab.state().isr) == 2)
+        assert await lab.read() == values([*range(10), *range(30, 34)])
+        assert set_aside(lab, leader) == values(range(10, 30))
+
+    TieredCluster().run(story)
+
+
+@simulated()
+async def test_the_intact_records_that_are_given_up_are_set_aside(lab):
+    await lab.create(replicas=1, remote_storage_enable=False)
+    await lab.write(range(30))
+    lab.replica().give_up(lab.replica().log.epochs.spans(4, 12))
+    await lab.until(lambda: not lab.replica().log.to_remove)
+    assert await lab.read() == values([*range(4), *range(12, 30)])
+    assert set_aside(lab, lab.state().leader) == values(range(4, 12))
+
+
+@pytest.mark.parametrize("is_nearly_full", [False, True])
+@pytest.mark.parametrize("harm", ["emptied", "flipped", "index", "manifest"])
+def test_a_corrupt_object_is_uploaded_again_before_the_eviction(harm, is_nearly_full):
+    async def story(lab):
+        await lab.create(local_retention_ms=-1)
+        await lab.write(range(30))
+        await asyncio.sleep(3)
+        *_, part, index = lab.objects(lab.segments()[1].directory)
+        for name in {"index": [index], "manifest": lab.objects("/manifests/")}.get(harm, [part]):
+            lab.store.objects[name] = b"" if harm == "emptied" else b"\xff" + lab.store.objects[name][1:]
+        end_offset = lab.state().remote.end_offset
+        if is_nearly_full:
+            limit_disks(lab, 2**20)
+        else:
+            await lab.alter(local_retention_bytes=1)
+        await lab.until(lambda: all(lab.replica(node).log.log_start_offset >= end_offset for node in (1, 2, 3)))
+        await lab.fail_over()
+        assert await lab.read() == values(range(30))
+
+    TieredCluster().run(story)
+
+
+@simulated()
+async def test_a_follower_that_is_short_of_space_evicts_up_to_the_first_corrupt_object(lab):
+    await lab.create(local_retention_ms=-1)
+    await lab.write(range(30))
+    await asyncio.sleep(3)
+    corrupt, follower = lab.segments()[1], lab.state().replicas[1]
+    lab.store.objects[corrupt.directory + "0.log"] = b""
+    lab.world.machines[follower].running["broker"].disk.free_bytes = lambda: 2**20
+    await asyncio.sleep(4)
+    assert lab.replica(follower).log.log_start_offset == corrupt.base_offset
