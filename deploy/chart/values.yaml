@@ -5,8 +5,8 @@ fullnameOverride: ""
 
 image:
   repository: blumfeld
+  # By default the chart's appVersion.
   tag: ""
-  # Without a tag Kubernetes defaults to Always, which ignores an image that was built or loaded locally.
   pullPolicy: IfNotPresent
   # Names of secrets.
   pullSecrets: []
@@ -17,10 +17,8 @@ brokers:
   storage:
     size: 20Gi
     className: ""
-  resources:
-    requests:
-      cpu: 500m
-      memory: 512Mi
+  # The requests default to 500m and 512Mi for each of a pod's blumfeld.brokers, or once if that resource has a limit.
+  resources: {}
   nodeSelector: {}
   tolerations: []
   topologySpreadConstraints: []
@@ -98,6 +96,8 @@ metrics:
 # The jobs that run before and after an upgrade.
 jobs:
   timeoutSeconds: 1800
+  # Upgrade although a restart would stop writes, because another pod is down or behind.
+  allowOutage: false
   resources: {}
 
 # For the nodes, in the form of a pod's own fields. Variables named KAFKA_* are settings.

@@ -1,8 +1,9 @@
 """The jobs of the Helm chart: `python -P -m blumfeld.node.container.chart_jobs check|finish CLIENT_FILE`
 
-`check` runs before an upgrade, and fails if the upgrade would stop a voter, or a broker with replicas. `finish` runs
-after it: it adds voters, unregisters the brokers that were stopped, and creates topics. The variable WANTED holds the
-fields of `Wanted` as JSON.
+`check` runs before an upgrade. It fails if a setting is invalid, if the upgrade would remove a voter or a broker with
+replicas, or if a restart would stop writes. `finish` runs after it: it adds voters, unregisters the brokers that were
+stopped, and creates topics. The variable WANTED holds the fields of `Wanted` as JSON. The last two fields have
+variables of their own, because an image before 0.7.0 refuses fields that it does not know.
 """
 
 import asyncio
@@ -12,11 +13,12 @@ import signal
 import socket
 import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
 from client.admin.admin import Admin, NewTopic
+from client.admin.health import check_health
 from client.cli.cluster import moves
 from client.cli.connection import open_admin
 from client.cli.failures import CommandFailed
@@ -24,11 +26,16 @@ from client.cli.options import read_client_file
 from client.target import Target
 from client.wording import count, join_ids
 from cluster.config.further_brokers import ID_STEP
+from cluster.config.properties import BrokerProperties
+from cluster.config.store import URL_KEY, parse_store_url
+from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
+from node.container.rollout import restart_objections
 
 _TIMEOUT_MS: Final = 15_000
 _RETRY_BACKOFF_S: Final = 2.0
 _THROTTLE_BYTES_PER_S: Final = 50 * 2**20
+_OVERRIDE: Final = "or accept an outage: --set jobs.allowOutage=true"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,6 +47,8 @@ class Wanted:
     brokers_per_pod: int
     controllers: Sequence[int]
     topics: Sequence[NewTopic] = ()
+    settings: Mapping[str, str] = field(default_factory=dict)
+    allows_outage: bool = False
 
     @property
     def brokers(self) -> set[int]:
@@ -66,20 +75,48 @@ def objections(
         yield f"controller {voter} is a voter -> first run: blumfeld quorum remove {voter}"
 
 
+def setting_errors(settings: Mapping[str, str]) -> Iterator[str]:
+    """Check each setting alone. The job lacks the nodes' secrets, without which it cannot judge combinations."""
+    for key, value in settings.items():
+        try:
+            # Some keys are refused only without the voters, which the chart always sets.
+            BrokerProperties.of({"controller.quorum.voters": "0@pod:9093", key: value})
+            if key == URL_KEY and value:
+                parse_store_url(value)
+        except ConfigError as error:
+            yield f"settings: {error}"
+        except ValueError as error:
+            yield f"settings: {key}: {error}"
+
+
 async def check(target: Target, wanted: Wanted, namespace: str) -> list[str]:
     """Return the reasons against the upgrade."""
+    if errors := list(setting_errors(wanted.settings)):
+        return errors
     try:
         async with open_admin(target) as admin:
-            topics, quorum = await admin.list_topics(internal=True), await admin.describe_quorum()
-            replicas = [partition.replicas for topic in topics for partition in topic.partitions.values()]
-            return list(objections(wanted, await _hosts(admin), replicas, [each.node_id for each in quorum.voters]))
-    except KafkaError as error:
-        # The upgrade may be the cure for a cluster that is down, so it is refused only if it would remove a pod.
-        pod = f"{wanted.name}-{wanted.pods}"
-        if await asyncio.to_thread(_has_address, f"{pod}.{wanted.name}.{namespace}.svc"):
-            return [f"pod {pod} may hold replicas, and the cluster does not tell: {error} -> keep brokers.count"]
-        print(f"nothing was checked, because the cluster does not respond: {error}")
-        return []
+            quorum, hosts = await admin.describe_quorum(), await _hosts(admin)
+            health = await check_health(admin, target.timeout_ms)
+    except (KafkaError, ConfigError) as error:
+        return await asyncio.to_thread(_check_without_response, wanted, namespace, error)
+    replicas, voters = [each.replicas for each in health.partitions], [each.node_id for each in quorum.voters]
+    outages = () if wanted.allows_outage else restart_objections(health, {*wanted.brokers, *wanted.controllers})
+    return [
+        *objections(wanted, hosts, replicas, voters),
+        *(f"{each} -> bring it back first, {_OVERRIDE}" for each in outages),
+    ]
+
+
+def _check_without_response(wanted: Wanted, namespace: str, error: KafkaError | ConfigError) -> list[str]:
+    """The upgrade may be the cure for a cluster that is down. Argo CD also runs this job before the installation."""
+    service, pod = f"{wanted.name}.{namespace}.svc", f"{wanted.name}-{wanted.pods}"
+    if _has_address(f"{pod}.{service}"):
+        return [f"pod {pod} may hold replicas, and the cluster does not tell: {error} -> keep brokers.count"]
+    is_own_fault = isinstance(error, ConfigError) or error.code is ErrorCode.SASL_AUTHENTICATION_FAILED
+    if is_own_fault and not wanted.allows_outage and _has_address(service):
+        return [f"the cluster cannot be checked: {error} -> correct the secrets, {_OVERRIDE}"]
+    print(f"nothing was checked, because the cluster does not respond: {error}")
+    return []
 
 
 async def finish(target: Target, wanted: Wanted) -> list[str]:
@@ -141,6 +178,8 @@ def main(step: str, client_file: str) -> int:
     # PID 1 ignores SIGTERM until it installs a handler.
     signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
     fields = json.loads(os.environ["WANTED"])
+    fields["settings"] = json.loads(os.environ.get("SETTINGS", "{}"))
+    fields["allows_outage"] = os.environ.get("ALLOW_OUTAGE") == "true"
     wanted = Wanted(**{**fields, "topics": [NewTopic(**each) for each in fields["topics"]]})
     settings = read_client_file(Path(client_file))
     target = Target(bootstrap_servers=settings.pop("bootstrap.servers"), timeout_ms=_TIMEOUT_MS, settings=settings)

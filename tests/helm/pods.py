@@ -79,6 +79,8 @@ class Pod:
     def update_secrets(self, secrets):
         for volume in self.spec["spec"].get("volumes", ()):
             if "secret" in volume:
+                if volume["secret"].get("optional") and volume["secret"]["secretName"] not in secrets:
+                    continue
                 keys, directory = secrets[volume["secret"]["secretName"]], self.directory / volume["name"]
                 directory.mkdir(exist_ok=True)
                 for item in volume["secret"].get("items") or [{"key": key, "path": key} for key in keys]:

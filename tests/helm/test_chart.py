@@ -14,6 +14,7 @@ import kubernetes_validate
 import pytest
 import yaml
 
+from client import VERSION
 from cluster.config.further_brokers import further_brokers
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
@@ -204,6 +205,35 @@ def test_the_schema_and_the_values_have_the_same_keys():
                 compare(schema["properties"][key], value)
 
     compare(json.loads((CHART / "values.schema.json").read_text()), yaml.safe_load((CHART / "values.yaml").read_text()))
+
+
+def node_container(values):
+    return render(values)["StatefulSet", "blumfeld"]["spec"]["template"]["spec"]["containers"][0]
+
+
+@pytest.mark.parametrize(
+    ("image", "name"),
+    [
+        ({"repository": "hub:5000/b"}, f"hub:5000/b:{VERSION}"),
+        ({"tag": "1"}, "blumfeld:1"),
+        ({"repository": "b:2"}, "b:2"),
+    ],
+)
+def test_the_image_is_that_of_this_release_unless_it_has_a_tag(image, name):
+    assert node_container({"image": image})["image"] == name
+
+
+@pytest.mark.parametrize(
+    ("resources", "cpu", "memory"),
+    [
+        ({}, "1500m", "1536Mi"),
+        ({"requests": {"cpu": 2}}, 2, "1536Mi"),
+        ({"limits": {"memory": "1Gi"}}, "1500m", "512Mi"),
+    ],
+)
+def test_the_default_requests_grow_with_the_brokers_of_a_pod(resources, cpu, memory):
+    container = node_container({"settings": {"blumfeld.brokers": 3}, "brokers": {"resources": resources}})
+    assert container["resources"] == resources | {"requests": {"cpu": cpu, "memory": memory}}
 
 
 def test_more_brokers_change_no_pod_and_are_no_controllers(start):

@@ -131,6 +131,27 @@ def test_a_cluster_is_upgraded_grown_and_shrunk_under_load(release, pods):
         release.run("cluster status --wait")
 
 
+def test_an_upgrade_stops_no_pod_on_which_writes_depend(release, pods):
+    release.upgrade(topics=[{"name": "orders", "partitions": 3}])
+    first, *others = (pods.last(f"blumfeld-{index}") for index in range(3))
+    assert release.upgrade(settings={"log.retention.hours": "3d"}, check=False).returncode
+    assert "settings: log.retention.hours" in pods.last("blumfeld-check").log()
+    first.kill()
+    assert release.upgrade(settings={"log.retention.hours": 72}, check=False).returncode
+    assert "restarting pod 2 would stop writes to 3 partitions" in pods.last("blumfeld-check").log()
+    assert not any(pod.is_stopping for pod in others)
+    release.upgrade(jobs={"allowOutage": True})
+    release.run("cluster status --wait")
+
+
+@pytest.mark.parametrize("secrets", [("tls", "auth"), ("auth",)])
+def test_the_check_passes_before_the_installation_and_its_secrets_as_argo_cd_runs_it(release, secrets):
+    values = (f"--set={each}.existingSecret=later" for each in secrets)
+    jobs = release.helm("template", "blumfeld", ROOT / "deploy/chart", "-s", "templates/jobs.yaml", *values).stdout
+    release.kubectl("apply", "-l", "app=blumfeld-check", "-f", "-", text=jobs)
+    release.kubectl("wait", "--for=condition=complete", "job/blumfeld-check", "--timeout=2m")
+
+
 def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release, pods, tmp_path):
     domain = f"{release.namespace}.svc"
     names = [f"{each}.{domain}" for each in ("blumfeld", "*.blumfeld", "*.blumfeld-controller", "blumfeld-registry")]

@@ -75,13 +75,24 @@ annotations:
 {{- end }}
 
 {{- define "blumfeld.container" -}}
-image: {{ .Values.image.repository }}{{ with .Values.image.tag }}:{{ . }}{{ end }}
+{{- $hasTag := contains ":" (base .Values.image.repository) -}}
+image: {{ .Values.image.repository }}{{ with .Values.image.tag | default (ternary "" .Chart.AppVersion $hasTag) }}:{{ . }}{{ end }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities:
     drop: [ALL]
+{{- end }}
+
+{{/* The default requests grow with a pod's brokers, unless they might then exceed a limit. The argument is the root. */}}
+{{- define "blumfeld.brokerResources" -}}
+{{- $given := .Values.brokers.resources | default dict -}}
+{{- $limits := $given.limits | default dict -}}
+{{- $brokers := include "blumfeld.brokersPerPod" . -}}
+{{- $cpu := printf "%dm" (mul 500 (ternary 1 $brokers (hasKey $limits "cpu"))) -}}
+{{- $memory := printf "%dMi" (mul 512 (ternary 1 $brokers (hasKey $limits "memory"))) -}}
+{{- mergeOverwrite (dict "requests" (dict "cpu" $cpu "memory" $memory)) $given | toYaml -}}
 {{- end }}
 
 {{- define "blumfeld.namespaceVariable" -}}
@@ -91,12 +102,18 @@ securityContext:
       fieldPath: metadata.namespace
 {{- end }}
 
-{{/* Arguments: root, isClient and needsKey. A client gets only the administrator's password and the CA. */}}
+{{/*
+Arguments: root, isClient, needsKey and isOptional. A client gets only the administrator's password and the CA.
+Argo CD runs the check job before it creates the secrets of a new application, so that job starts without them.
+*/}}
 {{- define "blumfeld.secretVolumes" -}}
 {{- with .root.Values.tls.existingSecret }}
 - name: tls
   secret:
     secretName: {{ quote . }}
+    {{- if $.isOptional }}
+    optional: true
+    {{- end }}
     {{- if and $.isClient (not $.needsKey) }}
     items: [{key: ca.crt, path: ca.crt}]
     {{- end }}
@@ -105,6 +122,9 @@ securityContext:
 - name: users
   secret:
     secretName: {{ quote . }}
+    {{- if $.isOptional }}
+    optional: true
+    {{- end }}
     {{- if $.isClient }}
     items: [{key: admin, path: admin}]
     {{- end }}

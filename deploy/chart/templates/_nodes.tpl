@@ -242,7 +242,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 2
           resources:
-            {{- toYaml .pool.resources | nindent 12 }}
+            {{- ternary (include "blumfeld.brokerResources" .root) (toYaml .pool.resources) .hasBrokers | nindent 12 }}
           volumeMounts:
             - name: data
               mountPath: /var/lib/blumfeld

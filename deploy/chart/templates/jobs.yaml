@@ -9,6 +9,8 @@
   {{- range $key, $value := .configs }}{{ $_ := set $configs $key (include "blumfeld.text" $value) }}{{ end -}}
   {{- $topics = append $topics (dict "name" .name "partitions" (int (.partitions | default -1)) "replication_factor" (int (.replicas | default -1)) "configs" $configs) -}}
 {{- end -}}
+{{- $settings := dict -}}
+{{- range $key, $value := .Values.settings }}{{ $_ := set $settings $key (include "blumfeld.text" $value) }}{{ end -}}
 {{- $wanted := dict "name" $name "pods" (int .Values.brokers.count) "brokers_per_pod" (int (include "blumfeld.brokersPerPod" .)) "controllers" $controllers "topics" $topics -}}
 {{- range $step, $hooks := dict "check" "pre-upgrade,pre-rollback" "finish" "post-install,post-upgrade,post-rollback" }}
 ---
@@ -46,7 +48,11 @@ spec:
             {{- include "blumfeld.namespaceVariable" $ | nindent 12 }}
             - name: WANTED
               value: {{ toJson $wanted | replace "$" "$$" | quote }}
+            - name: SETTINGS
+              value: {{ toJson $settings | replace "$" "$$" | quote }}
+            - name: ALLOW_OUTAGE
+              value: {{ $.Values.jobs.allowOutage | default false | quote }}
           resources: {{ toJson $.Values.jobs.resources }}
           volumeMounts: {{ include "blumfeld.secretMounts" $ | fromYamlArray | toJson }}
-      volumes: {{ include "blumfeld.secretVolumes" (dict "root" $ "isClient" true) | fromYamlArray | toJson }}
+      volumes: {{ include "blumfeld.secretVolumes" (dict "root" $ "isClient" true "isOptional" (eq $step "check")) | fromYamlArray | toJson }}
 {{- end }}
