@@ -14,7 +14,7 @@ from broker.requests.registry import ServedApi, served_apis
 from client.config import CLIENT_KEYS, CONSUMER_KEYS, PRODUCER_KEYS, SHARE_CONSUMER_KEYS
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.resource_keys import GROUP_KEYS
-from cluster.config.values import INT_MAX, LONG_MAX, Key
+from cluster.config.values import INT_MAX, LONG_MAX, ConfigType, Key
 from cluster.wire.registry import APIS
 from node.reference import reference
 
@@ -74,7 +74,8 @@ def _key_table(keys: Iterable[Key]) -> Iterator[str]:
     yield "| Key | Default | Meaning |\n|---|---|---|"
     for key in (key for key in ordered if not key.inert):
         default = "no limit" if key.default in (str(INT_MAX), str(LONG_MAX)) else f"`{key.default}`" * bool(key.default)
-        choices = f" One of: {', '.join(key.choices)}." if key.choices else ""
+        how_many = "A list of" if key.type is ConfigType.LIST else "One of"
+        choices = f" {how_many}: {', '.join(filter(None, key.choices))}." if key.choices else ""
         meaning = re.sub(r"[|*_<]", lambda found: "&lt;" if found[0] == "<" else f"\\{found[0]}", key.doc + choices)
         yield f"| `{key.name}` | {default} | {meaning} |"
     inert = ", ".join(f"`{key.name}`" for key in ordered if key.inert)

@@ -1,5 +1,6 @@
 """A cluster of an earlier release is upgraded node by node under load, with its configuration unchanged."""
 
+import re
 import subprocess
 from pathlib import Path
 
@@ -9,12 +10,16 @@ from blumfeld.sync import Admin
 from node.local.cluster import secure
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.secured import lay_out
+from tests.e2e.test_testing_page import run
 
 LAST_RELEASE = "8479bed"
 #: The release that introduced data format 3.
 FORMAT_3_RELEASE = "e3d6442"
 #: The last release in which the voters cannot change.
 STATIC_VOTERS_RELEASE = "a4c0d31"
+(UPGRADE_NODE,) = re.findall(
+    r"```sh\n(.*?)```", (Path(__file__).parents[2] / "docs/upgrading.md").read_text(), re.DOTALL
+)
 OLD_CODE_MARK = "an earlier release runs"
 PACKAGES = ("blumfeld", "broker", "client", "cluster", "controller", "node")
 #: The inter-broker listener requires SASL, but the brokers have no credentials for it.
@@ -58,8 +63,7 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(
         cluster.create_topic("copies", partitions=3)
         with Load(cluster.bootstrap, "orders", 3) as load:
             for node_id in (1, 2, 3):
-                blumfeld("node", "stop", str(node_id), "--dir", str(tmp_path))
-                cluster.start(node_id)
+                run(tmp_path, "sh", "-ec", UPGRADE_NODE.replace("--dir lab", "--dir ."), ID=str(node_id))
                 for topic in ("orders", "copies"):
                     cluster.wait_full_isr(topic)
                     # The upgraded node leads again, so old nodes have to reach it.
