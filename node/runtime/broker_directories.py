@@ -130,7 +130,10 @@ def _remembered_in(directory: Path) -> dict[int, str]:
     remembered: dict[int, str] = {}
     with suppress(OSError):
         for broker_id, entry in _broker_entries(directory).items():
-            remembered[broker_id] = str(entry.readlink() if entry.is_symlink() else entry)
+            if entry.is_symlink():
+                remembered[broker_id] = str(directory / entry.readlink())
+            elif not _is_empty(str(entry)):
+                remembered[broker_id] = str(entry)
     with suppress(OSError, ValueError, TypeError):
         listed = dict(json.loads((directory / BROKERS_FILE).read_bytes()))
         # Joining keeps an absolute path. A relative one is of a directory that moves with this one.
@@ -165,10 +168,14 @@ def why_unusable(config: NodeConfig, *, is_known: bool = True, writes: bool = Tr
     """
     directory = config.log_dir
     try:
-        if is_known and _is_empty(directory):
-            return (
-                f"log.dir={directory} is empty or missing, but broker {config.node_id} has had data: mount its disk. "
-                f"If the disk is a new one, run: touch {directory}/{NEW_DISK_FILE}"
+        if _is_empty(directory):
+            if is_known:
+                return (
+                    f"log.dir={directory} is empty or missing, but broker {config.node_id} has had data: mount its "
+                    f"disk. If the disk is a new one, run: touch {directory}/{NEW_DISK_FILE}"
+                )
+            log.info(
+                "log.dir=%s has no data: node %d starts as a new one, or with a new disk", directory, config.node_id
             )
         check_owner(HostDisk(directory), cluster_id=config.cluster_id, node_id=config.node_id)
         if writes:
@@ -184,7 +191,7 @@ def _is_empty(directory: str) -> bool:
     """A directory has its lock file from the first start on, and meta.properties only once the cluster exists."""
     try:
         return {META_PROPERTIES, LOCK_FILE, NEW_DISK_FILE}.isdisjoint(os.listdir(directory))
-    except FileNotFoundError:
+    except (FileNotFoundError, NotADirectoryError):
         return True
 
 

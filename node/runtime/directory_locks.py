@@ -46,6 +46,8 @@ class DirectoryLocks:
 
     def take(self, directory: str) -> str | None:
         """Lock a directory that has become usable, or return why that fails."""
+        if directory in self and not os.path.exists(f"{directory}/{node_lock.LOCK_FILE}"):
+            os.close(self._descriptors.pop(directory))
         try:
             problem = None if directory in self else self._lock(directory)
         except node_lock.NodeRunning as error:

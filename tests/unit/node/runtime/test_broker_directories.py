@@ -14,7 +14,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.host.disk import HostDisk
 from cluster.ids import Uuid
-from node.runtime.broker_directories import BROKERS_FILE, NEW_DISK_FILE, find_brokers, with_directories
+from node.runtime.broker_directories import BROKERS_FILE, NEW_DISK_FILE, find_brokers, why_unusable, with_directories
 from node.runtime.directory_locks import DirectoryLocks
 
 ALL = {1: "a", 1001: "b", 2001: "c"}
@@ -125,3 +125,18 @@ def test_a_new_directory_that_is_unusable_or_of_another_node_is_refused_and_not_
     with pytest.raises(ConfigError, match="belongs to broker 1002"):
         start("ax")
     assert start("abc") == ALL
+
+
+def test_a_mount_point_that_is_prepared_inside_the_directory_is_new_only_once():
+    Path("a/broker.1001/lost+found").mkdir(parents=True)
+    assert start("a", 2) == {1: "a", 1001: "broker.1001"}
+    shutil.rmtree("a/broker.1001")
+    assert start("a", 2) == {1: "a"}
+
+
+def test_a_directory_that_was_emptied_while_it_was_locked_stays_confirmed():
+    config = node_config(BrokerProperties.of({"log.dirs": "a"}))
+    with closing(DirectoryLocks([config])) as locks:
+        locks.take_all(())
+        Path("a/node.lock").rename(f"a/{NEW_DISK_FILE}")
+        assert (locks.take("a"), why_unusable(config)) == (None, None)
