@@ -1,4 +1,4 @@
-"""Sends about 1,400 valid and invalid requests, covering every common API, to Apache Kafka and to Blumfeld.
+"""Sends about 1,600 valid and invalid requests, covering every common API, to Apache Kafka and to Blumfeld.
 
 Every difference between the responses must be listed below with its reason, and every listed one must still occur.
 """
@@ -10,6 +10,7 @@ from pathlib import Path
 
 from tests.e2e.harness import running_cluster
 from tests.interop import share_scenarios
+from tests.interop.absent_scenarios import absent_values
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.core_scenarios import SCENARIOS
 from tests.interop.same_requests import Recorder, differences
@@ -55,6 +56,11 @@ KNOWN_DIFFERENCES = {
     r"share_sessions: fetches (an unknown topic|for an unknown group) ": "Kafka fails with an unknown error",
     r"share_coordinator: an unknown (partition|topic) ": "the error is retriable, as the metadata may lag",
     r"share_coordinator: read .*/create_timestamp": "a tagged field of Blumfeld, which identifies the stored state",
+    r"absent_values: Fetch cluster_id ": "a sample has a replica id, which means nothing here",
+    r"absent_values: Metadata topics.topic_id is zero": "without a name, Kafka fails with an unknown error",
+    r"absent_values: Share(Fetch|Acknowledge) group_id is empty": "the id is invalid; Kafka finds no session for it",
+    r"absent_values: (Read|Write)ShareGroupState ": "an unknown topic is retriable, as the metadata may lag",
+    r"absent_values: (Add|Remove)RaftVoter cluster_id is null": "both accept null, but this Kafka has fixed voters",
 }
 
 
@@ -76,7 +82,7 @@ def test_every_difference_from_apache_kafka_has_a_reason(tmp_path: Path) -> None
     with two_clusters(tmp_path) as (ours, theirs):
         ours.limit_versions_to(theirs)
         theirs.limit_versions_to(ours)
-        for scenario in (*SCENARIOS, *share_scenarios.SCENARIOS):
+        for scenario in (*SCENARIOS, *share_scenarios.SCENARIOS, absent_values):
             for recorder in (ours, theirs):
                 recorder.begin(scenario.__name__)
                 scenario(recorder)
