@@ -80,6 +80,7 @@ class QuorumApi:
             return DescribeQuorumResponse(error_code=error.code, error_message=error.message)
         addresses = {each.controller_id: each.endpoint for each in status.controllers} or self._controllers.addresses
         return DescribeQuorumResponse(
+            error_message="",
             topics=[QuorumTopicDescription(topic_name=METADATA_TOPIC, partitions=[_describe_quorum(status)])],
             nodes=[
                 QuorumNode(
@@ -123,6 +124,7 @@ class QuorumApi:
 def _describe_quorum(status: StatusResponse) -> QuorumPartitionDescription:
     return QuorumPartitionDescription(
         partition_index=METADATA_PARTITION,
+        error_message="",
         leader_id=status.node_id,
         leader_epoch=status.term,
         high_watermark=status.applied_index + 1,
