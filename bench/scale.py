@@ -33,7 +33,9 @@ from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
 from broker.log.retention import NO_TIME
 from client.admin.admin import Admin, NewTopic
+from client.consumer.consumer import Consumer
 from client.network.metadata import TopicMetadata
+from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.host.clock import SystemClock
 from cluster.host.disk import HostDisk
@@ -77,6 +79,8 @@ from node.runtime.roles import GC_THRESHOLDS
 
 T = TypeVar("T")
 
+#: The rate of the one busy partition among idle ones.
+IDLE_RECORDS_PER_S = 50
 PORT = 27092
 #: The number of partitions created per request.
 PARTITIONS_PER_REQUEST = 2000
@@ -320,6 +324,30 @@ async def measure_connections(cluster: nodes.LocalCluster, count: int, busy: int
     tell_usage(cluster, "without them")
 
 
+# A consumer of many idle partitions.
+
+
+async def measure_idle(cluster: nodes.LocalCluster, count: int, seconds: float) -> None:
+    servers, pids = {"bootstrap.servers": cluster.bootstrap_servers}, processes_of([cluster.nodes[0].pid or 0])
+    async with Admin(servers) as admin:
+        await admin.create_topic(NewTopic(name="idle", assignments=[(1,)] * count))
+        await admin.wait_for_topic("idle")
+    for assigned in (count, 1):
+        async with Producer(servers | {"linger.ms": "0"}) as producer, Consumer(servers) as consumer:
+            consumer.assign([TopicPartition("idle", number) for number in range(assigned)])
+            await consumer.poll(10_000)
+            before_s, start, records = cpu_s(pids), time.monotonic(), int(seconds * IDLE_RECORDS_PER_S)
+            for number in range(records):
+                await asyncio.sleep(start + number / IDLE_RECORDS_PER_S - time.monotonic())
+                await producer.send("idle", b"x", partition=0)
+                while not await consumer.poll(1000):
+                    pass
+            tell(
+                f"node's processor time a record, {assigned} assigned",
+                f"{(cpu_s(pids) - before_s) / records * 1000:8.2f} ms",
+            )
+
+
 # Topic creation and deletion.
 
 
@@ -513,6 +541,7 @@ def measure_metadata(brokers: int, topics: int, partitions: int) -> None:
 PARTS = {
     "partitions": "10,000 on three nodes, with three replicas; one node is killed, another one stopped and started",
     "connections": "5,000 to one broker, 1,000 of them busy",
+    "idle": "a consumer of 2,000 partitions, of which one is busy, and a consumer of that one",
     "topics": "1,000 made and deleted a minute, for ten minutes",
     "segments": "a log of a terabyte, in sparse files, is loaded after a clean stop",
     "metadata": "one controller with 100 brokers and 200,000 partitions, in this process",
@@ -552,6 +581,8 @@ async def measure_cluster(part: str, cluster: nodes.LocalCluster, options: argpa
                 await measure_partitions(cluster, options.partitions // 100, 100, write=options.write)
             case "connections":
                 await measure_connections(cluster, options.connections, options.busy, options.seconds)
+            case "idle":
+                await measure_idle(cluster, 2000, options.seconds)
             case _:
                 await measure_topics(cluster, options.a_minute, options.minutes)
 

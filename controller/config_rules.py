@@ -70,6 +70,7 @@ _ADDED_IN_RULES_4: Final = (
 _ADDED_IN_RULES_9: Final = frozenset(
     (
         "group.coordinator.rebalance.protocols",
+        "max.incremental.fetch.session.cache.slots",
         "producer.id.expiration.check.interval.ms",
     )
 )

@@ -15,7 +15,7 @@ from broker.quotas.token_bucket import TokenBucket
 from broker.requests.responses import RequestContext
 from cluster.seams import Buffer
 from cluster.security.principals import name_of
-from cluster.wire.messages.fetch import FetchRequest, FetchResponse
+from cluster.wire.messages.fetch import NEW_SESSION_EPOCH, NO_SESSION, FetchRequest, FetchResponse
 from cluster.wire.messages.produce import PRODUCE
 from cluster.wire.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from cluster.wire.schema import Request, Response
@@ -70,7 +70,10 @@ class RequestThrottle:
             self.on_write(size, buckets, now_ms)
         elif isinstance(request, FetchRequest) and buckets.fetch is not None:
             if _is_exceeded(buckets.fetch, now_ms):
-                return FetchResponse()
+                if request.session_epoch <= NEW_SESSION_EPOCH:
+                    return FetchResponse()
+                # The session needs the changes in the request.
+                request.max_wait_ms = request.max_bytes = 0
             # Limit a fetch to one second's quota. The response still holds whole batches.
             request.max_bytes = min(request.max_bytes, max(int(buckets.fetch.rate), 1))
         elif isinstance(request, ShareFetchRequest) and buckets.fetch is not None:
@@ -93,7 +96,7 @@ class RequestThrottle:
         bucket = buckets.fetch
         if bucket is not None and isinstance(response, FetchResponse):
             if _is_exceeded(bucket, now_ms):
-                response.responses = []
+                _drop_records(response)
                 self.throttle_for(bucket.deficit_ms(now_ms), now_ms)
             else:
                 self.throttle_for(bucket.use(_records_size(response), now_ms), now_ms)
@@ -120,6 +123,15 @@ class RequestThrottle:
 
 def _is_exceeded(bucket: TokenBucket, now_ms: float) -> bool:
     return bucket.deficit_ms(now_ms) > DEFICIT_TOLERANCE_MS
+
+
+def _drop_records(response: FetchResponse) -> None:
+    """A session reports offsets only once, so its response keeps everything but the records."""
+    if response.session_id == NO_SESSION:
+        response.responses = []
+    for topic in response.responses:
+        for part in topic.partitions:
+            part.records = b""
 
 
 def _records_size(response: FetchResponse | ShareFetchResponse) -> int:

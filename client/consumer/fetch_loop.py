@@ -7,11 +7,13 @@ Source: KIP-320 (truncation), KIP-392 (nearest replica), KIP-951 (leader hints).
 """
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping
 from functools import partial
 from typing import Any, Final
 
 from client.config import ConsumerConfig
+from client.consumer.fetch_session import FetchSession
 from client.consumer.fetcher import Fetch, Fetcher, StaleLeader
 from client.errors import as_network_error, failure
 from client.former_names import add_former_names
@@ -55,6 +57,7 @@ class FetchLoop:
         #: Since when each broker has sent no records, or when its leadership was last checked.
         self._silent_since_ms: dict[int, int] = {}
         self._lookup_tasks: set[asyncio.Task[None]] = set()
+        self._sessions: defaultdict[int, FetchSession] = defaultdict(FetchSession)
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         #: An unexpected exception from a background task, which `poll` raises.
@@ -129,7 +132,7 @@ class FetchLoop:
         fetch = self._fetcher.fetch(partitions)
         try:
             future = connection.start(
-                fetch.request,
+                self._sessions[node_id].shorten(fetch.request),
                 timeout_ms=self._config.request_timeout_ms + self._config.fetch_max_wait_ms,
                 version_max=fetch.version_max,
             )
@@ -153,6 +156,7 @@ class FetchLoop:
             self._update_leaders(self._fetcher.on_failure(fetch, error, now_ms), None)
             return
         response = future.result()
+        self._sessions[node_id].complete(fetch.request, response)
         self._check_silence(node_id, response, now_ms)
         self._update_leaders(self._fetcher.on_response(fetch, response, now_ms), response)
 

@@ -21,7 +21,7 @@ _IGNORED_PREFIXES: Final = (
     "follower.fetch.last.tiered.", "group.consumer.", "group.coordinator.", "group.share.", "group.streams.",
     "initial.broker.registration.", "internal.", "inter.broker.protocol.", "kafka.metrics.", "listener.name.",
     "log.cleaner.", "log.dir.failure.", "log.flush.", "log.initial.task.", "log.message.", "log.roll.jitter.",
-    "max.connection.creation.rate", "max.connections.per.ip", "max.incremental.fetch.", "metadata.log.",
+    "max.connection.creation.rate", "max.connections.per.ip", "metadata.log.",
     "metadata.max.", "metric.reporters", "metrics.", "num.recovery.threads.", "num.replica.", "offsets.load.",
     "offsets.topic.compression.codec", "producer.purgatory.", "queued.max.requests",
     "quota.", "remote.", "replica.fetch.", "replica.socket.", "replication.quota.", "request.timeout.ms", "sasl.",

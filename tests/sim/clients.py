@@ -79,6 +79,11 @@ class Client:
         known = self._leaders.get(partition)
         return -1 if known is None else known.epoch
 
+    def known_leader(self, partition: TopicPartition) -> int:
+        """Return the id of the leader that this client knows, or -1."""
+        known = self._leaders.get(partition)
+        return -1 if known is None else known.broker_id
+
     def forget_leader(self, partition: TopicPartition) -> None:
         """Drop the cached leader, but keep its epoch so that stale metadata is still ignored."""
         known = self._leaders.get(partition)

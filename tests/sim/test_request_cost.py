@@ -6,7 +6,10 @@ from collections import Counter
 
 import pytest
 
+from client.admin.admin import NewTopic
+from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
+from cluster.ids import TopicPartition
 from cluster.wire.layouts import HAS_C_MESSAGES
 from tests.sim.loop import PROCESS
 from tests.sim.tiered_cluster import TieredCluster
@@ -51,3 +54,26 @@ def test_the_calls_for_a_produce_request(clients, leader_max, follower_max):
             assert own.total() <= (leader_max if node == leader else follower_max), own.most_common(30)
 
     TieredCluster().run(story)
+
+
+def test_idle_partitions_add_little_to_the_calls_for_a_consumer():
+    async def story(cluster):
+        await cluster.admin.create_topic(NewTopic(name="t", assignments=[(1,)] * 200))
+        producer = cluster.client(Producer, linger_ms=0)
+
+        async def relay(consumer, count):
+            for number in range(count):
+                await cluster.write([number], producer=producer, batch=1)
+                assert len(await consumer.poll(5000)) == 1
+
+        totals = []
+        for count in (1, 200):
+            consumer = cluster.client(Consumer)
+            consumer.assign([TopicPartition("t", number) for number in range(count)])
+            await consumer.poll(2000)
+            calls = await count_calls([relay(consumer, 50)])
+            totals.append(sum(n for (process, _), n in calls.items() if process == "broker-1"))
+            await consumer.close()
+        assert totals[1] <= 1.5 * totals[0]
+
+    TieredCluster({"log.retention.check.interval.ms": "300000"}).run(story)

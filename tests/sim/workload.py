@@ -5,6 +5,7 @@ import random
 from collections import defaultdict
 from typing import Any, Final
 
+from client.consumer.fetch_session import FetchSession
 from client.errors import ClientError
 from client.network.connection import Connection
 from cluster.errors import ErrorCode
@@ -46,6 +47,7 @@ class Consumer:
         self.latest: dict[TopicPartition, int] = {}
         #: The offsets of the records that were read.
         self.offsets: dict[TopicPartition, list[int]] = defaultdict(list)
+        self._sessions: dict[int, FetchSession] = defaultdict(lambda: FetchSession(partitions_min=1))
 
     async def run(self) -> None:
         while True:
@@ -56,6 +58,8 @@ class Consumer:
                     await self.ask_latest(partition)
                 elif rng < 0.15:
                     await self.fetch_elsewhere(partition)
+                elif rng < 0.35:
+                    await self.fetch_in_session(partition)
                 else:
                     await self.fetch(partition)
             except ClientError:
@@ -103,6 +107,32 @@ class Consumer:
             await self._on_error(partition, found.error_code)
         else:
             self._take(partition, _records(found))
+
+    async def fetch_in_session(self, partition: TopicPartition) -> None:
+        """Read all partitions of one leader."""
+        connection, leader = await self._client.leader(partition)
+        topics = {}
+        for each in self._partitions:
+            if each == partition or self._client.known_leader(each) == leader.broker_id:
+                requested = FetchPartition(
+                    partition=each.partition,
+                    current_leader_epoch=self._client.epoch(each),
+                    fetch_offset=self.positions[each],
+                    partition_max_bytes=1 << 20,
+                )
+                topics.setdefault(each.topic, FetchTopic(topic=each.topic, partitions=[])).partitions.append(requested)
+        request = FetchRequest(max_wait_ms=FETCH_WAIT_MS, min_bytes=1, topics=list(topics.values()))
+        session = self._sessions[leader.broker_id]
+        response = await connection.call(session.shorten(request), version_max=NAMES_ONLY)
+        session.complete(request, response)
+        self._observer.count(f"fetch in session {ErrorCode(response.error_code).name}")
+        for topic in response.responses:
+            for found in topic.partitions:
+                each = TopicPartition(topic.topic, found.partition_index)
+                if found.error_code != ErrorCode.NONE:
+                    await self._on_error(each, found.error_code)
+                else:
+                    self._take(each, _records(found))
 
     async def fetch_elsewhere(self, partition: TopicPartition) -> None:
         """S25: a broker other than the leader never serves uncommitted records."""

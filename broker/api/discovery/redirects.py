@@ -21,7 +21,7 @@ from cluster.errors import ErrorCode
 from cluster.ids import Uuid
 from cluster.seams import Clock
 from cluster.wire.messages.consumer_groups import CONSUMER_GROUP_HEARTBEAT
-from cluster.wire.messages.fetch import FETCH, FetchRequest, FetchResponse
+from cluster.wire.messages.fetch import FETCH, NEW_SESSION_EPOCH, NO_SESSION_EPOCH, FetchRequest, FetchResponse
 from cluster.wire.messages.groups import HEARTBEAT
 from cluster.wire.messages.produce import PRODUCE, ProduceRequest
 from cluster.wire.messages.share_fetch import SHARE_FETCH
@@ -106,6 +106,10 @@ class Redirects:
         return handle(request, context)
 
     def _fetch(self, handle: Handle, request: FetchRequest, context: RequestContext) -> HandlerResult[Any]:
+        # Only a full request tells which partitions the client reads.
+        if request.session_epoch > NEW_SESSION_EPOCH:
+            return FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
+        request.session_epoch = NO_SESSION_EPOCH
         keys = ((each.topic or each.topic_id, item.partition) for each in request.topics for item in each.partitions)
         if self._isolated.isdisjoint(keys):
             return handle(request, context)

@@ -5,8 +5,7 @@ Versions 4-18.
   at once. Size limits are soft: batches are never split, and the first one is always returned (KIP-74).
 - Consumers read up to the high watermark. With read_committed they read up to the last stable offset, and get the list
   of aborted transactions (KIP-98).
-- v7 adds fetch sessions (KIP-227). This broker declines them: every response has session id 0, so clients send full
-  requests.
+- v7 adds fetch sessions (KIP-227). `sessions` has put the due partitions into the request before it gets here.
 - v9 adds leader epochs (KIP-320), v10 zstd (KIP-110), v12 divergence detection (KIP-595) and v13 topic ids (KIP-516).
   From v16, a leadership error names the new leader (KIP-951). Only Apache Kafka's followers use what v17 and v18 add.
 - v11 adds fetching from the closest replica (KIP-392). Followers serve records up to their high watermark, and with
@@ -25,6 +24,7 @@ from functools import partial
 from typing import Final, cast
 
 from broker.api.fetch.replica_selector import nearest_replica
+from broker.api.fetch.sessions import FetchSession, FetchSessions, SessionPartition
 from broker.api.log_access import read_or_fail
 from broker.log.epochs import UNDEFINED_EPOCH, UNDEFINED_OFFSET
 from broker.log.file_records import records_to_send
@@ -37,9 +37,11 @@ from broker.replication.roles import LeaderRole
 from broker.requests.registry import serves
 from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import Uuid
 from cluster.seams import Buffer, Clock, Payload, Timer, WouldBlock
 from cluster.wire.messages.fetch import (
     FETCH,
+    FIRST_VERSION_BY_ID,
     AbortedTransaction,
     EpochEndOffset,
     FetchableTopicResponse,
@@ -60,7 +62,6 @@ UNSENT_BYTES_MAX: Final = 256 * 1024 * 1024
 SMALL_RESPONSE_BYTES: Final = 1024 * 1024
 
 _FIRST_VERSION_FROM_FOLLOWERS: Final = 11
-_FIRST_VERSION_BY_ID: Final = 13
 _FIRST_VERSION_WITH_LEADER_HINTS: Final = 16
 _ERRORS_WITH_HINTS: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
@@ -82,8 +83,10 @@ class FetchApi:
         max_bytes: int,
         unsent_bytes: Callable[[], int],
         rack_aware: bool,
+        sessions: FetchSessions,
         store_wait_ms: Callable[[], int] = lambda: 0,
     ) -> None:
+        self._sessions = sessions
         self._store_wait_ms = store_wait_ms
         self._broker_id = broker_id
         self._rack_aware = rack_aware
@@ -95,10 +98,8 @@ class FetchApi:
 
     @serves(FETCH, "4-18")
     def fetch(self, request: FetchRequest, context: RequestContext) -> HandlerResult[FetchResponse]:
-        if request.session_epoch > 0:
-            return FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
         capacity = max(UNSENT_BYTES_MAX - self._unsent_bytes(), SMALL_RESPONSE_BYTES)
-        fetch = _Fetch(self, request, context, min(self._max_bytes, capacity))
+        fetch = _Fetch(self, request, context, min(self._max_bytes, capacity), self._sessions.find(request.session_id))
         fetch.read_all()
         if fetch.is_ready or (request.max_wait_ms <= 0 and not fetch.needs_the_disk):
             return fetch.response()
@@ -110,7 +111,7 @@ class FetchApi:
 
     def find(self, topic: FetchTopic, number: int, version: int) -> Partition:
         """Return the local replica of a requested partition. Raises KafkaError."""
-        if version >= _FIRST_VERSION_BY_ID:
+        if version >= FIRST_VERSION_BY_ID:
             return self._replicas.partition_by_id(topic.topic_id, number)
         return self._replicas.partition(topic.topic, number)
 
@@ -227,13 +228,24 @@ class _Fetch(DeferredResponse[FetchResponse]):
         "_must_respond",
         "_rack",
         "_read_committed",
+        "_session",
+        "_session_epoch",
         "_size",
         "_timer",
         "_topics",
     )
 
-    def __init__(self, api: FetchApi, request: FetchRequest, context: RequestContext, max_bytes: int) -> None:
+    def __init__(
+        self,
+        api: FetchApi,
+        request: FetchRequest,
+        context: RequestContext,
+        max_bytes: int,
+        session: FetchSession | None,
+    ) -> None:
         super().__init__()
+        self._session = session
+        self._session_epoch = None if session is None else session.next_epoch
         self._api = api
         self._context = context
         self._rack = request.rack_id if context.api_version >= _FIRST_VERSION_FROM_FOLLOWERS else ""
@@ -268,8 +280,14 @@ class _Fetch(DeferredResponse[FetchResponse]):
         if self._must_respond:
             return True
         min_bytes = max(self._min_bytes, 1) if self._loading else self._min_bytes
-        is_due = self._is_expired or self._size >= min_bytes or not any(part for _, part in self._topics)
-        return is_due and not self.needs_the_disk
+        is_empty = self._session is None and not any(part for _, part in self._topics)
+        return (self._is_expired or self._size >= min_bytes or is_empty) and not self.needs_the_disk
+
+    @property
+    def _current_session(self) -> FetchSession | None:
+        """The session, unless it has been closed or a later request has taken it over."""
+        session = self._session
+        return session if session is not None and session.next_epoch == self._session_epoch else None
 
     @property
     def needs_the_disk(self) -> bool:
@@ -351,9 +369,23 @@ class _Fetch(DeferredResponse[FetchResponse]):
         self._timer = clock.call_later_ms(wait_ms, self._on_expiry)
         for _, partitions in self._topics:
             for part in partitions:
-                if part.partition is not None:
-                    part.waiting_fetch = self
-                    part.partition.watchers[part] = None
+                self._watch(part)
+        if self._session is not None:
+            self._session.on_wake = self._on_wake
+
+    def _watch(self, part: _PartitionFetch) -> None:
+        if part.partition is not None:
+            part.waiting_fetch = self
+            part.partition.watchers[part] = None
+
+    def _on_wake(self, woken: SessionPartition) -> None:
+        """Add a partition of the session that was idle when the request arrived."""
+        topic = FetchTopic(topic=woken.topic, topic_id=woken.topic_id)
+        part = self._new_part(topic, woken.request)
+        part.needs_leader = woken.was_leader
+        self._topics.append((topic, [part]))
+        self._watch(part)
+        self.on_change(part)
 
     def on_change(self, part: _PartitionFetch) -> None:
         """Note that a partition changed. All changes of one event loop iteration are handled together."""
@@ -393,6 +425,8 @@ class _Fetch(DeferredResponse[FetchResponse]):
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
+        if (session := self._current_session) is not None:
+            session.on_wake = None
         for _, partitions in self._topics:
             for part in partitions:
                 if part.partition is not None:
@@ -402,17 +436,39 @@ class _Fetch(DeferredResponse[FetchResponse]):
     # Responding.
 
     def response(self) -> FetchResponse:
-        response = FetchResponse(
-            responses=[
-                FetchableTopicResponse(
-                    topic=topic.topic, topic_id=topic.topic_id, partitions=[self._data(part) for part in partitions]
-                )
-                for topic, partitions in self._topics
-            ]
-        )
+        if self._session is not None:
+            response = FetchResponse(session_id=self._session.session_id, responses=self._news())
+        else:
+            response = FetchResponse(
+                responses=[
+                    FetchableTopicResponse(
+                        topic=topic.topic, topic_id=topic.topic_id, partitions=[self._data(part) for part in partitions]
+                    )
+                    for topic, partitions in self._topics
+                ]
+            )
         if self._must_respond and self._context.api_version >= _FIRST_VERSION_WITH_LEADER_HINTS:
             self._api.add_leader_hints(response, self._context)
         return response
+
+    def _news(self) -> list[FetchableTopicResponse]:
+        """Tell the session what was read, and return the partitions of which the client does not know it yet."""
+        session = self._current_session
+        news: dict[tuple[str, Uuid], list[PartitionData]] = {}
+        for topic, partitions in self._topics:
+            for part in partitions:
+                data, is_news = self._data(part), True
+                if session is not None:
+                    limit = data.last_stable_offset if self._read_committed else data.high_watermark
+                    is_exhausted = not part.is_done and part.request.fetch_offset == limit
+                    known = session.partitions[topic.topic or topic.topic_id, data.partition_index]
+                    is_news = known.on_read(data, part.partition if is_exhausted else None)
+                if is_news or part.is_done:
+                    news.setdefault((topic.topic, topic.topic_id), []).append(data)
+        return [
+            FetchableTopicResponse(topic=name, topic_id=topic_id, partitions=partitions)
+            for (name, topic_id), partitions in news.items()
+        ]
 
     def _data(self, part: _PartitionFetch) -> PartitionData:
         if self._read_committed and not part.is_done:

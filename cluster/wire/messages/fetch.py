@@ -13,6 +13,15 @@ from cluster.wire.schema import Api, Array, Records, Request, Response, Struct, 
 #: (KIP-392), v12 flexible, last_fetched_epoch (KIP-595), v13 topic ids (KIP-516), v15 replica_state (KIP-903),
 #: v16 node_endpoints (KIP-951), v17 replica_directory_id (KIP-853), v18 high_watermark (KIP-1166).
 FETCH = Api(1, "Fetch", versions="4-18", flexible="12+")
+FIRST_VERSION_BY_ID = 13
+
+#: The session id of a fetch outside a session.
+NO_SESSION = 0
+#: The epochs of a full request that asks for a session, and of one that does not. Both close the session they name.
+NEW_SESSION_EPOCH = 0
+NO_SESSION_EPOCH = -1
+#: After this session id or epoch comes 1.
+SESSION_NUMBER_MAX = 2**31 - 1
 
 
 class FetchRequest(Request["FetchResponse"], api=FETCH):

@@ -8,6 +8,7 @@ import pytest
 
 from broker.api.discovery.redirects import FIRST_ROUND_MS, STAY_MS, Redirects
 from broker.api.fetch.handler import FetchApi
+from broker.api.fetch.sessions import FetchSessions
 from broker.api.produce.handler import ProduceApi
 from broker.api.slicings import slice_all
 from broker.replication.isolation import CATCH_UP_MS, OVERDUE_MS, Isolation
@@ -42,12 +43,21 @@ class Leader:
             on_storage_error=pytest.fail,
         )
         shared = {"broker_id": 1, "replicas": replicas, "images": SimpleNamespace(image=MetadataImage())}
+        sessions = FetchSessions(images=shared["images"], clock=self.clock, sessions_max=10)
         self.table = ApiTable(
             [
                 ProduceApi(**shared, clock=self.clock, txn_verifier=None),
-                FetchApi(**shared, clock=self.clock, max_bytes=1 << 20, unsent_bytes=lambda: 0, rack_aware=False),
+                FetchApi(
+                    **shared,
+                    clock=self.clock,
+                    max_bytes=1 << 20,
+                    unsent_bytes=lambda: 0,
+                    rack_aware=False,
+                    sessions=sessions,
+                ),
             ]
         )
+        sessions.install(self.table[FetchRequest.api.key])
         slice_all(self.table, self.clock, {})
         self.redirects = Redirects(
             table=self.table,
@@ -181,3 +191,14 @@ def test_writes_resume_only_once_the_metadata_had_time_to_arrive(tmp_path):
     assert leader.partition.is_isolated
     leader.wait(1)
     assert (leader.write(), leader.read(1).error_code) == (ErrorCode.NONE, ErrorCode.NONE)
+
+
+def test_a_session_does_not_hide_an_isolated_partition(tmp_path):
+    broker = Leader(tmp_path)
+    topics = [FetchTopic(topic="t", partitions=[FetchPartition(partition=0, fetch_offset=1)])]
+    session_id = broker.send(FetchRequest(session_epoch=0, topics=topics), 12, "consumer").session_id
+    broker.lose_controllers()
+    ended = broker.send(FetchRequest(session_id=session_id, session_epoch=1), 12, "consumer")
+    assert ended.error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+    full = broker.send(FetchRequest(session_epoch=0, topics=topics), 12, "consumer")
+    assert (full.session_id, full.responses[0].partitions[0].error_code) == (0, ErrorCode.NOT_LEADER_OR_FOLLOWER)

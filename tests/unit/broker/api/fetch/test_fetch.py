@@ -375,13 +375,6 @@ def test_topics_are_found_by_id(tmp_path: Path) -> None:
     assert partitions_of(broker.ask(request, 13))[0].error_code == ErrorCode.UNKNOWN_TOPIC_ID
 
 
-def test_sessions_are_declined(tmp_path: Path) -> None:
-    """KIP-227: session id 0 makes a client send full requests. A session from another broker is not found."""
-    broker = broker_with(tmp_path)
-    assert broker.ask(fetch_request(0, session_epoch=0), 12).session_id == 0
-    assert broker.ask(fetch_request(0, session_epoch=1), 12).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
-
-
 def test_a_zstd_topic_is_served_in_every_version(tmp_path: Path) -> None:
     broker = broker_with(tmp_path, config=LogConfig(compression_type=CompressionType.ZSTD))
     assert partitions_of(broker.ask(fetch_request(0), 9))[0].error_code == ErrorCode.NONE

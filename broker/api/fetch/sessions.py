@@ -1,0 +1,243 @@
+"""Fetch sessions (KIP-227): a request names only the partitions that changed, and so does its response.
+
+A partition of a session is *due* or *idle*. Each request reads the due ones, which pass the guard as if the client had
+named them. One that is read to its end becomes idle, and costs nothing until its replica or the client changes it. Only
+a partition that the guard has let through becomes idle, and all are due again when metadata such as an ACL changes.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from broker.metadata.cluster_view import Images
+from broker.replication.partition import LeaderRole, Partition
+from broker.requests.registry import Handle, Route
+from broker.requests.responses import HandlerResult, RequestContext
+from cluster.errors import ErrorCode
+from cluster.ids import Uuid
+from cluster.seams import Clock
+from cluster.topic_names import is_legal_name
+from cluster.wire.messages.fetch import (
+    FIRST_VERSION_BY_ID,
+    NEW_SESSION_EPOCH,
+    NO_SESSION,
+    SESSION_NUMBER_MAX,
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+    PartitionData,
+)
+
+#: The partitions of all sessions together.
+PARTITIONS_MAX: Final = 200_000
+#: A session that was not used for this long is dropped when another one is requested.
+UNUSED_MS_MAX: Final = 120_000
+#: Idle partitions are read this often, for the changes that wake no fetch, such as a log start offset after retention.
+RECHECK_MS: Final = 10_000
+
+
+class SessionPartition:
+    """One partition of a session. It watches its replica while it is idle."""
+
+    __slots__ = ("_reported", "_session", "_watched", "request", "topic", "topic_id", "was_leader")
+
+    def __init__(self, session: "FetchSession", topic: FetchTopic, request: FetchPartition) -> None:
+        self._session = session
+        self.topic, self.topic_id = topic.topic, topic.topic_id
+        self.request = request
+        self._watched: Partition | None = None
+        #: Whether this broker led the partition when it became idle.
+        self.was_leader = False
+        #: The offsets in the last response that had this partition.
+        self._reported: tuple[int, int, int] | None = None
+
+    def on_read(self, data: PartitionData, exhausted: Partition | None) -> bool:
+        """Return whether `data` is news to the client. `exhausted` is the replica, if it has nothing left to read."""
+        due = self._session.due
+        if exhausted is not None:
+            due.pop(self, None)
+            self._watched, self.was_leader = exhausted, isinstance(exhausted.role, LeaderRole)
+            exhausted.watchers[self] = None
+        elif data.records:
+            # The others go first next time, in case the response was full.
+            due.pop(self, None)
+            due[self] = None
+        before, self._reported = self._reported, (data.high_watermark, data.last_stable_offset, data.log_start_offset)
+        return before != self._reported or bool(data.records)
+
+    def unwatch(self) -> None:
+        if self._watched is not None:
+            self._watched.watchers.pop(self, None)
+            self._watched = None
+
+    def wake(self) -> None:
+        session = self._session
+        if self._watched is not None:
+            self.unwatch()
+            session.due[self] = None
+            if session.on_wake is not None:
+                session.on_wake(self)
+
+    def on_append(self) -> None:
+        """Do nothing: consumers only see records below the high watermark."""
+
+    def on_high_watermark(self) -> None:
+        self.wake()
+
+    def on_role_change(self) -> None:
+        self.wake()
+
+
+class FetchSession:
+    def __init__(self, session_id: int, context: RequestContext) -> None:
+        self.session_id = session_id
+        #: What ACLs depend on. The session outlives its connection, but no other client may use it.
+        self.owner = context.principal, context.host
+        self.uses_ids = context.api_version >= FIRST_VERSION_BY_ID
+        #: The epoch that the next request must have; None once the session is closed.
+        self.next_epoch: int | None = NEW_SESSION_EPOCH
+        self.used_ms = 0
+        self.partitions: dict[tuple[str | Uuid, int], SessionPartition] = {}
+        #: An ordered set, in the order of reading.
+        self.due: dict[SessionPartition, None] = {}
+        #: Set by the fetch that waits, to hear of idle partitions that become due.
+        self.on_wake: Callable[[SessionPartition], None] | None = None
+        #: What the idle partitions were read with.
+        self._conditions: object = None
+        self._recheck_at_ms = 0
+
+    def update(self, request: FetchRequest, image_offset: int, now_ms: int) -> None:
+        """Apply the changes in `request`."""
+        self.next_epoch, self.used_ms, self.on_wake = request.session_epoch % SESSION_NUMBER_MAX + 1, now_ms, None
+        conditions = image_offset, request.isolation_level, request.rack_id
+        if conditions != self._conditions or now_ms >= self._recheck_at_ms:
+            self._conditions, self._recheck_at_ms = conditions, now_ms + RECHECK_MS
+            for each in self.partitions.values():
+                each.wake()
+        for topic in request.topics:
+            for item in topic.partitions:
+                key = topic.topic or topic.topic_id, item.partition
+                known = self.partitions.get(key)
+                if known is None:
+                    known = self.partitions[key] = SessionPartition(self, topic, item)
+                known.request = item
+                known.unwatch()
+                self.due[known] = None
+        for forgotten in request.forgotten_topics_data:
+            for number in forgotten.partitions:
+                known = self.partitions.pop((forgotten.topic or forgotten.topic_id, number), None)
+                if known is not None:
+                    known.unwatch()
+                    self.due.pop(known, None)
+
+    def due_topics(self) -> list[FetchTopic]:
+        """Return the due partitions in their order, for which a topic may occur more than once."""
+        topics: list[FetchTopic] = []
+        items: list[FetchPartition] = []
+        for each in self.due:
+            if not topics or topics[-1].topic != each.topic or topics[-1].topic_id != each.topic_id:
+                items = []
+                topics.append(FetchTopic(topic=each.topic, topic_id=each.topic_id, partitions=items))
+            items.append(each.request)
+        return topics
+
+    def close(self) -> None:
+        for each in self.partitions.values():
+            each.unwatch()
+        self.partitions.clear()
+        self.due.clear()
+        self.next_epoch = self.on_wake = None
+
+
+class FetchSessions:
+    """The sessions of one broker. `images` has the metadata that the guard uses.
+
+    `sessions_max` is max.incremental.fetch.session.cache.slots. A client that gets no session sends full requests.
+    """
+
+    def __init__(self, *, images: Images, clock: Clock, sessions_max: int) -> None:
+        self._images = images
+        self._clock = clock
+        self._sessions_max = sessions_max
+        #: The least recently used session comes first.
+        self._sessions: dict[int, FetchSession] = {}
+        self._partition_count = 0
+        #: It starts at the time, so that a restarted broker does not repeat the ids that clients still have.
+        self._last_id = clock.wall_ms()
+
+    def install(self, route: Route) -> None:
+        """Wrap the route of Fetch, which must have its guard already."""
+        route.handle = partial(self._serve, route.handle)
+
+    def find(self, session_id: int) -> FetchSession | None:
+        return self._sessions.get(session_id)
+
+    def _serve(self, handle: Handle, request: FetchRequest, context: RequestContext) -> HandlerResult[FetchResponse]:
+        """Pass on a request with the due partitions and the id of their session, or a request without a session."""
+        session = self._sessions.get(request.session_id)
+        if session is not None and session.owner != (context.principal, context.host):
+            session = None
+        if request.session_epoch <= NEW_SESSION_EPOCH:
+            if session is not None:
+                self._close(session)
+            session = self._open(request, context) if request.session_epoch == NEW_SESSION_EPOCH else None
+        elif code := self._refusal(session, request, context):
+            return FetchResponse(error_code=code)
+        request.session_id = NO_SESSION
+        if session is not None:
+            self._partition_count -= len(session.partitions)
+            session.update(request, self._images.image.offset, self._clock.now_ms())
+            self._partition_count += len(session.partitions)
+            request.topics = session.due_topics()
+            if session.partitions:
+                request.session_id = session.session_id
+                self._sessions[session.session_id] = self._sessions.pop(session.session_id)
+            else:
+                self._close(session)
+        result = handle(request, context)
+        if isinstance(result, FetchResponse):
+            # The guard responds by itself if it denies all due partitions.
+            result.session_id = request.session_id
+        return result
+
+    def _refusal(self, session: FetchSession | None, request: FetchRequest, context: RequestContext) -> ErrorCode:
+        if session is None:
+            return ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+        if request.session_epoch != session.next_epoch:
+            return ErrorCode.INVALID_FETCH_SESSION_EPOCH
+        if session.uses_ids != (context.api_version >= FIRST_VERSION_BY_ID):
+            return ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
+        if not self._has_room_for(request):
+            self._close(session)
+            return ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+        return ErrorCode.NONE
+
+    def _has_room_for(self, request: FetchRequest) -> bool:
+        """Return whether the partitions fit even if all are new. An illegal name may be very long."""
+        count = self._partition_count
+        for topic in request.topics:
+            if topic.topic and not is_legal_name(topic.topic):
+                return False
+            count += len(topic.partitions)
+        return count <= PARTITIONS_MAX
+
+    def _open(self, request: FetchRequest, context: RequestContext) -> FetchSession | None:
+        # Differs from Kafka, where a larger session also evicts one that is in use.
+        unused_since_ms = self._clock.now_ms() - UNUSED_MS_MAX
+        while self._sessions and (oldest := next(iter(self._sessions.values()))).used_ms <= unused_since_ms:
+            self._close(oldest)
+        self._last_id = self._last_id % SESSION_NUMBER_MAX + 1
+        if (
+            len(self._sessions) >= self._sessions_max
+            or self._last_id in self._sessions
+            or not self._has_room_for(request)
+        ):
+            return None
+        session = self._sessions[self._last_id] = FetchSession(self._last_id, context)
+        return session
+
+    def _close(self, session: FetchSession) -> None:
+        del self._sessions[session.session_id]
+        self._partition_count -= len(session.partitions)
+        session.close()
