@@ -25,6 +25,7 @@ nav:
       - docs/deployment.md
       - docs/kubernetes.md
       - docs/servers.md
+      - docs/guarantees.md
       - docs/security.md
       - docs/monitoring.md
       - docs/operations.md

@@ -107,7 +107,7 @@ class UncleanElections:
             elif unclean_election_allowed(image, topic.name, self._allowed_by_default):
                 due.setdefault(_UNCLEAN_ALLOWED, []).append(key)
             elif partition.last_eligible:
-                waiting.setdefault(awaited, []).append(key)
+                waiting.setdefault(tuple(sorted(awaited)), []).append(key)
         for awaited, keys in waiting.items():
             if awaited not in self._awaited:
                 log.warning(_WAITING, len(keys), image.topics[keys[0].topic_id].name, keys[0].partition, list(awaited))

@@ -21,6 +21,9 @@ async def started(site, configs=None):
     await application.create(configs or {})
     application.start()
     await application.progress()
+    # A power cut then leaves logs that are shorter, but look whole.
+    for node in NODES:
+        site.sync(node)
     await application.progress()
     return application
 

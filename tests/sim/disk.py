@@ -102,7 +102,7 @@ class Inode:
         return bytes(data)
 
     def lose_power(self, rng: random.Random) -> None:
-        fate = rng.choice(list(_PowerCutEffect))
+        fate = rng.choice(POWER_CUT_EFFECTS)
         cut = rng.randint(0, len(self.pending)) if fate is _PowerCutEffect.PREFIX else len(self.pending)
         for place, (_, offset, data) in enumerate(self.pending):
             if fate is _PowerCutEffect.LOST or place > cut:
@@ -138,6 +138,10 @@ class _PowerCutEffect(Enum):
     PREFIX = auto()
     SCATTERED = auto()
     NOISE = auto()
+
+
+#: The first leaves no trace of what was lost.
+POWER_CUT_EFFECTS = tuple(_PowerCutEffect)
 
 
 class Folder:

@@ -7,11 +7,14 @@ import asyncio
 import math
 import os
 import random
+from functools import partial
 from itertools import permutations, product
 
 import pytest
 
+from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from tests.guarantees.rows import FLUSHED, NODES, ROWS, SLOW_START_S, in_sync, started
+from tests.sim import disk
 from tests.sim.disk import Folder, Medium
 from tests.sim.story_cluster import StoryCluster
 
@@ -26,6 +29,8 @@ class Site(StoryCluster):
 
     def __init__(self, seed=1, failing="nodes"):
         super().__init__({"default.replication.factor": "3", "min.insync.replicas": "2"}, seed=seed)
+        #: How long after its controller a broker starts.
+        self._loading_s = 3 * (seed % 2)
         self._roles = ("broker", "controller") if failing == "nodes" else ("broker",)
 
     async def down(self, ways):
@@ -46,10 +51,10 @@ class Site(StoryCluster):
 
     def up(self, *nodes):
         for machine in map(self.world.machines.get, nodes):
-            machine.held_down.clear()
             self.world.power_on(machine)
-            for role in self._roles:
-                self.world.start_role(machine, role)
+            self.world.start_role(machine, "controller")
+            at_s = self.world.loop.time() + self._loading_s
+            self.world.network.at(at_s, partial(self.world.start_role, machine, "broker"))
 
     def cut_off(self, node):
         for pair in permutations(NODES, 2):
@@ -70,8 +75,10 @@ def sync(entry):
 
 
 @pytest.mark.parametrize("row", ROWS)
-def test_the_guarantee_holds(row):
-    Site().run(row)
+def test_the_guarantee_holds(row, monkeypatch):
+    monkeypatch.setattr(disk, "POWER_CUT_EFFECTS", disk.POWER_CUT_EFFECTS[:1])
+    # With this seed, the new controller finds the stopped broker dead before those that lost power.
+    Site(seed=5).run(row)
 
 
 @pytest.mark.parametrize("number", range(min(int(os.environ.get("BLUMFELD_OUTAGES", "6")), len(OUTAGES))))
@@ -97,3 +104,30 @@ def test_no_outage_loses_an_order_that_a_replica_has_kept(number):
         await (application.check() if keeps_all else application.check_orders(required))
 
     Site(number, failing).run(story)
+
+
+def test_a_replica_flushes_until_its_catalog_no_longer_says_so():
+    async def story(site):
+        await site.admin.create_topic(NewTopic(name="t", partitions=1, replication_factor=3))
+        await asyncio.sleep(0.1)
+        replicas = site.world.machines[1].running["broker"].server._replicas
+        seen = {}
+
+        def observe():
+            entry = replicas._logs.catalog.stored.logs.get("t-0")
+            is_stored = entry is not None and entry.sync_state.is_flushed
+            seen[replicas.partition("t", 0).config.group_commit, is_stored] = None
+
+        site.world.machines[1].running["broker"].process.on_step = observe
+        for value, expected in (
+            ("1", [(False, False), (True, False), (True, True)]),
+            ("9", [(True, True), (True, False), (False, False)]),
+        ):
+            seen.clear()
+            await site.admin.alter_configs(
+                ConfigResource(ResourceType.TOPIC, "t"), [ConfigChange("flush.messages", value)]
+            )
+            await asyncio.sleep(1)
+            assert list(seen) == expected
+
+    Site().run(story)
