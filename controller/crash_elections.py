@@ -5,7 +5,8 @@ so any other replica may have more. The partition therefore waits for all replic
 rests on a `SyncState` that a last eligible replica stored before the crash:
 
 - A replica is not awaited if it left the ISR before such a log was synced.
-- No replica is awaited if such a log was flushed before each acknowledgement, and half of the replicas are back.
+- No replica is awaited if two such logs were flushed before each acknowledgement. One is not enough: a file that has
+  lost its last batches can look whole.
 
 Source: the balanced recovery of KIP-966, which waits for the last eligible replicas in every case, and for no others.
 """
@@ -22,10 +23,7 @@ Reports = Mapping[int, LogReport]
 def awaited_replicas(partition: PartitionImage, reports: Reports) -> tuple[int, ...]:
     """Return the absent replicas that may have committed records which no live replica has."""
     eligible = [reports[each] for each in partition.last_eligible if each in reports]
-    flushed = [each for each in eligible if each.is_flushed]
-    # An end that was cut off is usually an incomplete write, but may be a corrupt batch that was acknowledged.
-    is_complete = len(flushed) > 1 or any(not each.has_lost_end for each in flushed)
-    if is_complete and 2 * len(reports) >= len(partition.replicas):
+    if sum(each.is_flushed for each in eligible) >= 2:
         return ()
     outdated = {replica for each in eligible for replica in each.outdated_replicas}.difference(partition.last_eligible)
     return tuple(each for each in partition.replicas if each not in reports and each not in outdated)
@@ -44,7 +42,7 @@ def leader_after_crash(partition: PartitionImage, reports: Reports) -> int | Non
     def rank(replica: int) -> tuple[bool, int, int, bool, bool]:
         report = reports[replica]
         end, is_eligible = report.end, replica in partition.last_eligible
-        return end.end_offset >= committed, end.last_epoch, end.end_offset, is_eligible, not report.has_lost_end
+        return end.end_offset >= committed, end.last_epoch, end.end_offset, is_eligible, not report.has_corrupt_end
 
     best = max((each for each in reports if each in partition.last_eligible), key=rank)
     return max((best, *(each for each in reports if reports[each].continues(reports[best].end))), key=rank)

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Final
 
-from broker.log.catalog.entry import NOTHING_LOST
 from broker.log.partition_log import PartitionLog
 from broker.replication.partition import Partition
 from cluster.ids import TopicIdPartition
@@ -67,7 +66,7 @@ def _report(key: TopicIdPartition, leader_epoch: int, partition: Partition | Non
         end=end,
         epochs=tuple(epoch for epoch, _ in epochs),
         epoch_start_offsets=tuple(start for _, start in epochs),
-        has_lost_end=log.lost_until != NOTHING_LOST or not has_synced_end,
+        has_corrupt_end=not has_synced_end,
         is_flushed=log.sync_state.is_flushed and has_synced_end and end.high_watermark <= end.end_offset,
         outdated_replicas=log.sync_state.outdated_replicas if has_synced_end else (),
     )

@@ -52,8 +52,8 @@ class LogReport:
     #: The latest leader epochs of the log, oldest first, and the offset at which each starts.
     epochs: tuple[int, ...] = ()
     epoch_start_offsets: tuple[int, ...] = ()
-    #: Whether the end of the log is corrupt, or was cut off by a start.
-    has_lost_end: bool = False
+    #: Whether the last batches of the log are corrupt or missing.
+    has_corrupt_end: bool = False
     #: Whether the replica has acknowledged only synced records, and is not known to have lost any.
     is_flushed: bool = False
     #: The replicas that had left the ISR before the log was synced.

@@ -870,14 +870,14 @@ class LogEnd(_message.Message):
     def __init__(self, last_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., previous_end_offset: _Optional[int] = ...) -> None: ...
 
 class LogReport(_message.Message):
-    __slots__ = ("topic_id", "partition", "leader_epoch", "end", "epochs", "epoch_start_offsets", "has_lost_end", "is_flushed", "outdated_replicas")
+    __slots__ = ("topic_id", "partition", "leader_epoch", "end", "epochs", "epoch_start_offsets", "has_corrupt_end", "is_flushed", "outdated_replicas")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
     EPOCHS_FIELD_NUMBER: _ClassVar[int]
     EPOCH_START_OFFSETS_FIELD_NUMBER: _ClassVar[int]
-    HAS_LOST_END_FIELD_NUMBER: _ClassVar[int]
+    HAS_CORRUPT_END_FIELD_NUMBER: _ClassVar[int]
     IS_FLUSHED_FIELD_NUMBER: _ClassVar[int]
     OUTDATED_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
@@ -886,10 +886,10 @@ class LogReport(_message.Message):
     end: LogEnd
     epochs: _containers.RepeatedScalarFieldContainer[int]
     epoch_start_offsets: _containers.RepeatedScalarFieldContainer[int]
-    has_lost_end: bool
+    has_corrupt_end: bool
     is_flushed: bool
     outdated_replicas: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end: _Optional[_Union[LogEnd, _Mapping]] = ..., epochs: _Optional[_Iterable[int]] = ..., epoch_start_offsets: _Optional[_Iterable[int]] = ..., has_lost_end: bool = ..., is_flushed: bool = ..., outdated_replicas: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end: _Optional[_Union[LogEnd, _Mapping]] = ..., epochs: _Optional[_Iterable[int]] = ..., epoch_start_offsets: _Optional[_Iterable[int]] = ..., has_corrupt_end: bool = ..., is_flushed: bool = ..., outdated_replicas: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class BrokerLogs(_message.Message):
     __slots__ = ("broker_id", "broker_epoch", "reports")

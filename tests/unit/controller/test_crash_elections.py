@@ -102,8 +102,9 @@ def test_every_way_and_order_of_going_down_and_coming_back_keeps_what_any_replic
             if leader != NO_LEADER:
                 assert outage.ends[leader] == max(outage.ends.values()), case
                 assert outage.partition.recovery_state is RecoveryState.RECOVERED, case
-            elif count == 3 or (count == 2 and syncs == "always"):
-                assert kept.isdisjoint(order[:count]), case
+            else:
+                assert count < 3 or not kept, case
+                assert syncs != "always" or len(kept.intersection(order[:count])) < 2, case
 
 
 def power_cut(syncs, *returning, high_watermark=0):
@@ -144,7 +145,7 @@ def test_the_other_replicas_stay_eligible_until_the_new_leader_can_commit():
         ((1, 2), report(60, {3: 0}), report(51, {3: 0, 4: 50}), 2),
         ((1, 2), report(60, {3: 0}, 60), report(51, {3: 0, 4: 50}), 1),
         ((1, 2), report(90), report(100, {}, 100), 2),
-        ((1, 2), report(60, has_lost_end=True), report(60), 2),
+        ((1, 2), report(60, has_corrupt_end=True), report(60), 2),
     ],
 )
 def test_a_later_epoch_wins_only_if_its_log_cannot_lack_committed_records(eligible, first, second, leader):
@@ -159,8 +160,8 @@ def test_a_later_epoch_wins_only_if_its_log_cannot_lack_committed_records(eligib
         ((1,), {1: {}, 2: {"outdated_replicas": (3,), "is_flushed": True}}, (3,)),
         ((1, 3), {1: {"outdated_replicas": (3,)}, 2: {}}, (3,)),
         (NODES, {1: {"is_flushed": True}}, (2, 3)),
-        ((1, 3), {1: {"is_flushed": True, "has_lost_end": True}, 2: {}}, (3,)),
-        (NODES, {each: {"is_flushed": True, "has_lost_end": True} for each in (1, 2)}, ()),
+        ((1, 3), {1: {"is_flushed": True}, 2: {}}, (3,)),
+        (NODES, {each: {"is_flushed": True} for each in (1, 2)}, ()),
     ],
 )
 def test_only_the_sync_state_of_an_eligible_replica_shortens_the_wait(eligible, reports, awaited):

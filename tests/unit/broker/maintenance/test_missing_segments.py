@@ -7,7 +7,6 @@ from itertools import product
 
 import pytest
 
-from broker.log.catalog.entry import SyncState
 from broker.log.config import LogConfig
 from broker.log.storage.scan import FileMissing
 from broker.maintenance.repair.ranges import DamagedRange
@@ -193,10 +192,8 @@ def test_with_one_replica_the_rest_is_served_and_the_missing_offsets_are_named_a
 
 
 def elected_after_crash(last_leader, brokers):
-    """Return the leader of a flushed topic, which would not wait for a third replica if nothing were damaged."""
     reports = {}
     for each in brokers:
-        each.log.sync_state = SyncState(is_flushed=True)
         each.replicas.leaderless.on_new_session()
         (reports[each.broker_id],) = each.replicas.leaderless.take_reports()
     return leader_after_crash(replace(partition_image(leader=-1, isr=()), last_known_elr=(last_leader,)), reports)
