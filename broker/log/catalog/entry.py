@@ -126,7 +126,7 @@ class LogEntry(NamedTuple):
     #: The offsets that the operator has given up, and those among them that this replica may still have.
     given_up: tuple[Span, ...] = ()
     to_remove: tuple[Span, ...] = ()
-    #: If a start has found that the log lost its end, the offset that it had reached at least, until it is in sync.
+    #: If a start has found that the log ends below its high watermark, that high watermark, until the log is in sync.
     lost_until: int = NOTHING_LOST
     #: A higher start offset that the importer has read from a single file without a checksum, or 0.
     #: `broker/replication/imported_start.py` settles it.

@@ -129,8 +129,6 @@ class _Recovery:
         self._removed: list[str] = []
         #: The segments with batches beyond their entry.
         self._scanned: list[Segment] = []
-        #: Whether batches beyond the entry are missing or cut off. After a crash, they may have been committed.
-        self._has_lost_tail = False
 
     def run(self) -> LogParts:
         self._list_files()
@@ -146,15 +144,14 @@ class _Recovery:
         for row, following in zip(rows, [*(each.base_offset for each in rows[1:]), None], strict=True):
             segments.append(self._open(row, following))
             if segments.active.next_offset != following:
-                self._has_lost_tail |= following is not None
                 break
             if segments.active.active:
                 segments.active.seal()
         self._resume(segments.active)
         end_offset = segments.active.next_offset
         self._epochs.truncate_from_end(end_offset)
-        if (self._has_lost_tail and not self._is_clean) or end_offset < entry.high_watermark:
-            entry = entry._replace(lost_until=max(entry.lost_until, entry.high_watermark, end_offset))
+        if end_offset < entry.high_watermark:
+            entry = entry._replace(lost_until=max(entry.lost_until, entry.high_watermark))
         return LogParts(
             entry=entry,
             segments=segments,
@@ -243,7 +240,6 @@ class _Recovery:
         """Add the committed offsets that followed the synced ones in a lost file, so that they are repaired too."""
         committed = self._entry.high_watermark
         end_offset = committed if following is None else min(committed, following)
-        self._has_lost_tail |= end_offset != following
         if end_offset <= row.next_offset:
             return row
         return row._replace(next_offset=end_offset, size=row.size + HEADER_SIZE, txn_index=None, timestamps=None)
@@ -276,6 +272,5 @@ class _Recovery:
                 if header.is_control:
                     segment.txn_index.invalidate()
                 segment.index_batch(header, header.last_offset)
-        self._has_lost_tail |= segment.file.size() > segment.size and segment.next_offset != following
         delete.unsynced_tail(self._files, self._partition, segment, reasons.UnsyncedTail(self._recovery_point))
         segment.end_scan(following)
