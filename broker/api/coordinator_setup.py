@@ -162,8 +162,7 @@ class BrokerCoordinators:
     def on_image(self, image: MetadataImage) -> None:
         """Apply `image`. The replicas must have applied it already."""
         log_config, context = self._topic_configs.log_config(image, CONSUMER_OFFSETS), self._group_context
-        batch_bytes_max = min(log_config.max_message_bytes, log_config.segment_bytes)
-        context.config = replace(context.config, batch_bytes_max=batch_bytes_max)
+        context.config = replace(context.config, batch_bytes_max=log_config.max_message_bytes)
         self._groups.on_image(image)
         self._transactions.on_image(image)
         self._share_groups.on_image(image)
