@@ -1,6 +1,6 @@
 """Streams groups (KIP-1071): StreamsGroupHeartbeat (88) and StreamsGroupDescribe (89), both in v0.
 
-As in Kafka 4.3, static members, patterns, warm-up tasks, task offsets and topology updates are rejected. The broker
+Patterns, warm-up tasks and topology updates are rejected, and task offsets are ignored. The broker
 creates missing internal topics with the rights and quotas of the member whose heartbeat found them missing.
 
 An invalid request is rejected before its group is looked up, with Kafka's messages.
@@ -129,9 +129,6 @@ def check_heartbeat(request: StreamsGroupHeartbeatRequest) -> None:
     _require(epoch >= _LEAVE_TEMPORARILY, f"MemberEpoch is {epoch}, but must be greater than or equal to -2.")
     _require(len({each is None for each in tasks.values()}) == 1, "If one task-type is non-null, all must be non-null.")
     _require(epoch == _JOIN or request.topology is None, "Topology can only be provided when (re-)joining.")
-    _require(request.instance_id is None, "Static membership is not yet supported.")
-    _require(request.task_offsets is None, "TaskOffsets are not supported yet.")
-    _require(request.task_end_offsets is None, "TaskEndOffsets are not supported yet.")
     _require(not request.warmup_tasks, "WarmupTasks are not supported yet.")
     if request.topology is not None:
         has_patterns = any(each.source_topic_regex for each in request.topology.subtopologies)

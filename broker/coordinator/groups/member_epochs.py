@@ -17,6 +17,8 @@ MemberT = TypeVar("MemberT")
 
 JOIN_EPOCH: Final = 0
 LEAVE_EPOCH: Final = -1
+#: The epoch of a static member that has left and may return.
+LEFT_EPOCH: Final = -2
 #: From this version of OffsetCommit on, a member can send its member epoch.
 _FIRST_COMMIT_VERSION_WITH_EPOCH: Final = 9
 #: From this many members and partitions (or tasks) together, a group is assigned at most once per assignment interval.

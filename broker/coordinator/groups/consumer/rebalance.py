@@ -14,7 +14,7 @@ from typing import Final
 from broker.coordinator.effects import Caller, Effects, Now
 from broker.coordinator.groups.consumer.assignments import NO_PARTITIONS, Assignment, size
 from broker.coordinator.groups.consumer.assignors import ASSIGNORS, MemberSpec
-from broker.coordinator.groups.consumer.reconciliation import LEFT_EPOCH, CurrentAssignment, MemberState, next_ownership
+from broker.coordinator.groups.consumer.reconciliation import CurrentAssignment, MemberState, next_ownership
 from broker.coordinator.groups.consumer.state import (
     ConsumerGroupState,
     ConsumerGroupValue,
@@ -31,7 +31,7 @@ from broker.coordinator.groups.consumer.subscriptions import (
     topics_of,
 )
 from broker.coordinator.groups.group import RAISE_BATCH_LIMIT, GroupContext
-from broker.coordinator.groups.member_epochs import MemberTimeouts, must_delay_assignment
+from broker.coordinator.groups.member_epochs import LEFT_EPOCH, MemberTimeouts, must_delay_assignment
 from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory, format_log_line
 from cluster.errors import KafkaError
 from cluster.ids import Uuid

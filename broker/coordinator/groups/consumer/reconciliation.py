@@ -8,7 +8,6 @@ whole. Source: KIP-848 (reconciliation).
 from collections.abc import Callable, Mapping
 from dataclasses import field
 from enum import IntEnum
-from typing import Final
 
 from broker.coordinator.groups.consumer.assignments import (
     NO_PARTITIONS,
@@ -37,9 +36,6 @@ class MemberState(IntEnum):
 
 #: By topic id and partition.
 AssignmentEpochs = Mapping[Uuid, Mapping[int, int]]
-
-#: The epoch of a static member that has left temporarily (KIP-345, KIP-848).
-LEFT_EPOCH: Final = -2
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

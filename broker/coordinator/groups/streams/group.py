@@ -2,7 +2,8 @@
 
 As in a consumer group, any change raises the group epoch, the next heartbeat computes a target assignment for that
 epoch, and each member is reconciled with its target by its own heartbeats. While topics of the topology are missing or
-wrongly partitioned, the target is empty and heartbeats report why. Source: KIP-1071.
+wrongly partitioned, the target is empty and heartbeats report why. A static member that leaves with epoch -2 keeps its
+tasks until its session ends, for the next member with its instance id. Source: KIP-1071, KIP-345.
 """
 
 import zlib
@@ -12,7 +13,7 @@ from typing import Final, NamedTuple
 from broker.coordinator.effects import Caller, Effects, Now, Record, size_bytes
 from broker.coordinator.groups import member_epochs
 from broker.coordinator.groups.group import EMPTY, RAISE_BATCH_LIMIT, STREAMS, GroupContext
-from broker.coordinator.groups.member_epochs import JOIN_EPOCH, MemberTimeouts
+from broker.coordinator.groups.member_epochs import JOIN_EPOCH, LEFT_EPOCH, MemberTimeouts
 from broker.coordinator.groups.offsets import OffsetRef
 from broker.coordinator.groups.rebalance_history import LOADED, Cause, RebalanceHistory, format_log_line
 from broker.coordinator.groups.settings import GroupSetting
@@ -82,7 +83,7 @@ class StreamsGroup:
         self._revocations = self._timeouts.add("did not revoke tasks within its rebalance timeout")
         #: The first assignment waits until this monotonic time.
         self._initial_delay_end_ms = 0
-        #: The member that asked all members to shut down. It is forgotten when the group is empty.
+        #: The member that asked all members to shut down. It is forgotten when all have left.
         self._shutdown_requester: str | None = None
         self._cached_layout: _CachedLayout | None = None
         #: The endpoints, with the state's version and the metadata hash that they were computed for.
@@ -229,7 +230,13 @@ class StreamsGroup:
         self._raise_epoch(now, effects, cause)
         effects.records += self.stored.remove_member(cause.member_id)
         self._timeouts.cancel(cause.member_id)
-        if self.is_empty:
+        self._end_shutdown()
+
+    def _has_left(self, member_id: str) -> bool:
+        return self.stored.assignment_of(member_id).epoch == LEFT_EPOCH
+
+    def _end_shutdown(self) -> None:
+        if all(map(self._has_left, self.stored.members)):
             self._shutdown_requester = None
 
     # Heartbeats.
@@ -243,11 +250,15 @@ class StreamsGroup:
         precedes the change that causes it, and the target's epoch follows the members' targets.
         """
         member_id = request.member_id
+        predecessor = self._find_predecessor(request)
         if request.member_epoch < 0:
             self._assignment_of_member(member_id)
             if request.shutdown_application:
                 self._shutdown_requester = member_id
-            self._remove_member(now, effects, Cause("left the group", member_id))
+            if request.member_epoch == LEFT_EPOCH:
+                self._keep_tasks(now, effects, member_id)
+            else:
+                self._remove_member(now, effects, Cause("left the group", member_id))
             return HeartbeatResult(
                 StreamsGroupHeartbeatResponse(member_id=member_id, member_epoch=request.member_epoch)
             )
@@ -255,13 +266,15 @@ class StreamsGroup:
         if request.active_tasks is not None and request.standby_tasks is not None:
             owned = Tasks(tasks_from_wire(request.active_tasks), tasks_from_wire(request.standby_tasks))
         member = _updated_metadata(self.stored.members.get(member_id), caller, request)
-        self._check_member(request, member, owned)
+        self._check_member(request, member, owned, predecessor)
         new_topology = self._new_topology(request)
         # Validation is complete. Nothing below may raise.
         if new_topology is not None:
             effects.records.append(self.stored.write(StreamsGroupTopologyKey(group_id=self.group_id), new_topology))
         if self.is_empty:
             self._initial_delay_end_ms = now.monotonic_ms + self._setting(self._config.initial_rebalance_delay_ms)
+        if predecessor is not None:
+            self._replace(now, effects, predecessor, member_id, member)
         if request.shutdown_application:
             self._shutdown_requester = member_id
         self._update_group(now, effects, member_id, member)
@@ -281,13 +294,61 @@ class StreamsGroup:
             request, delay, with_tasks=not is_known or request.member_epoch != before.epoch or not before.epoch
         )
 
+    def _find_predecessor(self, request: StreamsGroupHeartbeatRequest) -> str | None:
+        """Return the static member that a joining one replaces, if any.
+
+        Raises UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID and UNRELEASED_INSTANCE_ID.
+        """
+        instance_id, own = request.instance_id, self.stored.members.get(request.member_id)
+        if instance_id is None or (own is not None and own.instance_id == instance_id):
+            return None
+        holders = [member_id for member_id, each in self.stored.members.items() if each.instance_id == instance_id]
+        if request.member_epoch != JOIN_EPOCH:
+            code = ErrorCode.FENCED_INSTANCE_ID if holders else ErrorCode.UNKNOWN_MEMBER_ID
+            raise KafkaError(code, f"Member {request.member_id} does not have the instance id {instance_id}.")
+        if not all(map(self._has_left, holders)):
+            raise KafkaError(
+                ErrorCode.UNRELEASED_INSTANCE_ID,
+                f"The instance id {instance_id} is in use: stop its member, or wait until its session ends.",
+            )
+        return holders[-1] if holders else None
+
+    def _keep_tasks(self, now: Now, effects: Effects, member_id: str) -> None:
+        """Mark a static member as having left. It has stopped all its tasks, so none is still being revoked."""
+        assigned = self.stored.assignment_of(member_id).assigned
+        epochs = dict.fromkeys(assigned.active, JOIN_EPOCH)
+        left = CurrentAssignment(epoch=LEFT_EPOCH, assigned=assigned, assigned_epochs=epochs)
+        effects.records.append(self.stored.write_current(member_id, left))
+        self._restart_timers(now, member_id)
+        self._end_shutdown()
+
+    def _replace(
+        self, now: Now, effects: Effects, old_id: str, member_id: str, member: StreamsGroupMemberMetadataValue
+    ) -> None:
+        """Pass on the tasks of a static member without a rebalance. That is safe only within its process."""
+        stored = self.stored
+        if member_id in stored.members or member.process_id != stored.members[old_id].process_id:
+            self._remove_member(now, effects, Cause("was replaced under its instance id", old_id))
+            return
+        effects.records += [
+            stored.write(StreamsGroupMemberMetadataKey(group_id=self.group_id, member_id=member_id), member),
+            stored.write_target(member_id, stored.targets.get(old_id, Tasks())),
+            stored.write_current(member_id, stored.assignment_of(old_id)),
+            *stored.remove_member(old_id),
+        ]
+        self._timeouts.cancel(old_id)
+
     def _check_member(
-        self, request: StreamsGroupHeartbeatRequest, member: StreamsGroupMemberMetadataValue, owned: Tasks | None
+        self,
+        request: StreamsGroupHeartbeatRequest,
+        member: StreamsGroupMemberMetadataValue,
+        owned: Tasks | None,
+        predecessor: str | None,
     ) -> None:
         member_id, epoch = request.member_id, request.member_epoch
         self._check_size(StreamsGroupMemberMetadataKey(group_id=self.group_id, member_id=member_id), member)
         if epoch == JOIN_EPOCH:
-            member_epochs.check_capacity(STREAMS, self.stored.members, member_id, self._config.size_max)
+            member_epochs.check_capacity(STREAMS, self.stored.members, predecessor or member_id, self._config.size_max)
             return
         current = self._assignment_of_member(member_id)
         member_epochs.check_heartbeat_epoch(
@@ -454,6 +515,7 @@ def _updated_metadata(
     old = stored or StreamsGroupMemberMetadataValue()
     timeout_ms = request.rebalance_timeout_ms
     return StreamsGroupMemberMetadataValue(
+        instance_id=request.instance_id or old.instance_id,
         rack_id=request.rack_id or old.rack_id,
         client_id=caller.client_id,
         client_host=caller.host,

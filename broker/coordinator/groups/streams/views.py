@@ -107,6 +107,7 @@ def _describe_member(state: StreamsGroupState, member_id: str) -> DescribedStrea
     return DescribedStreamsMember(
         member_id=member_id,
         member_epoch=current.epoch,
+        instance_id=member.instance_id,
         rack_id=member.rack_id,
         client_id=member.client_id,
         client_host=member.client_host,

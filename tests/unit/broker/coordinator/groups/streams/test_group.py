@@ -41,13 +41,15 @@ def make_rig(partitions=4, delay_ms=0, standbys=0, **config):
 class Member:
     """A client. Like Kafka's, it reports its tasks after they have changed or a response was lost."""
 
-    def __init__(self, rig, member_id, process_id=None, endpoint=None):
+    def __init__(self, rig, member_id, process_id=None, endpoint=None, instance_id=None):
+        self.instance_id = instance_id
         self.rig, self.member_id, self.process_id, self.endpoint = rig, member_id, process_id or member_id, endpoint
         self.epoch, self.tasks, self.reported, self.endpoints_epoch = 0, Tasks(), None, 0
 
-    def heartbeat(self, *, lose_response=False, epoch=None):
-        request = StreamsGroupHeartbeatRequest(group_id=GROUP, member_id=self.member_id)
+    def heartbeat(self, *, lose_response=False, epoch=None, shutdown=False):
+        request = StreamsGroupHeartbeatRequest(group_id=GROUP, member_id=self.member_id, instance_id=self.instance_id)
         request.member_epoch = self.epoch if epoch is None else epoch
+        request.shutdown_application = shutdown
         request.endpoint_information_epoch = self.endpoints_epoch
         if request.member_epoch == 0:
             request.topology, request.process_id, request.user_endpoint = TOPOLOGY, self.process_id, self.endpoint
@@ -252,3 +254,57 @@ def test_no_task_runs_twice_and_the_group_converges(steps, standbys):
     assert rig.group().state == "Stable"
     assert sum(len(each.tasks.active) for each in members) == partitions
     assert sum(len(each.tasks.standby) for each in members) == partitions * standbys
+
+
+def with_a_static_member():
+    rig = make_rig(standbys=1)
+    static, other = Member(rig, "a", instance_id="i"), Member(rig, "b")
+    converge(static, other)
+    return rig, static, other
+
+
+@pytest.mark.parametrize("member_id", ["a", "restarted"])
+def test_a_static_member_gets_its_tasks_back_without_a_rebalance(member_id):
+    rig, static, other = with_a_static_member()
+    before = static.tasks, other.tasks, other.epoch
+    static.heartbeat(epoch=-2)
+    converge(other)
+    again = Member(rig, member_id, process_id="a", instance_id="i")
+    again.heartbeat(lose_response=True)
+    for _ in range(3):
+        converge(again, other)
+        rig.pass_ms(SESSION_MS // 2)
+    assert (again.tasks, other.tasks, other.epoch) == before
+    described = rig.group().describe_streams_group()
+    assert {each.member_id: each.instance_id for each in described.members} == {member_id: "i", "b": None}
+
+
+def test_a_static_member_that_returns_in_another_process_gets_no_task_that_the_process_has():
+    rig, static, other = with_a_static_member()
+    static.heartbeat(epoch=-2)
+    moved = Member(rig, "moved", process_id="b", instance_id="i")
+    moved.heartbeat()
+    assert moved.tasks == Tasks()
+    converge(moved, other)
+    assert len(moved.tasks.active) == len(other.tasks.active) == 2
+
+
+def test_an_instance_id_belongs_to_one_member_until_its_session_ends():
+    rig, static, other = with_a_static_member()
+    rival = Member(rig, "rival", instance_id="i")
+    assert rival.heartbeat().error_code == ErrorCode.UNRELEASED_INSTANCE_ID
+    assert rival.heartbeat(epoch=-2).error_code == ErrorCode.FENCED_INSTANCE_ID
+    static.heartbeat(epoch=-2)
+    for _ in range(3):
+        rig.pass_ms(SESSION_MS // 2)
+        converge(other)
+    assert len(other.tasks.active) == 4
+    assert rival.heartbeat(epoch=-2).error_code == ErrorCode.UNKNOWN_MEMBER_ID
+
+
+def test_static_members_can_start_again_after_a_shutdown_of_the_application():
+    _, static, other = with_a_static_member()
+    static.heartbeat(epoch=-2, shutdown=True)
+    assert statuses(other.heartbeat()) == [StatusCode.SHUTDOWN_APPLICATION]
+    other.heartbeat(epoch=-1)
+    assert statuses(static.heartbeat()) == []
