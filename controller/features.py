@@ -49,9 +49,9 @@ def decide_update_feature(context: Context, command: UpdateFeature) -> Decision:
 def _decide_adjustable(context: Context, command: UpdateFeature, feature: AdjustableFeature) -> Decision:
     """Raise or lower a feature. Brokers need no check: these rules apply only if all of them support it."""
     current = context.image.feature_level(command.name)
-    problem = ""
-    if not 0 <= command.level <= feature.level_max:
-        problem = f"The controllers only support versions 0-{feature.level_max}."
+    level_max, problem = feature.level_max(context.stamp.rules), ""
+    if not 0 <= command.level <= level_max:
+        problem = f"The controllers only support versions 0-{level_max}."
     elif command.level < current and not feature.can_be_lowered:
         problem = f"The current level is {current}, and it cannot be lowered."
     elif command.level < current and not command.downgrade:

@@ -81,6 +81,10 @@ class _InFlight:
     timer: Timer
 
 
+#: Version 5 adds nothing that this client uses, and would cost a round trip with older brokers.
+_API_VERSIONS_VERSION: Final = 4
+
+
 class _HeldRequest(NamedTuple):
     """A request that is held back during re-authentication."""
 
@@ -403,7 +407,7 @@ class Connection:
 
     async def _negotiate(self) -> None:
         """Negotiate API versions. A broker that does not support our ApiVersions version responds in version 0."""
-        version = API_VERSIONS.versions.stop - 1
+        version = _API_VERSIONS_VERSION
         while True:
             response = await self._request_versions(version)
             if response.error_code == ErrorCode.NONE:

@@ -50,7 +50,7 @@ VOTERS_ARE_FIXED: Final = (
 )
 #: Level 1 enables the consumer protocol (KIP-848).
 GROUP_VERSION: Final = "group.version"
-#: Level 1 enables share groups (KIP-932).
+#: Level 1 enables share groups (KIP-932). Level 2 is the same here; Kafka needs it for dead letters.
 SHARE_VERSION: Final = "share.version"
 #: Level 1 enables Streams groups (KIP-1071).
 STREAMS_VERSION: Final = "streams.version"
@@ -59,8 +59,8 @@ STREAMS_VERSION: Final = "streams.version"
 class AdjustableFeature(NamedTuple):
     """A feature whose level operators can change."""
 
-    #: The highest supported level. New clusters start at this level.
-    level_max: int
+    #: The level of a new cluster.
+    level_initial: int
     #: The lowest `feature_level_max` of a broker that supports other levels than `level_unset`.
     broker_level_min: int
     #: The first version of `Stamp.rules` that knows the feature.
@@ -68,16 +68,24 @@ class AdjustableFeature(NamedTuple):
     can_be_lowered: bool = True
     #: The level of a cluster that was founded before the feature became adjustable.
     level_unset: int = 0
+    #: For each level above the initial one, the first version of the rules that accepts it.
+    later_rules: tuple[int, ...] = ()
+
+    def level_max(self, rules: int | None = None) -> int:
+        """Return the highest level under `rules`, or in this release."""
+        return self.level_initial + sum(rules is None or rules >= each for each in self.later_rules)
 
 
 ADJUSTABLE_FEATURES: Final = {
-    TRANSACTION_VERSION: AdjustableFeature(level_max=2, broker_level_min=3, first_rules=2),
+    TRANSACTION_VERSION: AdjustableFeature(level_initial=2, broker_level_min=3, first_rules=2),
     GROUP_VERSION: AdjustableFeature(
-        level_max=1, broker_level_min=GROUP_VERSION_MIN_LEVEL, first_rules=9, level_unset=1
+        level_initial=1, broker_level_min=GROUP_VERSION_MIN_LEVEL, first_rules=9, level_unset=1
     ),
-    SHARE_VERSION: AdjustableFeature(level_max=1, broker_level_min=SHARE_GROUPS_MIN_LEVEL, first_rules=4),
-    STREAMS_VERSION: AdjustableFeature(level_max=1, broker_level_min=SHARE_GROUPS_MIN_LEVEL, first_rules=4),
+    SHARE_VERSION: AdjustableFeature(
+        level_initial=1, broker_level_min=SHARE_GROUPS_MIN_LEVEL, first_rules=4, later_rules=(9,)
+    ),
+    STREAMS_VERSION: AdjustableFeature(level_initial=1, broker_level_min=SHARE_GROUPS_MIN_LEVEL, first_rules=4),
     KRAFT_VERSION: AdjustableFeature(
-        level_max=1, broker_level_min=VOTER_CHANGES_MIN_LEVEL, first_rules=5, can_be_lowered=False
+        level_initial=1, broker_level_min=VOTER_CHANGES_MIN_LEVEL, first_rules=5, can_be_lowered=False
     ),
 }

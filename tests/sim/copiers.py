@@ -271,7 +271,7 @@ class Copier:
         )
 
         async def ask() -> tuple[Any, int]:
-            response = await coordinator.call(request, version_max=_OFFSETS_FIRST if self._adds_partitions else None)
+            response = await coordinator.call(request, version_max=_OFFSETS_FIRST if self._adds_partitions else 5)
             return response, response.topics[0].partitions[0].error_code
 
         await self._until_free(ask)

@@ -59,7 +59,7 @@ _ALL_FAILED: Final = "The update failed for all features since the following fea
 
 
 def adjustable_features(image: MetadataImage) -> list[Feature]:
-    return [Feature(name, 0, each.level_max, image.feature_level(name)) for name, each in ADJUSTABLE_FEATURES.items()]
+    return [Feature(name, 0, each.level_max(), image.feature_level(name)) for name, each in ADJUSTABLE_FEATURES.items()]
 
 
 class FeaturesApi:

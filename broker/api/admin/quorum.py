@@ -1,4 +1,4 @@
-"""DescribeQuorum (55), AddRaftVoter (80) and RemoveRaftVoter (81): the controllers, and changes of the voters.
+"""DescribeQuorum (55), AddRaftVoter (80), RemoveRaftVoter (81) and UnregisterController (94): the controllers.
 
 The log has the name of Kafka's metadata topic. Offsets are indexes of the Raft log, and the high watermark follows what
 the leader has applied.
@@ -21,6 +21,7 @@ from cluster.wire.messages.quorum import (
     ADD_RAFT_VOTER,
     DESCRIBE_QUORUM,
     REMOVE_RAFT_VOTER,
+    UNREGISTER_CONTROLLER,
     AddRaftVoterRequest,
     AddRaftVoterResponse,
     DescribeQuorumRequest,
@@ -33,6 +34,8 @@ from cluster.wire.messages.quorum import (
     RemoveRaftVoterRequest,
     RemoveRaftVoterResponse,
     ReplicaState,
+    UnregisterControllerRequest,
+    UnregisterControllerResponse,
 )
 
 METADATA_TOPIC: Final = "__cluster_metadata"
@@ -104,6 +107,21 @@ class QuorumApi:
         change = ChangeVotersRequest(controller_id=request.voter_id, is_addition=False)
         error = await self._change(request.cluster_id, change, CHANGE_TIMEOUT_MS)
         return RemoveRaftVoterResponse(error_code=error.code, error_message=error.message or None)
+
+    @serves(UNREGISTER_CONTROLLER, "0")
+    async def unregister_controller(
+        self, request: UnregisterControllerRequest, context: RequestContext
+    ) -> UnregisterControllerResponse:
+        """Differs from Kafka: the metadata has nothing of a controller that is not a voter, so nothing is removed."""
+        try:
+            status = await self._controllers.quorum_status(STATUS_TIMEOUT_MS)
+        except KafkaError as error:
+            return UnregisterControllerResponse(error_code=error.code, error_message=error.message)
+        node_id = request.controller_id
+        if any(voter.voter_id == node_id for voter in status.voters):
+            message = f"controller {node_id} is a voter: remove it with `blumfeld quorum remove {node_id}`"
+            return UnregisterControllerResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=message)
+        return UnregisterControllerResponse()
 
     async def _change(self, cluster_id: str | None, change: ChangeVotersRequest, timeout_ms: int) -> KafkaError:
         """Return the outcome, whose code is NONE after a success."""

@@ -1,9 +1,10 @@
 """ApiVersions (18): which APIs and versions this broker serves.
 
-Versions 0-4. Any other version gets a version 0 response with UNSUPPORTED_VERSION and the version range of this API, so
+Versions 0-5. Any other version gets a version 0 response with UNSUPPORTED_VERSION and the version range of this API, so
 that a newer client can retry with a supported one (KIP-511). From version 3 on the client sends its software name, and
 an invalid name is rejected. Producers choose their transaction protocol by the level of `transaction.version`
-(KIP-890), using the features of the broker that reports the highest epoch.
+(KIP-890), using the features of the broker that reports the highest epoch. In version 5 a client may name the broker
+that it expects, and any other broker sends it back to its bootstrap servers (KIP-1242).
 """
 
 import re
@@ -34,7 +35,8 @@ _FIRST_VERSION_WITH_LEVEL_0: Final = 4
 class ApiVersionsApi:
     """Lists the APIs in `others` and ApiVersions itself. Without `images`, no feature level has been set."""
 
-    def __init__(self, others: Iterable[VersionRange], images: Images | None = None) -> None:
+    def __init__(self, others: Iterable[VersionRange], images: Images | None = None, broker_id: int = -1) -> None:
+        self._broker_id = broker_id
         self._images = images
         #: The image that the cached responses were built from. They stay valid until a feature level changes.
         self._image = MetadataImage(offset=0) if images is None else images.image
@@ -46,7 +48,7 @@ class ApiVersionsApi:
         )
         self.unsupported_version = encoded(unsupported, 0)
 
-    @serves(API_VERSIONS, "0-4")
+    @serves(API_VERSIONS, "0-5")
     def api_versions(self, request: ApiVersionsRequest, context: RequestContext) -> HandlerResult[ApiVersionsResponse]:
         if context.login is not None and (refusal := context.login.on_api_versions()) is not None:
             return refusal
@@ -58,6 +60,13 @@ class ApiVersionsApi:
         if self._images is not None and self._images.image.features is not self._image.features:
             self._image = self._images.image
             self._responses.clear()
+        if (request.cluster_id is None) != (request.node_id == -1):
+            return encoded(ApiVersionsResponse(error_code=ErrorCode.INVALID_REQUEST), version)
+        if request.cluster_id is not None and (request.cluster_id, request.node_id) != (
+            self._image.cluster_id,
+            self._broker_id,
+        ):
+            return encoded(ApiVersionsResponse(error_code=ErrorCode.REBOOTSTRAP_REQUIRED), version)
         response = self._responses.get(version)
         if response is None:
             response = self._responses[version] = encoded(self._response(version), version)

@@ -11,7 +11,7 @@ DeleteGroups (42).
   without an error before v6 (KIP-1043). From v5, a Blumfeld-specific tagged field requests the rebalance history.
 - ListGroups v0-5: lists only the groups that this broker coordinates. v4 adds a filter by state (KIP-518), v5 by type
   (KIP-848).
-- DeleteGroups v0-2.
+- DeleteGroups v0-3.
 
 Heartbeats succeed while the coordinator is loading its groups, so that loading does not make members rejoin.
 """
@@ -151,7 +151,7 @@ class GroupsApi:
             _merge_listings,
         )
 
-    @serves(DELETE_GROUPS, "0-2")
+    @serves(DELETE_GROUPS, "0-3")
     def delete_groups(
         self, request: DeleteGroupsRequest, context: RequestContext
     ) -> HandlerResult[DeleteGroupsResponse]:

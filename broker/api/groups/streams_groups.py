@@ -1,4 +1,6 @@
-"""Streams groups (KIP-1071): StreamsGroupHeartbeat (88) and StreamsGroupDescribe (89), both in v0.
+"""Streams groups (KIP-1071): StreamsGroupHeartbeat (88) and StreamsGroupDescribe (89), both in v0-1.
+
+Like Kafka without a plug-in, the broker neither asks for nor stores descriptions of topologies (KIP-1331).
 
 Patterns, warm-up tasks and topology updates are rejected, and task offsets are ignored. The broker
 creates missing internal topics with the rights and quotas of the member whose heartbeat found them missing.
@@ -39,6 +41,9 @@ _JOIN: Final = 0
 _LEAVE_TEMPORARILY: Final = -2
 #: The maximum encoded size of an id that becomes part of a record key.
 _ID_BYTES_MAX: Final = 8192
+#: From version 1 on, members report their task offsets at this interval.
+_TASK_OFFSET_INTERVAL_MS: Final = 60_000
+_DESCRIPTION_NOT_STORED: Final = 1
 _CREATE_TOPICS_VERSION: Final = 7
 _CREATE_TIMEOUT_MS: Final = 1000
 #: A status names at most this many topics that could not be created.
@@ -53,7 +58,7 @@ class StreamsGroupsApi:
         self._protocols = protocols
         self._table = table
 
-    @serves(STREAMS_GROUP_HEARTBEAT, "0")
+    @serves(STREAMS_GROUP_HEARTBEAT, "0-1")
     async def heartbeat(
         self, request: StreamsGroupHeartbeatRequest, context: RequestContext
     ) -> StreamsGroupHeartbeatResponse:
@@ -70,6 +75,8 @@ class StreamsGroupsApi:
         )
         result: HeartbeatResult = await waiter.wait()
         response = result.response
+        if context.api_version > 0 and not response.error_code:
+            response.task_offset_interval_ms = _TASK_OFFSET_INTERVAL_MS
         if not result.missing_topics:
             return response
         if failures := await self._create_topics(result.missing_topics, context):
@@ -89,11 +96,14 @@ class StreamsGroupsApi:
             if topic.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)
         ]
 
-    @serves(STREAMS_GROUP_DESCRIBE, "0")
+    @serves(STREAMS_GROUP_DESCRIBE, "0-1")
     def describe(
         self, request: StreamsGroupDescribeRequest, context: RequestContext
     ) -> HandlerResult[StreamsGroupDescribeResponse]:
         def assemble(groups: Sequence[DescribedStreamsGroup]) -> StreamsGroupDescribeResponse:
+            for group in groups:
+                if request.include_topology_description and not group.error_code:
+                    group.topology_description_status = _DESCRIPTION_NOT_STORED
             return StreamsGroupDescribeResponse(groups=with_requested_fields(groups, request))
 
         return describe_each(request.group_ids, self._describe, _describe_error, assemble)

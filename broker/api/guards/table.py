@@ -64,7 +64,7 @@ from cluster.wire.messages.log_dirs import ALTER_REPLICA_LOG_DIRS, DESCRIBE_LOG_
 from cluster.wire.messages.metadata import METADATA
 from cluster.wire.messages.offsets import OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH
 from cluster.wire.messages.produce import PRODUCE
-from cluster.wire.messages.quorum import ADD_RAFT_VOTER, DESCRIBE_QUORUM, REMOVE_RAFT_VOTER
+from cluster.wire.messages.quorum import ADD_RAFT_VOTER, DESCRIBE_QUORUM, REMOVE_RAFT_VOTER, UNREGISTER_CONTROLLER
 from cluster.wire.messages.quotas import ALTER_CLIENT_QUOTAS, DESCRIBE_CLIENT_QUOTAS
 from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
 from cluster.wire.messages.scram import ALTER_USER_SCRAM_CREDENTIALS, DESCRIBE_USER_SCRAM_CREDENTIALS
@@ -173,6 +173,7 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     REMOVE_RAFT_VOTER: (require_on_cluster(_ALTER),),
     UPDATE_FEATURES: (require_on_cluster(_ALTER),),
     UNREGISTER_BROKER: (require_on_cluster(_ALTER),),
+    UNREGISTER_CONTROLLER: (require_on_cluster(_ALTER),),
     # Backup and restore.
     backup.EXPORT_METADATA: _BACKUP,
     backup.HOLD_COMMITS: _BACKUP,

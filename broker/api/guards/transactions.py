@@ -10,7 +10,7 @@ from broker.api.guards.common import (
     require,
     require_on_each,
     top_level_error,
-    topic,
+    topic_or_id,
 )
 from broker.requests.registry import Handle
 from broker.requests.responses import HandlerResult, RequestContext
@@ -131,6 +131,7 @@ def _add_partitions_error(
 def _commit_error(item: TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCommitResponseTopic:
     return TxnOffsetCommitResponseTopic(
         name=item.name,
+        topic_id=item.topic_id,
         partitions=[
             TxnOffsetCommitResponsePartition(partition_index=partition.partition_index, error_code=code)
             for partition in item.partitions
@@ -145,7 +146,7 @@ def _commit_request_error(request: TxnOffsetCommitRequest, code: ErrorCode) -> T
 txn_offset_commit: Final = (
     require(AclOperation.WRITE, AclResourceType.TRANSACTIONAL_ID, "transactional_id", _commit_request_error),
     require(AclOperation.READ, AclResourceType.GROUP, "group_id", _commit_request_error),
-    require_on_each(AclOperation.READ, topic(), "topics", "topics", _commit_error),
+    require_on_each(AclOperation.READ, topic_or_id(), "topics", "topics", _commit_error),
 )
 
 

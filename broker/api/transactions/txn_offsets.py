@@ -1,9 +1,9 @@
 """TxnOffsetCommit (28): commit a group's offsets as part of a transaction.
 
-Versions 0-5. v2 adds leader epochs, v3 the member id (KIP-447), and v4 the error TRANSACTION_ABORTABLE. With v5, the
+Versions 0-6. v2 adds leader epochs, v3 the member id (KIP-447), and v4 the error TRANSACTION_ABORTABLE. With v5, the
 request itself adds the group's partition of `__consumer_offsets` to the transaction (KIP-890). In earlier versions the
 producer adds the partition with AddOffsetsToTxn, and the transaction coordinator verifies that. The verification
-happens once per transaction.
+happens once per transaction. v6 has topic ids, GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-1319).
 
 The offsets take effect when a marker commits the transaction; see `coordinator.groups.offset_requests`.
 """
@@ -38,7 +38,7 @@ class TxnOffsetsApi:
         self._groups = groups
         self._verification = verification
 
-    @serves(TXN_OFFSET_COMMIT, "0-5")
+    @serves(TXN_OFFSET_COMMIT, "0-6")
     def txn_offset_commit(
         self, request: TxnOffsetCommitRequest, context: RequestContext
     ) -> HandlerResult[TxnOffsetCommitResponse]:
@@ -100,6 +100,7 @@ def _error_response(request: TxnOffsetCommitRequest, version: int, code: ErrorCo
         topics=[
             TxnOffsetCommitResponseTopic(
                 name=topic.name,
+                topic_id=topic.topic_id,
                 partitions=[
                     TxnOffsetCommitResponsePartition(partition_index=partition.partition_index, error_code=code)
                     for partition in topic.partitions

@@ -53,6 +53,8 @@ _TOMBSTONES_MAX: Final = 1000
 _FIRST_COMMIT_VERSION_WITH_NOT_FOUND: Final = 9
 #: From this version of OffsetCommit on topics are named by their ids.
 _FIRST_COMMIT_VERSION_BY_ID: Final = 10
+#: This version of TxnOffsetCommit also has GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
+_FIRST_TXN_COMMIT_VERSION_BY_ID: Final = 6
 _UNKNOWN: Final = frozenset((ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID))
 _STRING_BYTES_MAX: Final = 2**15 - 1
 
@@ -126,26 +128,24 @@ class OffsetRequests:
         """Write pending offsets for a producer whose transaction is open in this partition."""
         producer = Producer(request.producer_id, request.producer_epoch)
         commits: dict[OffsetRef, CommittedOffset] = {}
-        topics = [
-            TxnOffsetCommitResponseTopic(
-                name=topic.name,
-                partitions=[
-                    TxnOffsetCommitResponsePartition(
-                        partition_index=partition.partition_index,
-                        error_code=self._add_commit(
-                            commits,
-                            OffsetRef(request.group_id, topic.name, partition.partition_index),
-                            _committed_offset(partition, now.wall_ms, NONE),
-                        ),
-                    )
-                    for partition in topic.partitions
-                ],
-            )
-            for topic in request.topics
-        ]
+        by_id = caller.api_version >= _FIRST_TXN_COMMIT_VERSION_BY_ID
+        topics = []
+        for topic in request.topics:
+            name = self._name_of(topic.topic_id) if by_id else topic.name
+            results = []
+            for partition in topic.partitions:
+                code = ErrorCode.UNKNOWN_TOPIC_ID
+                if name is not None:
+                    ref = OffsetRef(request.group_id, name, partition.partition_index)
+                    code = self._add_commit(commits, ref, _committed_offset(partition, now.wall_ms, NONE))
+                results.append(
+                    TxnOffsetCommitResponsePartition(partition_index=partition.partition_index, error_code=code)
+                )
+            topics.append(TxnOffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=results))
         records: list[Record] = []
         if _any_partition_exists(topics):
-            group = self._committing_group(request.group_id, request.generation_id, ErrorCode.ILLEGAL_GENERATION)
+            not_found = ErrorCode.GROUP_ID_NOT_FOUND if by_id else ErrorCode.ILLEGAL_GENERATION
+            group = self._committing_group(request.group_id, request.generation_id, not_found)
             # Older producers do not identify the member that they commit for (KIP-447).
             if request.generation_id >= 0 or request.member_id or request.group_instance_id is not None:
                 _check_member(group, caller, request, commits)
@@ -353,14 +353,14 @@ def _check_member(
 ) -> None:
     """Validate the committing member. Raises KafkaError.
 
-    TxnOffsetCommit has no STALE_MEMBER_EPOCH, so that error becomes ILLEGAL_GENERATION.
+    Older versions of TxnOffsetCommit have no STALE_MEMBER_EPOCH, so that error becomes ILLEGAL_GENERATION.
     """
     try:
         group.check_commit(
             caller, request.member_id, request.group_instance_id, request.generation_id, commits, transactional=True
         )
     except KafkaError as error:
-        if error.code is ErrorCode.STALE_MEMBER_EPOCH:
+        if error.code is ErrorCode.STALE_MEMBER_EPOCH and caller.api_version < _FIRST_TXN_COMMIT_VERSION_BY_ID:
             raise KafkaError(ErrorCode.ILLEGAL_GENERATION, error.message) from None
         raise
 

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int16, int32, int64
 
-#: v3 flexible, v4 features whose minimum is 0.
-API_VERSIONS = Api(18, "ApiVersions", versions="0-4", flexible="3+")
+#: v3 flexible, v4 features whose minimum is 0, v5 the expected broker (KIP-1242).
+API_VERSIONS = Api(18, "ApiVersions", versions="0-5", flexible="3+")
 
 
 class ApiVersionsRequest(Request["ApiVersionsResponse"], api=API_VERSIONS):
     client_software_name: str = field("3+")
     client_software_version: str = field("3+")
+    cluster_id: str | None = field("5+", nullable="5+")
+    node_id: int32 = field("5+", default=-1)
 
 
 class ApiVersionsResponse(Response, api=API_VERSIONS):

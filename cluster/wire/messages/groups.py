@@ -221,8 +221,8 @@ class ListedGroup(Struct):
     group_type: str = field("5+")
 
 
-#: v2 flexible.
-DELETE_GROUPS = Api(42, "DeleteGroups", versions="0-2", flexible="2+")
+#: v2 flexible, v3 error_message.
+DELETE_GROUPS = Api(42, "DeleteGroups", versions="0-3", flexible="2+")
 
 
 class DeleteGroupsRequest(Request["DeleteGroupsResponse"], api=DELETE_GROUPS):
@@ -237,3 +237,4 @@ class DeleteGroupsResponse(Response, api=DELETE_GROUPS):
 class DeletableGroupResult(Struct):
     group_id: str = field("0+")
     error_code: int16 = field("0+")
+    error_message: str | None = field("3+", nullable="3+")

@@ -103,3 +103,16 @@ class RemoveRaftVoterResponse(Response, api=REMOVE_RAFT_VOTER):
     throttle_time_ms: int32 = field("0+")
     error_code: int16 = field("0+")
     error_message: str | None = field("0+", nullable="0+")
+
+
+UNREGISTER_CONTROLLER = Api(94, "UnregisterController", versions="0", flexible="0+")
+
+
+class UnregisterControllerRequest(Request["UnregisterControllerResponse"], api=UNREGISTER_CONTROLLER):
+    controller_id: int32 = field("0+")
+
+
+class UnregisterControllerResponse(Response, api=UNREGISTER_CONTROLLER):
+    throttle_time_ms: int32 = field("0+")
+    error_code: int16 = field("0+")
+    error_message: str | None = field("0+", nullable="0+")

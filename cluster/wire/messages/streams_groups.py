@@ -8,8 +8,9 @@ from typing import Final, get_args
 from cluster.wire.messages.groups import PRIVATE_TAG, RebalanceHistoryEntry
 from cluster.wire.schema import Api, Array, Data, Request, Response, Struct, field, int8, int16, int32, int64, uint16
 
-STREAMS_GROUP_HEARTBEAT = Api(88, "StreamsGroupHeartbeat", versions="0", flexible="0+")
-STREAMS_GROUP_DESCRIBE = Api(89, "StreamsGroupDescribe", versions="0", flexible="0+")
+#: v1 of both: descriptions of topologies (KIP-1331).
+STREAMS_GROUP_HEARTBEAT = Api(88, "StreamsGroupHeartbeat", versions="0-1", flexible="0+")
+STREAMS_GROUP_DESCRIBE = Api(89, "StreamsGroupDescribe", versions="0-1", flexible="0+")
 
 
 class StatusCode(IntEnum):
@@ -118,12 +119,14 @@ class StreamsGroupHeartbeatResponse(Response, api=STREAMS_GROUP_HEARTBEAT):
     member_id: str = field("0+")
     member_epoch: int32 = field("0+")
     heartbeat_interval_ms: int32 = field("0+")
-    acceptable_recovery_lag: int32 = field("0+")
+    acceptable_recovery_lag_legacy: int32 = field("0")
     task_offset_interval_ms: int32 = field("0+")
+    acceptable_recovery_lag: int64 = field("1+", default=-1)
     status: Array[Status] | None = field("0+", nullable="0+", default=())
     active_tasks: Array[TaskIds] | None = field("0+", nullable="0+")
     standby_tasks: Array[TaskIds] | None = field("0+", nullable="0+")
     warmup_tasks: Array[TaskIds] | None = field("0+", nullable="0+")
+    topology_description_required: bool = field("1+")
     endpoint_information_epoch: int32 = field("0+")
     partitions_by_user_endpoint: Array[EndpointToPartitions] | None = field("0+", nullable="0+")
 
@@ -131,6 +134,7 @@ class StreamsGroupHeartbeatResponse(Response, api=STREAMS_GROUP_HEARTBEAT):
 class StreamsGroupDescribeRequest(Request["StreamsGroupDescribeResponse"], api=STREAMS_GROUP_DESCRIBE):
     group_ids: Array[str] = field("0+")
     include_authorized_operations: bool = field("0+")
+    include_topology_description: bool = field("1+")
     include_history: bool = field("0+", tag=PRIVATE_TAG)
 
 
@@ -171,6 +175,30 @@ class DescribedStreamsMember(Struct):
     is_classic: bool = field("0+")
 
 
+class TopologyDescriptionNode(Struct):
+    name: str = field("1+")
+    node_type: int8 = field("1+")
+    source_topics: Array[str] = field("1+")
+    sink_topic: str | None = field("1+", nullable="1+")
+    stores: Array[str] = field("1+")
+    successors: Array[str] = field("1+")
+
+
+class TopologyDescriptionSubtopology(Struct):
+    subtopology_id: str = field("1+")
+    nodes: Array[TopologyDescriptionNode] = field("1+")
+
+
+class TopologyDescriptionGlobalStore(Struct):
+    source: TopologyDescriptionNode = field("1+")
+    processor: TopologyDescriptionNode = field("1+")
+
+
+class TopologyDescription(Struct):
+    subtopologies: Array[TopologyDescriptionSubtopology] = field("1+")
+    global_stores: Array[TopologyDescriptionGlobalStore] = field("1+")
+
+
 class DescribedStreamsGroup(Struct):
     error_code: int16 = field("0+")
     error_message: str | None = field("0+", nullable="0+")
@@ -181,6 +209,10 @@ class DescribedStreamsGroup(Struct):
     topology: DescribedTopology | None = field("0+", nullable="0+")
     members: Array[DescribedStreamsMember] = field("0+")
     authorized_operations: int32 = field("0+", default=-(2**31))
+    topology_description: TopologyDescription | None = field("1+", nullable="1+")
+    # 0 not requested, 1 not stored, 2 error, 3 available.
+    topology_description_status: int8 = field("1+")
+    assignor_name: str | None = field("1+", nullable="1+")
     history: Array[RebalanceHistoryEntry] = field("0+", tag=PRIVATE_TAG)
 
 

@@ -6,6 +6,7 @@ Source: KIP-98, KIP-360 (epoch recovery), KIP-447 (group metadata), KIP-664 (too
 
 from __future__ import annotations
 
+from cluster.ids import Uuid
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32, int64
 
 #: v2 flexible, v3 producer id and epoch (KIP-360), v4 PRODUCER_FENCED (KIP-588), v5 TRANSACTION_ABORTABLE (KIP-890),
@@ -156,7 +157,8 @@ class WritableTxnMarkerPartitionResult(Struct):
 
 #: v2 leader epochs (KIP-320), v3 flexible, group metadata (KIP-447), v4 TRANSACTION_ABORTABLE, v5 adds the group to the
 #: transaction implicitly (KIP-890).
-TXN_OFFSET_COMMIT = Api(28, "TxnOffsetCommit", versions="0-5", flexible="3+")
+#: v6 topic ids (KIP-1319).
+TXN_OFFSET_COMMIT = Api(28, "TxnOffsetCommit", versions="0-6", flexible="3+")
 
 
 class TxnOffsetCommitRequest(Request["TxnOffsetCommitResponse"], api=TXN_OFFSET_COMMIT):
@@ -171,7 +173,8 @@ class TxnOffsetCommitRequest(Request["TxnOffsetCommitResponse"], api=TXN_OFFSET_
 
 
 class TxnOffsetCommitRequestTopic(Struct):
-    name: str = field("0+")
+    name: str = field("0-5")
+    topic_id: Uuid = field("6+")
     partitions: Array[TxnOffsetCommitRequestPartition] = field("0+")
 
 
@@ -188,7 +191,8 @@ class TxnOffsetCommitResponse(Response, api=TXN_OFFSET_COMMIT):
 
 
 class TxnOffsetCommitResponseTopic(Struct):
-    name: str = field("0+")
+    name: str = field("0-5")
+    topic_id: Uuid = field("6+")
     partitions: Array[TxnOffsetCommitResponsePartition] = field("0+")
 
 

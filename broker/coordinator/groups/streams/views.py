@@ -98,6 +98,7 @@ def describe(state: StreamsGroupState, layout: Layout, group_state: str) -> Desc
         group_epoch=state.metadata.epoch,
         assignment_epoch=state.target_epoch,
         topology=topology,
+        assignor_name="sticky",
         members=[_describe_member(state, member_id) for member_id in sorted(state.members)],
     )
 

@@ -12,6 +12,7 @@ from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.metadata.commands import ElectionType, ElectLeaders, UnregisterBroker
 from cluster.metadata.results import Done, ElectedLeader, LeadersElected
+from cluster.wire.codec import decode_message
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from cluster.wire.messages.cluster_admin import (
@@ -205,7 +206,7 @@ def test_advertised_versions_match_the_api_table(tmp_path: Path, version: int) -
     reported = [(key.api_key, key.min_version, key.max_version) for key in response.api_keys]
     assert response.error_code == ErrorCode.NONE
     assert reported == list(broker.table.advertised)
-    assert (18, 0, 4) in reported
+    assert (18, 0, 5) in reported
 
 
 def test_advertised_ranges_include_the_versions_that_clients_probe_for(tmp_path: Path) -> None:
@@ -230,6 +231,25 @@ def test_an_invalid_client_software_name_is_rejected(tmp_path: Path, name: str) 
     assert api_versions(broker, 2, name=name).error_code == ErrorCode.NONE
 
 
+@pytest.mark.parametrize(
+    ("cluster_id", "node_id", "code"),
+    [
+        (None, -1, ErrorCode.NONE),
+        (CLUSTER_ID, 1, ErrorCode.NONE),
+        (CLUSTER_ID, 2, ErrorCode.REBOOTSTRAP_REQUIRED),
+        ("another", 1, ErrorCode.REBOOTSTRAP_REQUIRED),
+        (CLUSTER_ID, -1, ErrorCode.INVALID_REQUEST),
+        (None, 1, ErrorCode.INVALID_REQUEST),
+    ],
+)
+def test_a_client_that_expects_another_broker_is_sent_back(tmp_path, cluster_id, node_id, code):
+    """KIP-1242."""
+    request = ApiVersionsRequest(
+        client_software_name="a", client_software_version="1", cluster_id=cluster_id, node_id=node_id
+    )
+    assert decode_message(ApiVersionsResponse, 5, Broker(tmp_path).call(request, 5).body).error_code == code
+
+
 def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
     """KIP-584, KIP-890: clients choose the transaction protocol by transaction.version. Level 0 is omitted."""
     broker = Broker(tmp_path)
@@ -238,7 +258,7 @@ def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
         ("eligible.leader.replicas.version", 1, 1),
         ("transaction.version", 0, 2),
         ("group.version", 0, 1),
-        ("share.version", 0, 1),
+        ("share.version", 0, 2),
         ("streams.version", 0, 1),
         ("kraft.version", 0, 1),
     ]

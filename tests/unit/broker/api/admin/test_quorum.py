@@ -15,6 +15,7 @@ from cluster.wire.messages.quorum import (
     QuorumTopic,
     RemoveRaftVoterRequest,
     ReplicaState,
+    UnregisterControllerRequest,
 )
 from tests.unit.broker.api.rig import CLUSTER_ID, Broker
 from tests.unit.broker.network.wire_rig import on_loop
@@ -100,3 +101,11 @@ async def test_a_change_of_voters_reaches_the_controller_only_if_it_is_valid_and
     assert broker.controller.voter_changes == [ChangeVotersRequest(controller_id=4, is_addition=is_addition)]
     broker.controller.refuse(ErrorCode.VOTER_NOT_FOUND)
     assert (await outcome()).error_code == ErrorCode.VOTER_NOT_FOUND
+
+
+@pytest.mark.parametrize(("node_id", "code"), [(1, ErrorCode.INVALID_REQUEST), (3, ErrorCode.NONE)])
+@on_loop
+async def test_a_voter_cannot_be_unregistered(tmp_path, node_id, code):
+    broker = Broker(tmp_path)
+    broker.controller.status = STATUS
+    assert (await broker.await_answer(UnregisterControllerRequest(controller_id=node_id), 0)).error_code == code

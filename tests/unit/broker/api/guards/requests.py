@@ -84,6 +84,7 @@ from cluster.wire.messages.quorum import (
     QuorumPartition,
     QuorumTopic,
     RemoveRaftVoterRequest,
+    UnregisterControllerRequest,
 )
 from cluster.wire.messages.quotas import (
     AlterClientQuotasRequest,
@@ -469,6 +470,7 @@ def _the_cluster() -> Iterator[VerificationParams]:
         (RemoveRaftVoterRequest(**voter), 0),
         (UpdateFeaturesRequest(feature_updates=[FeatureUpdateKey(feature="x", max_version_level=1)]), 1),
         (cluster_admin.UnregisterBrokerRequest(broker_id=77), 0),
+        (UnregisterControllerRequest(controller_id=77), 0),
         (DescribeAclsRequest(**nothing), 3),
         (CreateAclsRequest(creations=[senseless]), 3),
         (DeleteAclsRequest(filters=[DeleteAclsFilter(**nothing)]), 3),

@@ -14,7 +14,7 @@ from cluster.wire.messages.transactions import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
-from tests.unit.broker.api.rig import WALL_MS
+from tests.unit.broker.api.rig import WALL_MS, topic_id
 from tests.unit.broker.coordinator.runtime_rig import OFFSETS, Rig, code_of, fetch_of
 from tests.unit.broker.network.wire_rig import on_loop
 
@@ -136,3 +136,18 @@ async def test_a_coordinator_that_loses_its_partition_during_verification_writes
 async def test_a_transactional_commit_requires_a_group_id(tmp_path: Path) -> None:
     rig = await alone(tmp_path)
     assert code_of(rig.ask(commit_of(5, group_id=""), 5)) is ErrorCode.INVALID_GROUP_ID
+
+
+@pytest.mark.parametrize(
+    ("topic", "generation", "code"),
+    [("orders", -1, NONE), ("gone", -1, ErrorCode.UNKNOWN_TOPIC_ID), ("orders", 3, ErrorCode.GROUP_ID_NOT_FOUND)],
+)
+@on_loop
+async def test_version_6_commits_by_topic_id(tmp_path, topic, generation, code):
+    rig, request = await alone(tmp_path), commit_of(5)
+    request.generation_id, request.topics[0].name, request.topics[0].topic_id = generation, "", topic_id(topic)
+    waiting = rig.ask_later(request, 6)
+    rig.txn_verifier.answer()
+    assert (code_of(waiting.response), waiting.response.topics[0].topic_id) == (code, topic_id(topic))
+    end(rig)
+    assert stable(rig) == (5 if code is NONE else -1)
