@@ -72,6 +72,17 @@ _ADDED_IN_RULES_9: Final = frozenset(
         "group.coordinator.rebalance.protocols",
         "max.incremental.fetch.session.cache.slots",
         "producer.id.expiration.check.interval.ms",
+        "max.decompressed.message.bytes",
+        "remote.copy.lag.bytes",
+        "remote.copy.lag.ms",
+        "log.remote.copy.lag.bytes",
+        "log.remote.copy.lag.ms",
+        "group.streams.assignors",
+        "group.streams.rack.aware.assignment.tags",
+        "streams.assignor.name",
+        "streams.rack.aware.assignment.tags",
+        "sasl.oauthbearer.allow.unverified.audience",
+        "sasl.oauthbearer.allow.unverified.issuer",
     )
 )
 _TIERING_PREFIXES: Final = ("blumfeld.remote.", "remote.")
@@ -130,7 +141,9 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
         key = _key_before_rules_4(key)
     if rules < MACHINE_RULES and name in ("blumfeld.machine", "blumfeld.brokers"):
         key = None
-    if rules < KAFKA_4_4_RULES and name in _ADDED_IN_RULES_9:
+    if key is not None and rules < KAFKA_4_4_RULES and name in _ADDED_IN_RULES_9:
+        if resource_type is not ResourceType.BROKER:
+            raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.6.0")
         key = None
     if rules < TIERING_RULES and resource_type is ResourceType.BROKER and name.startswith(_TIERING_PREFIXES):
         key = None

@@ -133,6 +133,7 @@ class TopicConfigs:
             retention_bytes=-1 if is_copy else values.integer("retention.bytes"),
             max_message_bytes=min(values.integer("max.message.bytes"), self._batch_bytes_max),
             flush_messages=values.integer(_FLUSH_MESSAGES),
+            max_decompressed_message_bytes=values.integer("max.decompressed.message.bytes"),
             flush_ms=values.integer("flush.ms"),
             cleanup_policy=frozenset(CleanupPolicy(policy) for policy in values.list("cleanup.policy")),
             compression_type=_CODECS.get(codec),
@@ -148,6 +149,8 @@ class TopicConfigs:
             producer_id_expiration_ms=self._properties.integer("producer.id.expiration.ms"),
             remote_storage_enable=values.get(ENABLE) is True,
             remote_copy_disable=values.get(COPY_DISABLE) is True,
+            remote_copy_lag_ms=values.integer("remote.copy.lag.ms"),
+            remote_copy_lag_bytes=values.integer("remote.copy.lag.bytes"),
             local_retention_ms=values.local_limit("retention.ms"),
             local_retention_bytes=values.local_limit("retention.bytes"),
         )

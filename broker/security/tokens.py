@@ -106,7 +106,8 @@ class SignedTokens:
             raise InvalidToken("the issuer (iss) does not match sasl.oauthbearer.expected.issuer")
         audiences = claims.get("aud", [])
         audiences = audiences if isinstance(audiences, list) else [audiences]
-        if (audiences or settings.audiences) and not any(each in settings.audiences for each in audiences):
+        expected = settings.audiences
+        if expected is not None and (audiences or expected) and not any(each in expected for each in audiences):
             raise InvalidToken("the audience (aud) does not match sasl.oauthbearer.expected.audience")
         _scope(claims, settings.scope_claim)
         return Authenticated(_name(claims, settings.user_claim), expires_ms=_expiry_ms(claims))

@@ -258,7 +258,8 @@ class TieredLeader:
         )
         if is_idle or needs_space or abs(wall_ms - remote.uploaded.complete_ms) >= lag_ms:
             return limit_offset
-        return self._log.segments.floor(limit_offset).base_offset
+        full_offset = self._log.segments.floor(limit_offset).base_offset
+        return min(full_offset, policy.delayed_from(self._log, remote.end_offset, wall_ms))
 
     async def _upload(self) -> None:
         began_ms, end_offset = self._clock.wall_ms(), self.upload_end()

@@ -34,6 +34,22 @@ def bytes_between(log: PartitionLog, first_offset: int, next_offset: int) -> int
     return size
 
 
+def delayed_from(log: PartitionLog, uploaded_offset: int, now_ms: int) -> int:
+    """Return the offset from which the topic delays the upload of full segments (KIP-1241), or the log end offset."""
+    config = log.config
+    lag_ms = config.local_retention_ms if config.remote_copy_lag_ms < 0 else config.remote_copy_lag_ms
+    lag_bytes = config.local_retention_bytes if config.remote_copy_lag_bytes < 0 else config.remote_copy_lag_bytes
+    pending = list(log.segments.from_offset(uploaded_offset)) if lag_ms and lag_bytes else []
+    newer_bytes = sum(each.size for each in pending)
+    for each in pending:
+        newer_bytes -= each.size
+        # A timestamp that is missing or in the future delays nothing.
+        is_old = lag_ms > 0 and (each.max_timestamp < 0 or not 0 <= now_ms - each.max_timestamp < lag_ms)
+        if not (is_old or 0 < lag_bytes <= newer_bytes):
+            return each.base_offset
+    return log.log_end_offset
+
+
 def retention_start(
     uploaded: Sequence[RemoteSegment], pending: Sequence[SegmentInfo], config: LogConfig, now_ms: int
 ) -> int:

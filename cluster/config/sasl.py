@@ -61,8 +61,8 @@ class TokenSettings:
 
     #: None means that unsigned tokens are accepted, so a client can claim any identity. For development only.
     keys: JwksSettings | None
-    #: The accepted audiences. If empty, a token must not have an audience.
-    audiences: tuple[str, ...]
+    #: The accepted audiences. If empty, a token must not have an audience. None accepts any.
+    audiences: tuple[str, ...] | None
     issuer: str | None
     scope_claim: str
     #: The scopes that every token must have.
@@ -210,6 +210,7 @@ def _tokens(scoped: BrokerProperties, listener: str, options: Mapping[str, str],
         )
     if not url.startswith(("http://", "https://", "file:")):
         raise ConfigError(f"sasl.oauthbearer.jwks.endpoint.url of listener {listener} must use http, https or file")
+    accepts_any_audience = scoped.boolean("sasl.oauthbearer.allow.unverified.audience")
     return TokenSettings(
         keys=JwksSettings(
             url=url,
@@ -217,7 +218,7 @@ def _tokens(scoped: BrokerProperties, listener: str, options: Mapping[str, str],
             retry_ms=scoped.integer("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"),
             retry_ms_max=scoped.integer("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"),
         ),
-        audiences=scoped.list("sasl.oauthbearer.expected.audience"),
+        audiences=scoped.list("sasl.oauthbearer.expected.audience") or (None if accepts_any_audience else ()),
         issuer=scoped.string("sasl.oauthbearer.expected.issuer") or None,
         scope_claim=scoped.string("sasl.oauthbearer.scope.claim.name") or "scope",
         required_scope=frozenset(),

@@ -97,6 +97,13 @@ def records_payload(
     return decompress(compression, payload, size_bytes_max)
 
 
+def check_record_sizes(payload: Buffer, record_count: int, size_bytes_max: int) -> None:
+    """Raise KafkaError(INVALID_RECORD) if a record of a decompressed payload is larger than `size_bytes_max`."""
+    for start, end in _iterate_spans(payload, record_count):
+        if end - start > size_bytes_max:
+            raise _invalid(f"a record of {end - start} bytes exceeds max.decompressed.message.bytes={size_bytes_max}")
+
+
 def iterate_shapes(payload: Buffer, record_count: int) -> Iterator[RecordShape]:
     """Yield a `RecordShape` for each of the `record_count` records in a decompressed payload.
 

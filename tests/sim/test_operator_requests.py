@@ -7,10 +7,13 @@ import pytest
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
+from cluster.records.compression import CompressionType
+from cluster.records.record import NewRecord, build_batch
 from cluster.topic_names import CONSUMER_OFFSETS
 from cluster.wire.messages import groups
 from cluster.wire.messages.consumer_groups import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest
 from cluster.wire.messages.features import FeatureUpdateKey, UpdateFeaturesRequest
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from cluster.wire.messages.streams_groups import StreamsGroupHeartbeatRequest
 from tests.sim.tiered_cluster import T0, TieredCluster
 
@@ -139,5 +142,30 @@ def test_a_tiny_throttle_holds_a_small_move_and_is_listed_only_while_it_is_set()
         assert cluster.state().isr == (source,)
         await cluster.admin.alter_configs(broker, [ConfigChange(RATE, "100000")])
         await cluster.until(lambda: cluster.state().isr == (target,))
+
+    TieredCluster().run(story)
+
+
+def test_the_size_after_decompression_is_limited_for_each_record():
+    async def story(cluster):
+        await cluster.create(max_decompressed_message_bytes=200, **PLAIN)
+        for sizes, code in (([150, 150], ErrorCode.NONE), ([10, 250], ErrorCode.INVALID_RECORD)):
+            records = build_batch([NewRecord(None, bytes(size), 1) for size in sizes], compression=CompressionType.GZIP)
+            topic = TopicProduceData(name="t", partition_data=[PartitionProduceData(records=records)])
+            response = await cluster.call(ProduceRequest(acks=1, topic_data=[topic]), version_max=12)
+            assert response.responses[0].partition_responses[0].error_code == code
+
+    TieredCluster().run(story)
+
+
+def test_an_upload_waits_until_the_segment_lags_by_size_or_by_age():
+    async def story(cluster):
+        await cluster.create(local_retention_ms=-1, remote_copy_lag_ms=15_000, remote_copy_lag_bytes=3000)
+        await cluster.write(range(60))
+        await asyncio.sleep(5)
+        log = cluster.replica().log
+        waiting = [each.size for each in log.segments.from_offset(cluster.state().remote.end_offset)]
+        assert sum(waiting[1:]) < 3000 <= sum(waiting)
+        await cluster.until(lambda: cluster.state().remote.end_offset == log.segments.active.base_offset, 15)
 
     TieredCluster().run(story)

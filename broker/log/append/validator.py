@@ -13,7 +13,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
 from cluster.records.batch import Batches, BatchHeader, TimestampType
 from cluster.records.compression import CompressionType, compress, decompress_portable
-from cluster.records.record import DECOMPRESSED_SIZE_MAX, assemble, iterate_shapes
+from cluster.records.record import DECOMPRESSED_SIZE_MAX, assemble, check_record_sizes, iterate_shapes
 from cluster.records.survey import survey_records
 from cluster.seams import Buffer
 
@@ -88,6 +88,8 @@ def check_batches(
         if attributes & batch.COMPRESSION_MASK:
             payload = _decompress(header, payload, remaining_bytes)
             remaining_bytes -= len(payload)
+            if len(payload) > config.max_decompressed_message_bytes:
+                check_record_sizes(payload, header.record_count, config.max_decompressed_message_bytes)
         payloads.append(payload)
         latest = (
             header.max_timestamp if attributes & batch.CONTROL_BIT else _check_records(payload, header, config, now_ms)

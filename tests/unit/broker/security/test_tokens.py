@@ -130,6 +130,7 @@ def test_a_token_with_an_audience_is_rejected_if_none_is_configured() -> None:
     assert judged(signed(aud=None, iss=None), anybody).name == "alice"
     with pytest.raises(InvalidToken, match="aud"):
         judged(signed(), anybody)
+    assert judged(signed(), replace(anybody, audiences=None)).name == "alice"
 
 
 def test_the_name_may_be_in_another_claim() -> None:

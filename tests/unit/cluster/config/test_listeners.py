@@ -204,3 +204,19 @@ def test_repr_does_not_show_secrets() -> None:
 
 def test_old_tls_versions_are_accepted_in_the_config_but_not_enabled():
     assert tls({"ssl.enabled.protocols": "TLSv1.2,TLSv1.1,TLSv1"}).versions == {"TLSv1.2"}
+
+
+def test_the_audience_is_unverified_only_if_that_is_allowed_and_none_is_expected():
+    allowed, expected = (
+        {"sasl.oauthbearer.allow.unverified.audience": "true"},
+        {"sasl.oauthbearer.expected.audience": "a"},
+    )
+    for values, audiences in (({}, ()), (allowed, None), (allowed | expected, ("a",))):
+        assert sasl(TOKENS | values).mechanisms[OAUTHBEARER].tokens.audiences == audiences
+
+
+@pytest.mark.parametrize(
+    "values", [{}, {"sasl.oauthbearer.expected.issuer": "us"}, {"sasl.oauthbearer.allow.unverified.issuer": "true"}]
+)
+def test_an_unverified_issuer_causes_a_warning_unless_it_is_allowed(values):
+    assert any("any issuer" in each for each in config(**TOKENS, **values).properties.warnings) == (not values)

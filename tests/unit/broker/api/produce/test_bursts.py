@@ -189,6 +189,7 @@ LOG_SETTINGS = {
     "segment_index_bytes": (1 << 20, 24),
     "index_interval_bytes": (4096, 0, 100),
     "max_message_bytes": (1 << 20, 150),
+    "max_decompressed_message_bytes": (1 << 20, 30),
     "flush_messages": (1 << 62, 1, 3),
     "cleanup_policy": (frozenset({CleanupPolicy.DELETE}), frozenset({CleanupPolicy.COMPACT}), frozenset(CleanupPolicy)),
     "max_compaction_lag_ms": (1 << 62, 1000),
@@ -212,6 +213,7 @@ def test_every_log_config_field_is_covered():
     later = {"retention_ms", "retention_bytes", "flush_ms", "file_delete_delay_ms", "producer_id_expiration_ms"}
     of_cleaner = {"delete_retention_ms", "min_compaction_lag_ms", "min_cleanable_dirty_ratio"}
     of_tiering = {"remote_storage_enable", "remote_copy_disable", "local_retention_ms", "local_retention_bytes"}
+    of_tiering |= {"remote_copy_lag_ms", "remote_copy_lag_bytes"}
     covered = {*LOG_SETTINGS, *later, *of_cleaner, *of_tiering}
     assert {field.name for field in fields(LogConfig) if field.init} == covered
 
