@@ -41,10 +41,14 @@ java_client() {
     javac -d "$folder/classes" -cp "$folder/*" "$SOURCES"/java/*.java
 }
 
-other_kafka() {
-  mvn -q -B -f "$SOURCES/java/pom.xml" dependency:copy-dependencies -Dkafka.version="$BLUMFELD_INTEROP_KAFKA" \
-    -DoutputDirectory="$TOOLS/kafka-$BLUMFELD_INTEROP_KAFKA"
+kafka_release() {
+  mvn -q -B -f "$SOURCES/java/pom.xml" dependency:copy-dependencies -P '!connectors' -Dkafka.version="$1" \
+    -DoutputDirectory="$TOOLS/kafka-$1"
 }
+
+newest_kafka() { kafka_release 4.4.0; }
+
+other_kafka() { kafka_release "$BLUMFELD_INTEROP_KAFKA"; }
 
 # Kafka's only store for tiered topics is in a jar of its tests, which stays off the class path of the other tests.
 kafka_store() {
@@ -87,7 +91,10 @@ if ! command -v kcat >/dev/null; then
 fi
 RUNNING=()
 install kcat kcat_package bash /dev/null & RUNNING+=($!)
-{ install kafka java_client mvn java/pom.xml java/*.java && install kafka-tiered kafka_store mvn java/pom.xml; } &
+{
+  install kafka java_client mvn java/pom.xml java/*.java && install kafka-tiered kafka_store mvn java/pom.xml &&
+    install kafka-4.4.0 newest_kafka mvn java/pom.xml
+} &
 RUNNING+=($!)
 install seaweedfs seaweedfs micromamba <(echo "$SEAWEEDFS") & RUNNING+=($!)
 install go go_clients go go/go.mod go/go.sum go/*/*.go & RUNNING+=($!)

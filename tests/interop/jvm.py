@@ -14,6 +14,7 @@ from pathlib import Path
 
 TOOLS = Path(__file__).parents[2] / ".tools"
 KAFKA = TOOLS / "kafka-4.3.1"
+NEWEST_KAFKA = TOOLS / "kafka-4.4.0"
 
 #: Short-lived Java programs need neither the optimizing compiler nor a parallel garbage collector.
 JAVA = (

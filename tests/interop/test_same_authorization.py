@@ -129,7 +129,7 @@ def test_every_api_denies_the_same_requests(clusters: Clusters, who: str) -> Non
         recorder.begin(who)
         topic_id = Recorder(bootstrap, ADMINISTRATOR).metadata(TOPIC).topic_id
         for number, query in enumerate(sample_requests(topic_id)):
-            if query.request.api.key not in theirs.served:
+            if query.version not in theirs.served.get(query.request.api.key, ()):
                 continue
             response = recorder.ask(f"question {number}", query.request, query.version)
             expected = {query.refused[who]} if who in query.refused else set()

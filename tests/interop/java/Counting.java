@@ -40,6 +40,9 @@ public final class Counting {
         config.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         config.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         config.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, args[4]);
+        if (args.length > 5) {
+            config.put(StreamsConfig.mainConsumerPrefix("group.instance.id"), args[5]);
+        }
         if (args[4].equals("classic")) {
             config.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 6000);
             config.put(StreamsConfig.consumerPrefix("heartbeat.interval.ms"), 500);
