@@ -40,6 +40,8 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 
 #: Maximum number of requests in flight on one connection.
 IN_FLIGHT_MAX: Final = 1000
+#: Version 5 adds nothing that this client uses, and would cost a round trip with older brokers.
+_API_VERSIONS_VERSION: Final = 4
 #: Responses up to this size are received into a shared buffer and copied out. A larger one gets its own buffer.
 _SHARED_BUFFER_SIZE: Final = 64 * 1024
 #: Unsent bytes above which `is_writable` becomes false.
@@ -79,10 +81,6 @@ class _InFlight:
     decode: Callable[[memoryview], Response]
     future: "asyncio.Future[Any]"
     timer: Timer
-
-
-#: Version 5 adds nothing that this client uses, and would cost a round trip with older brokers.
-_API_VERSIONS_VERSION: Final = 4
 
 
 class _HeldRequest(NamedTuple):

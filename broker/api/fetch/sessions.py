@@ -10,7 +10,8 @@ from functools import partial
 from typing import Final
 
 from broker.metadata.cluster_view import Images
-from broker.replication.partition import LeaderRole, Partition
+from broker.replication.partition import Partition
+from broker.replication.roles import LeaderRole
 from broker.requests.registry import Handle, Route
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode

@@ -281,7 +281,7 @@ async def test_a_newer_api_versions_is_answered_in_version_0() -> None:
     (response,) = frames(client.received)
     reply = decode_response(ApiVersionsResponse, 0, response)
     assert reply.error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert [(key.api_key, key.min_version, key.max_version) for key in reply.api_keys] == [(18, 0, 4)]
+    assert [(key.api_key, key.min_version, key.max_version) for key in reply.api_keys] == [(18, 0, 5)]
     assert not client.transport.closed
 
 

@@ -199,7 +199,7 @@ def sample_requests(topic_id: Uuid) -> Iterator[VerificationParams]:
     yield from _what_there_is(topic_id)
     yield from _groups(topic_id)
     yield from _share_groups(topic_id)
-    yield from _transactions()
+    yield from _transactions(topic_id)
     yield from _topics_and_configurations()
     yield from _the_cluster()
 
@@ -368,7 +368,7 @@ def _share_groups(topic_id: Uuid) -> Iterator[VerificationParams]:
         yield VerificationParams(request(group_id=GROUP, topics=topics), 0, BUT_ADMINISTRATORS)
 
 
-def _transactions() -> Iterator[VerificationParams]:
+def _transactions(topic_id: Uuid) -> Iterator[VerificationParams]:
     writers = but(WRITE, code=_TRANSACTION)
     # Neither user has access to the group.
     with_group = {**writers, WRITE: _GROUP}
@@ -396,6 +396,10 @@ def _transactions() -> Iterator[VerificationParams]:
     topics = [TxnOffsetCommitRequestTopic(name=TOPIC, partitions=[committed])]
     yield VerificationParams(
         TxnOffsetCommitRequest(transactional_id=TRANSACTION, group_id=GROUP, topics=topics, **producer), 4, with_group
+    )
+    by_id = [TxnOffsetCommitRequestTopic(topic_id=topic_id, partitions=[committed])]
+    yield VerificationParams(
+        TxnOffsetCommitRequest(transactional_id=TRANSACTION, group_id=GROUP, topics=by_id, **producer), 6, with_group
     )
     yield VerificationParams(EndTxnRequest(transactional_id=TRANSACTION, committed=False, **producer), 4, writers)
     marked = WritableTxnMarker(topics=[WritableTxnMarkerTopic(name=TOPIC, partition_indexes=[0])], **producer)

@@ -370,7 +370,8 @@ async def test_brokers_need_no_acls(tmp_path: Path) -> None:
 
 def test_handlers_are_not_wrapped_without_an_authorizer(tmp_path: Path) -> None:
     broker = GuardedBroker(tmp_path, (TOPIC,), settings={})
-    assert not any(isinstance(route.handle, partial) for route in broker.table.values())
+    wrapped = [route.api.name for route in broker.table.values() if isinstance(route.handle, partial)]
+    assert wrapped == ["Fetch"], "only for its sessions"
 
 
 async def commit_offsets(broker: GuardedBroker, group: str, *topics: str) -> None:
