@@ -14,12 +14,12 @@ def must_roll(active: Segment, config: LogConfig, size: int, last_offset: int, m
         return False
     return (
         active.size + size > config.segment_bytes
-        or active.index_bytes >= config.segment_index_bytes
+        or active.indexes.index_bytes >= config.segment_index_bytes
         # Differs from Kafka: a segment without timestamps does not roll by time, as file times are not used.
         or (
-            active.first_timestamp is not None
-            and active.first_timestamp >= 0
-            and max_timestamp - active.first_timestamp > config.roll_ms
+            active.indexes.first_timestamp is not None
+            and active.indexes.first_timestamp >= 0
+            and max_timestamp - active.indexes.first_timestamp > config.roll_ms
         )
     )
 
@@ -28,7 +28,7 @@ def fits_segment(active: Segment, config: LogConfig, batches: Batches, size: int
     """Return whether appending these batches one by one would certainly not roll `active`."""
     max_timestamp = max_timestamp_of(batches)
     # Each batch except the last may add an index entry before the next one is checked.
-    if active.index_bytes + (len(batches) - 1) * INDEX_ENTRY_SIZE_MAX >= config.segment_index_bytes:
+    if active.indexes.index_bytes + (len(batches) - 1) * INDEX_ENTRY_SIZE_MAX >= config.segment_index_bytes:
         return False
     if not active.size and (
         size > config.segment_bytes or max_timestamp - batches[0][1].latest_timestamp > config.roll_ms

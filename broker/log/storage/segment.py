@@ -5,7 +5,7 @@ knows nothing about epochs, producers or other segments. Methods raise OSError, 
 KIP-33 (time index).
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
@@ -20,12 +20,12 @@ from broker.log.storage.index import (
     OFFSET_ENTRY,
     TIME_ENTRY,
     Entries,
-    FileEntries,
     MemoryEntries,
     floor_by_first,
     floor_by_second,
 )
 from broker.log.storage.scan import VERIFY_CHUNK, FileMissing, LogCorrupt, read_or_zeros, scan_batches
+from broker.log.storage.segment_indexes import SegmentIndexes, larger_size
 from broker.log.storage.txn_index import TxnIndex
 from cluster.records.batch import (
     HEADER_SIZE,
@@ -36,14 +36,9 @@ from cluster.records.batch import (
     unpack_header,
 )
 from cluster.seams import Buffer, Disk, File, Job, WouldBlock
-from cluster.storage import read_optional_file
 
 #: Index entries hold offsets relative to the base offset, and positions, as 32-bit integers.
 RELATIVE_MAX: Final = (1 << 31) - 1
-#: The entry counts of both indexes when their files are missing.
-_NO_ENTRIES: Final = (0, 0)
-#: A larger index file cannot be valid.
-INDEX_SIZE_MAX: Final = 1 << 30
 
 
 class SegmentState(Enum):
@@ -73,19 +68,6 @@ class Segment:
         self._stem = f"{directory}/{names.segment_file(entry.base_offset, '')}"
         self._interval_bytes = interval_bytes
         self._file: File | None = None
-        self._offsets: MemoryEntries | None = None
-        self._times: MemoryEntries | None = None
-        #: The number of entries in each index file, or None if unknown.
-        self._entry_counts_on_disk = entry.index_entries
-        self._bytes_since_entry = 0
-        #: The timestamp of the first batch, from which `segment.ms` counts. None while the segment is empty.
-        self.first_timestamp: int | None = None
-        self._max_timestamp: int | None = None
-        self._offset_of_max_timestamp = entry.base_offset
-        self._is_max_timestamp_exact = True
-        self._set_timestamps(entry.timestamps)
-        #: Whether the time index was built around damage, so that it may point past a batch with a later timestamp.
-        self._is_time_index_partial = False
         self._last_batch: BatchHeader | None = None
         self._truncation_sync: Job[None] | None = None
         self.state = SegmentState.STAGED if is_staged else SegmentState.SEALED
@@ -102,8 +84,7 @@ class Segment:
         #: The damage that has been found and not repaired yet, sorted by position. It includes `holes`.
         self.damage: list[Damage] = list(entry.holes)
         self.holes = entry.holes
-        #: The size of the larger of the two indexes, while the segment is active.
-        self.index_bytes = 0
+        self.indexes = SegmentIndexes(files, self.index_paths(), entry, interval_bytes)
         self.txn_index = TxnIndex(files, self.path(names.TXN_INDEX_SUFFIX), entry.txn_index)
         self.gap_index = GapIndex(files, self.path(names.GAP_INDEX_SUFFIX), entry.gap_index or EMPTY)
 
@@ -136,9 +117,6 @@ class Segment:
     def entry(self) -> SegmentEntry:
         if self._synced != (self.size, self.next_offset):
             return self.entry_up_to(self.size, self.next_offset)
-        counts = self._entry_counts_on_disk
-        if self._offsets is not None and self._times is not None and counts != (len(self._offsets), len(self._times)):
-            counts = None
         return SegmentEntry(
             self.base_offset,
             self.next_offset,
@@ -146,8 +124,8 @@ class Segment:
             self.version,
             self.txn_index.checksum,
             self.gap_index.checksum,
-            self._timestamps(),
-            counts,
+            self.indexes.timestamps(),
+            self.indexes.written_counts(),
             self.holes,
         )
 
@@ -170,26 +148,6 @@ class Segment:
     def on_written_back(self, size: int) -> None:
         self.written_back = max(self.written_back, size)
 
-    def _timestamps(self) -> Timestamps | None:
-        if self._max_timestamp is None:
-            return None
-        return Timestamps(
-            self.first_timestamp, self._max_timestamp, self._offset_of_max_timestamp, self._is_max_timestamp_exact
-        )
-
-    def _set_timestamps(self, timestamps: Timestamps | None) -> None:
-        if timestamps is not None:
-            self.first_timestamp, self._max_timestamp = timestamps.first, timestamps.largest
-            self._offset_of_max_timestamp = timestamps.offset_of_largest
-            self._is_max_timestamp_exact = timestamps.is_exact
-
-    def _scratch(self) -> "Segment":
-        """Return an empty segment with the same files, in which indexes can be built without changing this one."""
-        entry = SegmentEntry(self.base_offset, self.base_offset, 0, gap_index=self.gap_index.checksum)
-        scratch = Segment(self._files, self._directory, entry, self._interval_bytes)
-        scratch.activate_empty()
-        return scratch
-
     # --- Lifecycle
 
     def create(self) -> None:
@@ -205,9 +163,7 @@ class Segment:
         """Become active without opening the log file, which is empty."""
         if self.state is not SegmentState.STAGED:
             self.state = SegmentState.ACTIVE
-        self._reset_entries()
-        # There are no index files: those of an earlier segment of this name were removed with it.
-        self._entry_counts_on_disk = _NO_ENTRIES
+        self.indexes.begin()
 
     def activate(self, end: int) -> int:
         """Truncate the file to the batch boundary `end`, make the segment active, and return the next offset.
@@ -223,16 +179,8 @@ class Segment:
         self.damage = [each for each in self.damage if each.start < end]
         self.holes = tuple([each for each in self.holes if each.start < end])
         self.gap_index.truncate(end)
-        if self._offsets is None:
-            written = self._entry_counts_on_disk
-            if end and written != _NO_ENTRIES:
-                self._load_entries()
-                self.load_first_timestamp()
-            else:
-                self._reset_entries()
-                self._entry_counts_on_disk = written
-        elif not end:
-            self._reset_entries()
+        if self.indexes.reopen(end):
+            self.load_first_timestamp()
         self.next_offset = self._fit_entries()
         self._synced = min(self._synced, (end, self.next_offset))
         if end:
@@ -243,36 +191,20 @@ class Segment:
 
     def check_activation(self, end: int) -> int:
         """Return what `activate(end)` would return, and change nothing. Raises LogCorrupt at unknown damage."""
-        scratch = self._scratch()
+        entry = SegmentEntry(self.base_offset, self.base_offset, 0, gap_index=self.gap_index.checksum)
+        scratch = Segment(self._files, self._directory, entry, self._interval_bytes)
+        scratch.activate_empty()
         scratch._file, scratch.size = self._file, end
         scratch.damage = [each for each in self.damage if each.start < end]
-        offsets, times = self.index_contents()
-        scratch._offsets, scratch._times = MemoryEntries(OFFSET_ENTRY, offsets), MemoryEntries(TIME_ENTRY, times)
+        scratch.indexes.load(*self.indexes.contents())
         return scratch._fit_entries()
 
     def resume(self, *, may_be_truncated: bool) -> None:
         """Become active at a start. No batch is read if the index files are as the entry says."""
-        if self._offsets is None and not self._load_unchanged_entries():
+        if self.indexes.offsets is None and not self.indexes.load_unchanged(self.size):
             self.rebuild_indexes(in_memory=True)
         self.version = 0
         self.state = SegmentState.TRUNCATED if may_be_truncated else SegmentState.ACTIVE
-
-    def _load_unchanged_entries(self) -> bool:
-        written, timestamps = self._entry_counts_on_disk, self._timestamps()
-        if written is None or timestamps is None:
-            return False
-        if written == _NO_ENTRIES:
-            self._offsets, self._times = MemoryEntries(OFFSET_ENTRY), MemoryEntries(TIME_ENTRY)
-        else:
-            self._load_entries()
-        offsets, times = self._entries_in_memory()
-        last = offsets.last()
-        self.index_bytes = _larger_size(offsets, times)
-        self._bytes_since_entry = self.size - (0 if last is None else last[1])
-        if self._entry_counts_on_disk == written and 0 <= self._bytes_since_entry <= self.size:
-            return True
-        self._offsets = self._times = None
-        return False
 
     def seal(self) -> None:
         """Write the indexes out and stop being active; the log file stays open until `release`."""
@@ -282,31 +214,13 @@ class Segment:
 
     def seal_in_memory(self) -> Callable[[], None]:
         """Stop being active, and return the work that writes the files at `index_paths`."""
-        offsets, times = self._entries_in_memory()
-        self._index_timestamp(offsets, times)
-        self._entry_counts_on_disk = (len(offsets), len(times))
-        self._offsets = self._times = self._last_batch = None
+        self._last_batch = None
         if self.active:
             self.state = SegmentState.SEALED
-        return partial(_write_indexes, self._files.disk, self.index_paths(), (offsets.content, times.content))
+        return self.indexes.seal()
 
     def index_paths(self) -> tuple[str, str]:
         return self.path(names.INDEX_SUFFIX), self.path(names.TIME_INDEX_SUFFIX)
-
-    def write_indexes(self) -> bool:
-        """Write the indexes and stay active. Return False, without writing, if their files are up to date."""
-        offsets, times = self._entries_in_memory()
-        entries = (len(offsets), len(times))
-        if entries == self._entry_counts_on_disk:
-            return False
-        self._entry_counts_on_disk = entries
-        indexes = ((names.INDEX_SUFFIX, offsets), (names.TIME_INDEX_SUFFIX, times))
-        # Indexes that were rebuilt after a crash usually equal their files.
-        outdated = [index for index in indexes if self._read_index(index[0]) != index[1].content]
-        for suffix, index in outdated:
-            self._files.discard(self.path(suffix))
-            _write_index(self._files.disk, self.path(suffix), index.content)
-        return bool(outdated)
 
     def detach(self) -> File | None:
         """Hand over the open log file, if it is held. `file` reopens it on demand."""
@@ -326,6 +240,7 @@ class Segment:
         sources = [*self.companion_paths(), self.path(names.LOG_SUFFIX)]
         self.state = SegmentState.SEALED
         self.on_synced(self.size, self.next_offset)
+        self.indexes.on_renamed(self.index_paths())
         self.txn_index = TxnIndex(self._files, self.path(names.TXN_INDEX_SUFFIX), self.txn_index.checksum)
         self.gap_index = GapIndex(self._files, self.path(names.GAP_INDEX_SUFFIX), self.gap_index.checksum)
         return [(source, source.removesuffix(names.staged_suffix(self.version))) for source in sources]
@@ -419,27 +334,9 @@ class Segment:
 
     def index_batch(self, header: BatchHeader, last_offset: int) -> None:
         """Add a batch that was just written to the segment's size and indexes."""
-        timestamp = header.latest_timestamp
-        if self.first_timestamp is None:
-            self.first_timestamp = timestamp
-        if self._max_timestamp is None or timestamp > self._max_timestamp:
-            self._max_timestamp = timestamp
-            self._offset_of_max_timestamp = last_offset
-            self._is_max_timestamp_exact = header.max_timestamp == timestamp
-        if self._bytes_since_entry > self._interval_bytes:
-            offsets, times = self._entries_in_memory()
-            offsets.append(last_offset - self.base_offset, self.size)
-            self._index_timestamp(offsets, times)
-            self.index_bytes = _larger_size(offsets, times)
-            self._bytes_since_entry = 0
-        self._bytes_since_entry += header.size
+        self.indexes.add(header, last_offset, self.size)
         self.size += header.size
         self.next_offset = last_offset + 1
-
-    def _index_timestamp(self, offsets: MemoryEntries, times: MemoryEntries) -> None:
-        last, max_timestamp = times.last(), self.max_timestamp
-        if max_timestamp > (NO_TIMESTAMP if last is None else last[0]):
-            times.append(max_timestamp, self._offset_of_max_timestamp - self.base_offset)
 
     # --- Damage
 
@@ -506,22 +403,7 @@ class Segment:
         self.damage.remove(damage)
         self._last_batch = None
         for _, header in iterate_batches(batches):
-            if self._max_timestamp is not None and header.latest_timestamp > self._max_timestamp:
-                self._max_timestamp, self._offset_of_max_timestamp = header.latest_timestamp, header.last_offset
-
-    def remove_indexes(self) -> None:
-        """Delete the files of both indexes. They are rebuilt when they are needed."""
-        for suffix in (names.INDEX_SUFFIX, names.TIME_INDEX_SUFFIX):
-            self._files.discard(self.path(suffix))
-            if self._files.disk.exists(self.path(suffix)):
-                self._files.disk.unlink(self.path(suffix))
-        self._entry_counts_on_disk = None
-
-    def index_contents(self) -> tuple[bytes, bytes]:
-        """Return the offset index and the time index. A missing one is empty."""
-        if self._offsets is not None and self._times is not None:
-            return self._offsets.content, self._times.content
-        return self._read_index(names.INDEX_SUFFIX), self._read_index(names.TIME_INDEX_SUFFIX)
+            self.indexes.on_repaired(header)
 
     def indexed_start(self, offset: int) -> tuple[int, int]:
         """Return (position, base offset) of an indexed batch before `offset`, or of the first batch.
@@ -535,7 +417,7 @@ class Segment:
         return self._last_valid_start(self.next_offset, position)
 
     def _last_valid_start(self, end_offset: int, end_position: int) -> tuple[int, int]:
-        entries, relative_end = MemoryEntries(OFFSET_ENTRY, self.index_contents()[0]), end_offset - self.base_offset
+        entries, relative_end = MemoryEntries(OFFSET_ENTRY, self.indexes.contents()[0]), end_offset - self.base_offset
         number = min(floor_by_first(entries, relative_end - 1), floor_by_second(entries, end_position - 1))
         for candidate in range(number, -1, -1):
             relative, position = entries[candidate]
@@ -555,34 +437,36 @@ class Segment:
     @property
     def index_file_bytes(self) -> int:
         """The size of the larger of the two indexes of a sealed segment."""
-        offsets = self._sealed_entries(OFFSET_ENTRY, names.INDEX_SUFFIX)
-        return _larger_size(offsets, self._sealed_entries(TIME_ENTRY, names.TIME_INDEX_SUFFIX))
+        offsets = self._entries(OFFSET_ENTRY)
+        return larger_size(offsets, self._entries(TIME_ENTRY))
 
     def load_first_timestamp(self) -> int:
-        """Return `first_timestamp`, reading it if necessary, or -1 for an empty segment."""
-        if self.first_timestamp is None:
+        """Return the timestamp of the first batch, reading it if necessary, or -1 for an empty segment."""
+        timestamp = self.indexes.first_timestamp
+        if timestamp is None:
             header = self._header_at(0)
-            self.first_timestamp = header.latest_timestamp if header is not None else NO_TIMESTAMP
-        return self.first_timestamp
+            timestamp = header.latest_timestamp if header is not None else NO_TIMESTAMP
+            self.indexes.set_first_timestamp(timestamp)
+        return timestamp
 
     @property
     def max_timestamp(self) -> int:
         """The largest timestamp of any batch here, or -1. After a truncation near damage it is an upper bound."""
-        if self._max_timestamp is None:
+        if self.indexes.max_timestamp is None:
             self._load_max_timestamp()
-        assert self._max_timestamp is not None
-        return self._max_timestamp
+        assert self.indexes.max_timestamp is not None
+        return self.indexes.max_timestamp
 
     @property
     def offset_of_max_timestamp(self) -> int:
         """The last offset of the first batch with `max_timestamp`. That batch may be truncated."""
-        if self._max_timestamp is None:
+        if self.indexes.max_timestamp is None:
             self._load_max_timestamp()
-        return self._offset_of_max_timestamp
+        return self.indexes.offset_of_max_timestamp
 
     def may_have_timestamp(self, timestamp: int) -> bool:
         """Return whether a record may have a timestamp of at least `timestamp`."""
-        return self.max_timestamp >= timestamp or not self._is_max_timestamp_exact or bool(self.holes)
+        return self.max_timestamp >= timestamp or not self.indexes.is_max_timestamp_exact or bool(self.holes)
 
     @property
     def last_batch(self) -> BatchHeader | None:
@@ -614,10 +498,10 @@ class Segment:
 
     def batches_since(self, timestamp: int, offset_min: int) -> Iterator[tuple[int, BatchHeader]]:
         """Yield (position, header) for the batches that have, or may have, a timestamp of at least `timestamp`."""
-        if self._is_time_index_partial and not self.damage:
+        if self.indexes.is_time_index_partial and not self.damage:
             self.rebuild_indexes()
-        times = self._times if self._times is not None else self._sealed_entries(TIME_ENTRY, names.TIME_INDEX_SUFFIX)
-        number = -1 if self._is_time_index_partial else floor_by_first(times, timestamp)
+        times = self._entries(TIME_ENTRY)
+        number = -1 if self.indexes.is_time_index_partial else floor_by_first(times, timestamp)
         start_offset = self.base_offset
         if number >= 0 and self.base_offset + times[number][1] >= offset_min:
             indexed, relative = times[number]
@@ -642,35 +526,29 @@ class Segment:
         disk = self._files.disk
         before, disk.reads_may_block = disk.reads_may_block, True
         try:
-            return self._rebuild_indexes(in_memory or self._offsets is not None)
+            return self._rebuild_indexes(in_memory or self.indexes.offsets is not None)
         finally:
             disk.reads_may_block = before
 
     def _rebuild_indexes(self, in_memory: bool) -> int:
-        scratch = self._scratch()
-        next_offset = self.base_offset
+        rebuilt, start, next_offset = self.indexes.empty_copy(), 0, self.base_offset
         for damage in (*self.damage, None):
             end = self.size if damage is None else damage.start
-            if scratch.size < end:
-                for _, header in scan_batches(
+            if start < end:
+                for position, header in scan_batches(
                     self.file,
-                    scratch.size,
+                    start,
                     end,
                     expected_offset=next_offset,
                     gap_index=self.gap_index,
                     verify=True,
                     chunk_size=VERIFY_CHUNK,
                 ):
-                    scratch.index_batch(header, header.last_offset)
+                    rebuilt.add(header, header.last_offset, position)
                     next_offset = header.next_offset
             if damage is not None:
-                scratch.size, next_offset = damage.end, damage.next_offset
-        self._offsets, self._times, self._entry_counts_on_disk = scratch._offsets, scratch._times, None
-        self._bytes_since_entry, self.index_bytes = scratch._bytes_since_entry, scratch.index_bytes
-        self._is_time_index_partial = bool(self.damage)
-        if not self.damage or self._max_timestamp is None:
-            self._set_timestamps(scratch._timestamps())
-            self._is_max_timestamp_exact &= not self.damage
+                start, next_offset = damage.end, damage.next_offset
+        self.indexes.adopt(rebuilt, is_partial=bool(self.damage))
         if not in_memory:
             self.seal()
         return next_offset
@@ -687,49 +565,15 @@ class Segment:
                 raise FileMissing(path, self.base_offset) from None
         return self._file
 
-    def _reset_entries(self) -> None:
-        self._offsets = MemoryEntries(OFFSET_ENTRY)
-        self._times = MemoryEntries(TIME_ENTRY)
-        self._entry_counts_on_disk = None
-        self._bytes_since_entry = self.index_bytes = 0
-        self._max_timestamp = NO_TIMESTAMP
-        self._offset_of_max_timestamp = self.base_offset
-        self.first_timestamp = None
-
-    def _entries_in_memory(self) -> tuple[MemoryEntries, MemoryEntries]:
-        assert self._offsets is not None, "the segment is sealed"
-        assert self._times is not None
-        return self._offsets, self._times
-
-    def _read_index(self, suffix: str) -> bytes:
-        """Return the contents of an index file, or empty bytes if it is missing."""
-        self._files.settle_path(self.path(suffix))
-        return read_optional_file(self._files.disk, self.path(suffix), INDEX_SIZE_MAX) or b""
-
-    def _load_entries(self) -> None:
-        self._offsets = MemoryEntries(OFFSET_ENTRY, self._read_index(names.INDEX_SUFFIX))
-        self._times = MemoryEntries(TIME_ENTRY, self._read_index(names.TIME_INDEX_SUFFIX))
-        self._entry_counts_on_disk = (len(self._offsets), len(self._times))
-
     def _fit_entries(self) -> int:
         """Make the indexes in memory describe the first `size` bytes. Return the next offset."""
         return self._complete_entries() if self._truncate_entries() else self.rebuild_indexes()
 
     def _truncate_entries(self) -> bool:
         """Drop the index entries of truncated batches. Return False if the remaining ones do not match the batches."""
-        offsets, times = self._entries_in_memory()
-        count = len(offsets)
-        while count and offsets[count - 1][1] >= self.size:
-            count -= 1
-        last_indexed = offsets[count - 1][0] if count else -1
-        time_count = len(times)
-        # A time entry is written together with an offset entry at or above its offset, or when the segment is sealed.
-        while time_count and times[time_count - 1][1] > last_indexed:
-            time_count -= 1
-        if (count, time_count) != (len(offsets), len(times)):
-            self._entry_counts_on_disk = None
-        offsets.truncate(count)
-        times.truncate(time_count)
+        self.indexes.truncate(self.size)
+        offsets, times = self.indexes.entries_in_memory()
+        count, time_count = len(offsets), len(times)
         if count and self._header_for_entry(offsets[count - 1]) is None:
             return False
         if not count:
@@ -744,46 +588,31 @@ class Segment:
 
     def _complete_entries(self) -> int:
         """Index the batches after the last index entry as if they were being appended. Return the next offset."""
-        offsets, times = self._entries_in_memory()
+        offsets, _ = self.indexes.entries_in_memory()
         indexed = offsets[len(offsets) - 1][1] if len(offsets) else None
         # The scan begins after all damage. It then misses timestamps, of which the known maximum is an upper bound.
         skips_batches = any(each.end > (indexed or 0) for each in self.damage)
-        if self._max_timestamp is None or not skips_batches:
-            self._max_timestamp, relative = times.last() or (NO_TIMESTAMP, 0)
-            self._offset_of_max_timestamp = self.base_offset + relative
-            self._is_max_timestamp_exact &= not skips_batches
-        self.index_bytes = _larger_size(offsets, times)
-        end = self.size
+        self.indexes.rewind(skips_batches=skips_batches)
         start, next_offset = self._start_for(self.base_offset + RELATIVE_MAX)
-        self._bytes_since_entry = 0
-        try:
-            for position, header in scan_batches(
-                self.file, start, end, expected_offset=next_offset, gap_index=self.gap_index, verify=True
-            ):
-                self.size = position
-                if position == indexed:
-                    self._bytes_since_entry = header.size
-                else:
-                    self.index_batch(header, header.last_offset)
-                next_offset = header.next_offset
-        finally:
-            self.size = end
+        self.indexes.set_bytes_since_entry(0)
+        for position, header in self.walk(start, next_offset):
+            if position == indexed:
+                self.indexes.set_bytes_since_entry(header.size)
+            else:
+                self.indexes.add(header, header.last_offset, position)
+            next_offset = header.next_offset
         return next_offset
 
-    @property
-    def _offset_entries(self) -> Entries:
-        return self._offsets if self._offsets is not None else self._sealed_entries(OFFSET_ENTRY, names.INDEX_SUFFIX)
-
-    def _sealed_entries(self, layout: Struct, suffix: str) -> Entries:
-        if self.is_lost:
+    def _entries(self, layout: Struct) -> Entries:
+        """Return the index with this layout, which is rebuilt if its file is missing or has another length."""
+        if self.indexes.offsets is None and self.is_lost:
             return MemoryEntries(layout)
-        counts = self._entry_counts_on_disk
         with suppress(FileNotFoundError):
-            entries = FileEntries(layout, self._files.get(self.path(suffix)))
-            if counts is None or len(entries) == (counts[0] if layout is OFFSET_ENTRY else counts[1]):
+            entries = self.indexes.entries(layout)
+            if self.indexes.is_whole(layout, entries):
                 return entries
         self.rebuild_indexes()
-        return FileEntries(layout, self._files.get(self.path(suffix)))
+        return self.indexes.entries(layout)
 
     def _start_for(self, offset: int) -> tuple[int, int]:
         """Return (position, base offset) of a nearby batch that starts at or below `offset`, after any known damage."""
@@ -796,7 +625,7 @@ class Segment:
                     self.path(names.LOG_SUFFIX), damage.start, damage.first_offset, "the batch is corrupt or missing"
                 )
         for _ in range(2):
-            entries = self._offset_entries
+            entries = self._entries(OFFSET_ENTRY)
             number = floor_by_first(entries, offset - self.base_offset)
             if number < 0 or entries[number][1] < earliest[0]:
                 return earliest
@@ -830,13 +659,14 @@ class Segment:
 
     def _load_max_timestamp(self) -> None:
         """Read an imported segment's max timestamp from the last entry of its time index."""
-        times = self._sealed_entries(TIME_ENTRY, names.TIME_INDEX_SUFFIX)
+        times = self._entries(TIME_ENTRY)
         last = times[len(times) - 1] if len(times) else None
         if last is not None and not self.damage and self._time_entry_fits(last) and self._latest_at_end() <= last[0]:
             newest = self.locate(self.base_offset + last[1])
-            self._is_max_timestamp_exact = newest is not None and newest[1].max_timestamp == last[0]
-            self._max_timestamp = last[0]
-            self._offset_of_max_timestamp = self.base_offset + last[1]
+            is_exact = newest is not None and newest[1].max_timestamp == last[0]
+            self.indexes.set_timestamps(
+                Timestamps(self.indexes.first_timestamp, last[0], self.base_offset + last[1], is_exact)
+            )
         else:
             self.rebuild_indexes()
 
@@ -844,33 +674,6 @@ class Segment:
         """Return the latest timestamp after the last index entry. Indexes of release 66422b8 may understate it."""
         headers = self.walk(*self._start_for(self.base_offset + RELATIVE_MAX))
         return max((header.latest_timestamp for _, header in headers), default=NO_TIMESTAMP)
-
-
-def _write_indexes(disk: Disk, paths: Sequence[str], contents: Sequence[bytes]) -> None:
-    """Write both indexes of a sealed segment or neither. A partial time index would understate the max timestamp."""
-    try:
-        for path, content in zip(paths, contents, strict=True):
-            _write_index(disk, path, content)
-    except OSError:
-        for path in filter(disk.exists, paths):
-            disk.unlink(path)
-        raise
-
-
-def _write_index(disk: Disk, path: str, content: bytes) -> None:
-    file = disk.open(path, create=True)
-    try:
-        if content:
-            file.pwrite((content,), 0)
-        if file.size() > len(content):
-            file.truncate(len(content))
-    finally:
-        file.close()
-
-
-def _larger_size(offsets: Entries, times: Entries) -> int:
-    """Return the size of the larger of the two indexes."""
-    return max(offsets.size_bytes, times.size_bytes)
 
 
 def _sync_file(disk: Disk, path: str) -> None:

@@ -15,7 +15,8 @@ from broker.log.partition_log import PartitionLog
 from broker.log.storage.damage import STEP_BYTES, Checked, check_batches, check_bytes
 from broker.log.storage.index import IndexCheck
 from broker.log.storage.scan import FileMissing, LogCorrupt
-from broker.log.storage.segment import INDEX_SIZE_MAX, Segment
+from broker.log.storage.segment import Segment
+from broker.log.storage.segment_indexes import INDEX_SIZE_MAX
 from broker.maintenance.step_runner import LogChanged, StepRunner
 from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
@@ -134,12 +135,12 @@ class Scrubber:
             log.warning(
                 "%s: an index of segment %d was corrupt and is rebuilt", partition_log.partition, segment.base_offset
             )
-            segment.remove_indexes()
+            segment.indexes.remove_files()
             segment.rebuild_indexes()
 
     async def _read_indexes(self, segment: Segment) -> tuple[bytes, bytes]:
         if segment.active:
-            return segment.index_contents()
+            return segment.indexes.contents()
         disk, paths = self._logs.disk, segment.index_paths()
         for job in self._logs.files.deferred(paths[0].rpartition("/")[0]):
             await job.wait()

@@ -219,19 +219,19 @@ def assert_derived_state_matches_a_rebuild(broker: Broker) -> None:
 def state_of(log: PartitionLog) -> tuple[object, ...]:
     """Return all state that startup derives from the files."""
     active = log._segments.active
-    offsets, times = active._entries_in_memory()
+    offsets, times = active.indexes.entries_in_memory()
     return (
         (log.topic_id, log.log_start_offset, log.log_end_offset, log.recovery_point),
         (log.epochs.entries, render_snapshot(log.producers)),
         [(each.base_offset, each.size, each.checksums()) for each in log._segments],
-        (offsets.content, times.content, active.index_bytes, active._bytes_since_entry),
-        (active.first_timestamp, active.max_timestamp, active.offset_of_max_timestamp),
+        (offsets.content, times.content, active.indexes.index_bytes, active.indexes._bytes_since_entry),
+        (active.indexes.first_timestamp, active.max_timestamp, active.offset_of_max_timestamp),
     )
 
 
 def index_content(broker: Broker, segment: Segment) -> tuple[bytes, bytes]:
     if segment.active:
-        offsets, times = segment._entries_in_memory()
+        offsets, times = segment.indexes.entries_in_memory()
         return offsets.content, times.content
     return (
         (broker.root / segment.path(".index")).read_bytes(),
