@@ -81,3 +81,12 @@ def most_complete(ends: Mapping[int, LogEnd]) -> int:
     A longer log of an older epoch ends in records that the later leader had already given up.
     """
     return max(ends, key=lambda broker_id: (ends[broker_id].last_epoch, ends[broker_id].end_offset))
+
+
+def without_deleted(ends: Mapping[int, LogEnd]) -> dict[int, LogEnd]:
+    """Leave out the logs that have only deleted records.
+
+    A replica that was added after all records had been deleted has no leader epoch, and starts where it ends.
+    """
+    start_offset = max((end.end_offset for end in ends.values() if end.last_epoch < 0), default=-1)
+    return {broker_id: end for broker_id, end in ends.items() if end.end_offset >= start_offset}

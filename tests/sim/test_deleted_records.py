@@ -39,6 +39,28 @@ def test_the_records_that_an_unclean_election_loses_are_set_aside(knows_high_wat
 
 
 @simulated()
+async def test_an_unclean_election_does_not_revive_records_that_a_live_replica_knows_as_deleted(lab):
+    await lab.create(remote_storage_enable=False, min_insync_replicas=1)
+    await lab.write(range(10))
+    leader, outdated, empty = lab.state().replicas
+    lab.kill(outdated)
+    lab.kill(empty)
+    await lab.write(range(10, 20))
+    await lab.delete_before(20)
+    lab.start(empty)
+    await lab.until(lambda: empty in lab.state().isr)
+    for node in (empty, leader):
+        await asyncio.sleep(4)
+        lab.kill(node)
+    lab.start(outdated)
+    lab.start(empty)
+    await asyncio.sleep(4)
+    await lab.admin.elect_leaders(ElectionType.UNCLEAN, [T0])
+    await lab.write(range(20, 22))
+    assert await lab.read() == values(range(20, 22))
+
+
+@simulated()
 async def test_the_intact_records_that_are_given_up_are_set_aside(lab):
     await lab.create(replicas=1, remote_storage_enable=False)
     await lab.write(range(30))

@@ -174,7 +174,8 @@ class UncleanElections:
             if ends[after.leader] < ends.get(returned[0], ends[after.leader]):
                 raise Violation(f"U1: broker {after.leader} has less than the last leader {returned[0]}: {ends}")
             return
-        if ends[after.leader] < max(ends.values()):
+        deleted_until = max((end for epoch, end in ends.values() if epoch < 0), default=0)
+        if ends[after.leader] != max(each for each in ends.values() if each[1] >= deleted_until):
             raise Violation(f"U1: broker {after.leader} was elected from logs with these last epochs and ends: {ends}")
         if len(set(ends.values())) > 1:
             self._world.observer.count("unclean elections among different logs")

@@ -15,7 +15,7 @@ from client.cli.output import count, join_ids, table
 from client.network.metadata import TopicMetadata
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
-from cluster.metadata.log_ends import LogEnd, most_complete
+from cluster.metadata.log_ends import LogEnd, most_complete, without_deleted
 
 #: Coordinators are often down together with the partitions, which must not hold up the election.
 _TIMEOUT_MS: Final = 2000
@@ -43,7 +43,7 @@ class Outlook:
         if len(self.up) == 1:
             return self.up[0]
         if self.up and all(broker in self.logs for broker in self.up):
-            return most_complete({broker: self.logs[broker] for broker in self.up})
+            return most_complete(without_deleted({broker: self.logs[broker] for broker in self.up}))
         return None
 
 
@@ -160,17 +160,15 @@ def _losses(outlook: Outlook) -> list[str]:
     if committed > kept:
         missing = count(committed - kept, "offset")
         losses.append(f"at least {missing}, if group {group!r} has read up to its committed offset {committed}")
-    losses += [_longer_log(outlook, broker, kept) for broker, end in outlook.end_offsets.items() if end > kept]
-    return losses
-
-
-def _longer_log(outlook: Outlook, broker: int, kept: int) -> str:
-    """Describe what is lost with a log that ends above `kept`, the end offset of the elected one."""
-    end = outlook.end_offsets[broker]
-    # A replica that was added after all records had been deleted knows no leader epoch.
-    if broker in outlook.logs and outlook.logs[broker].last_epoch < 0:
-        return (
-            f"the deletion of the records below offset {end}: they may come back, and offsets are used again -> "
-            f"stop the other replicas to elect broker {broker}, whose log is empty"
+    losses += [
+        f"at least {count(end - kept, 'offset')} of an older leader epoch on broker {broker}, acknowledged or not"
+        for broker, end in outlook.end_offsets.items()
+        if end > kept
+    ]
+    logs = {broker: outlook.logs[broker] for broker in outlook.up if broker in outlook.logs}
+    if logs and (outdated := most_complete(logs)) not in without_deleted(logs):
+        losses.append(
+            f"a deletion of records, if a node is older than 0.7.0: broker {outdated} is elected then, and offsets "
+            "are used again -> stop that broker first"
         )
-    return f"at least {count(end - kept, 'offset')} of an older leader epoch on broker {broker}, acknowledged or not"
+    return losses

@@ -33,6 +33,7 @@ from tests.unit.broker.log.logs import (
     unavailable,
     write_catalog,
 )
+from tests.unit.broker.log.test_deletion import salvaged
 from tests.unit.broker.replication.rig import image
 
 HOUR = 3_600_000
@@ -187,6 +188,7 @@ def start_in_role(broker, leader, replicas=(1, 2, 3)):
     partition = Partition(
         topic="orders", topic_id=TOPIC_ID, partition=0, broker_id=1, log=broker.start(), config=config
     )
+    broker.log.files.set_aside.bytes_max = 2**20
     partition.on_image(replace(image(leader, 1, isr=replicas), replicas=replicas), 0)
     return partition
 
@@ -283,3 +285,16 @@ def test_an_incomplete_write_after_a_gap_around_the_recovery_point_is_no_damage(
         remove_catalog(tmp_path)
     log = broker.start()
     assert (log.damage(), log.log_end_offset, [each.base_offset for each in compacted.headers_of(log)]) == ([], 5, [4])
+
+
+@pytest.mark.parametrize("stored", [90, 900])
+def test_the_records_below_a_corrupt_start_checkpoint_of_the_only_replica_are_set_aside(tmp_path, stored):
+    broker = with_deleted_records(tmp_path, Broker.kill)
+    remove_catalog(tmp_path)
+    (tmp_path / names.LOG_START_CHECKPOINT).write_bytes(b"0\n1\norders 0 %d\n" % stored)
+    before = read_values(broker.start())
+    broker.kill()
+    start_in_role(broker, leader=1, replicas=(1,))
+    assert broker.log.log_start_offset == stored
+    assert len(before) >= 90
+    assert salvaged(tmp_path) + read_values(broker.log) == before

@@ -32,8 +32,8 @@ def test_a_longer_log_of_an_older_epoch_is_a_loss():
 def test_a_log_that_was_copied_after_all_records_were_deleted_is_not_called_older():
     text = shown((2, 3), {2: (1, 3), 3: (-1, 13)})
     assert "older leader epoch" not in text
-    assert "the deletion of the records below offset 13" in text
-    assert "stop the other replicas to elect broker 3" in text
+    assert "elects: broker 3" in text
+    assert "older than 0.7.0: broker 2 is elected then" in text
 
 
 def test_the_loss_is_unknown_even_if_every_replica_is_up():
