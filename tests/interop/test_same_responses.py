@@ -49,7 +49,6 @@ KNOWN_DIFFERENCES = {
     r"classic_groups: listed: empty ": "a group whose first member was refused is not kept",
     r"/configs/errors.deadletterqueue": "Kafka has dead-letter topics from 4.4",
     r"/configs/(remote.copy.lag|max.decompressed|streams.assignor.name|streams.rack)": "Kafka has these keys from 4.4",
-    r"absent_values: StreamsGroupHeartbeat task_": "Kafka accepts task offsets from 4.4",
     r"/configs/blumfeld.share.retry": "Kafka has no retry delay",
     r"share_sessions: .*/current_leader/": "without a leader hint both numbers are -1, as 0 is a valid broker id",
     r"share_sessions: (no )?lag .*/start_offset": "Kafka stores a new start offset only with the following write",
