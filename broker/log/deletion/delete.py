@@ -5,13 +5,14 @@ have no other copy, changes the log, and reports that to `FileCache.on_deletion`
 `may_block=False` they raise WouldBlock instead of waiting, and no record has changed then.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Protocol
 
 from broker.log import names
 from broker.log.catalog.entry import Purge
 from broker.log.deletion import reasons
+from broker.log.deletion.pieces import holding, left_out_by_repair
 from broker.log.deletion.set_aside import Piece
 from broker.log.files import FileCache
 from broker.log.integrity import size_if_present
@@ -19,10 +20,9 @@ from broker.log.partition_log import PartitionLog
 from broker.log.producers.state import ProducerStates
 from broker.log.retention import AgreedTime
 from broker.log.storage.removal import removal_of
-from broker.log.storage.scan import LogCorrupt
 from broker.log.storage.segment import Segment
 from cluster.ids import TopicPartition
-from cluster.seams import Job, Unreadable
+from cluster.seams import Job
 
 
 class _LogDirectory(Protocol):
@@ -35,7 +35,7 @@ def before(log: PartitionLog, offset: int, reason: reasons.StartReason) -> bool:
     if not offsets:
         return False
     assert reason.allows(log, offset), f"{log} must not start at {offset}: {reason}"
-    copy = _set_aside(log, [offsets], may_block=True) if isinstance(reason, reasons.ImportedStart) else ""
+    copy = _set_aside(log, offsets, may_block=True) if isinstance(reason, reasons.ImportedStart) else ""
     log.increment_log_start_offset(offset)
     _report(log, offsets, reason.text, copy)
     return True
@@ -51,7 +51,7 @@ def from_offset(log: PartitionLog, offset: int, reason: reasons.TruncationReason
     """Truncate the log. Raises LogCorrupt, and deletes nothing, if batches below `offset` must be repaired first."""
     assert reason.allows(log, offset), f"{log} must not end at {offset}: {reason}"
     offsets = range(max(offset, log.log_start_offset), log.log_end_offset)
-    copy = _set_aside(log, [offsets], may_block=may_block)
+    copy = _set_aside(log, offsets, may_block=may_block)
     log.truncate_to(offset, may_block=may_block)
     _report(log, offsets, reason.text, copy)
 
@@ -77,7 +77,7 @@ def all_records(
             unique_offset = offsets.start
         case _:
             unique_offset = offsets.stop
-    copy = _set_aside(log, [range(max(unique_offset, offsets.start), offsets.stop)], may_block=may_block)
+    copy = _set_aside(log, range(max(unique_offset, offsets.start), offsets.stop), may_block=may_block)
     log.truncate_fully_and_start_at(offset, may_block=may_block, purge=purge, producers=producers)
     _report(log, offsets, reason.text, copy)
 
@@ -89,27 +89,26 @@ def by_replacement(
     reason: reasons.ReplacementReason,
     purge: Purge | None = None,
 ) -> Job[None]:
-    """See `PartitionLog.replace_segments`. For a repair, this blocks unless `set_aside_given_up` has returned."""
+    """See `PartitionLog.replace_segments`. For a repair, this blocks unless `prepare_repair` has returned."""
     assert reason.allows(log, old, new), f"{new} must not replace {old} of {log}: {reason}"
-    copy = set_aside_given_up(log, old, reason, may_block=True) if isinstance(reason, reasons.Repaired) else ""
+    copy = prepare_repair(log, old, reason, may_block=True) if isinstance(reason, reasons.Repaired) else ""
     replaced = log.replace_segments(old, new, purge)
     if isinstance(reason, reasons.Repaired):
-        for offsets in _given_up_in(old, reason):
-            _report(log, offsets, reason.text, copy)
-    elif (size := sum(each.size for each in old) - sum(each.size for each in new)) > 0:
-        subject = f"{size} bytes of offsets {old[0].base_offset} to {old[-1].next_offset - 1}"
-        _report_subject(log.files, log.partition, subject, reason.text, "")
+        subject = "the corrupt or given-up bytes" if copy else ""
+    else:
+        size = sum(each.size for each in old) - sum(each.size for each in new)
+        subject = f"{size} bytes" if size > 0 else ""
+    if subject:
+        subject += f" of offsets {old[0].base_offset} to {old[-1].next_offset - 1}"
+        _report_subject(log.files, log.partition, subject, reason.text, copy)
     return replaced
 
 
-def set_aside_given_up(log: PartitionLog, old: Sequence[Segment], reason: reasons.Repaired, *, may_block: bool) -> str:
-    return _set_aside(log, _given_up_in(old, reason), may_block=may_block)
-
-
-def _given_up_in(old: Sequence[Segment], reason: reasons.Repaired) -> list[range]:
-    start, end = old[0].base_offset, old[-1].next_offset
-    ranges = (range(max(each.first_offset, start), min(each.next_offset, end)) for each in reason.given_up)
-    return list(filter(None, ranges))
+def prepare_repair(log: PartitionLog, old: Sequence[Segment], reason: reasons.Repaired, *, may_block: bool) -> str:
+    """Set aside the bytes that a repair leaves out. Return a sentence about the copy, or nothing without any."""
+    _settle(log, may_block=may_block)
+    pieces = left_out_by_repair(log, old, reason.given_up)
+    return _copy(log, pieces, sync=True, may_block=may_block) if pieces else ""
 
 
 def unsynced_tail(files: FileCache, partition: TopicPartition, segment: Segment, reason: reasons.UnsyncedTail) -> None:
@@ -143,46 +142,26 @@ def whole_log(logs: _LogDirectory, log: PartitionLog, reason: reasons.NoLongerRe
     _report_subject(log.files, log.partition, "the log and its directory", reason.text, "")
 
 
-def _set_aside(log: PartitionLog, ranges: Sequence[range], *, may_block: bool) -> str:
+def _set_aside(log: PartitionLog, offsets: range, *, may_block: bool) -> str:
     """Return a sentence about the copy of these offsets, or nothing if there are none."""
-    if not any(ranges):
+    if not offsets:
         return ""
+    _settle(log, may_block=may_block)
+    # An ordinary failover cuts only records above the high watermark, and must not wait for a sync.
+    return _copy(log, list(holding(log, offsets)), sync=offsets.start < log.high_watermark, may_block=may_block)
+
+
+def _settle(log: PartitionLog, *, may_block: bool) -> None:
     settle = partial(log.files.settle, log.directory)
     if may_block:
         settle()
     else:
         log.files.without_blocking(settle)
-    pieces = [piece for offsets in ranges for piece in _pieces(log, offsets)]
-    # An ordinary failover cuts only records above the high watermark, and must not wait for a sync.
-    sync = any(offsets.start < log.high_watermark for offsets in ranges)
+
+
+def _copy(log: PartitionLog, pieces: Sequence[Piece], *, sync: bool, may_block: bool) -> str:
     version = log.topic_id, log.generation
     return log.files.set_aside.copy(log.partition, version, pieces, sync=sync, may_block=may_block)
-
-
-def _pieces(log: PartitionLog, offsets: range) -> Iterator[Piece]:
-    """Yield the bytes that hold `offsets`, or more where damage hides their place."""
-    for segment in log.segments.from_offset(offsets.start):
-        if segment.base_offset >= offsets.stop:
-            return
-        path = segment.path(names.LOG_SUFFIX)
-        (start, first_offset), end = _start_of(segment, offsets.start), size_if_present(log.files.disk, path) or 0
-        if offsets.stop < segment.next_offset:
-            position, offset = _start_of(segment, offsets.stop)
-            end = min(end, position) if offset >= offsets.stop else end
-        if start < end:
-            yield Piece(path, start, end - start, first_offset)
-
-
-def _start_of(segment: Segment, offset: int) -> tuple[int, int]:
-    """Return the position and base offset of the batch with `offset`, or of the damage before that batch."""
-    try:
-        if offset > segment.base_offset:
-            found = segment.locate(offset)
-            return (segment.size, segment.next_offset) if found is None else (found[0], found[1].base_offset)
-    except Unreadable as error:
-        if isinstance(error, LogCorrupt) and error.path == segment.path(names.LOG_SUFFIX) and error.offset <= offset:
-            return error.position, error.offset
-    return 0, segment.base_offset
 
 
 def _report(log: PartitionLog, offsets: range, cause: str, copy: str) -> None:

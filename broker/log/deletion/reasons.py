@@ -168,7 +168,7 @@ class Compacted:
 
 @dataclass
 class Repaired:
-    text = "the operator has given them up"
+    text = "a repair has written their segments anew"
     #: The offsets that `new` leaves out.
     given_up: Sequence[Span]
 

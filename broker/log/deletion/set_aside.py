@@ -73,8 +73,7 @@ class SetAside:
             return "No bytes of them were left to set aside"
         copied, result = self._copies.get(partition, (None, ""))
         if copied != (version, pieces):
-            self._last_ms = max(self.wall_ms(), self._last_ms + 1)
-            targets = [AsideFile(self._last_ms, partition, each.first_offset).path for each in pieces]
+            targets = [AsideFile(self._unused_ms(), partition, each.first_offset).path for each in pieces]
             work = partial(_copy_all, self._disk, pieces, targets, self.bytes_max, sync=sync)
             if may_block or not self.bytes_max or (not sync and sum(each.size for each in pieces) <= CHUNK_BYTES):
                 result = work()
@@ -88,6 +87,10 @@ class SetAside:
         if not (may_block or result.done()):
             raise WouldBlock(result)
         return result.finish()
+
+    def _unused_ms(self) -> int:
+        self._last_ms = max(self.wall_ms(), self._last_ms + 1)
+        return self._last_ms
 
     def _on_copied(self) -> None:
         self.has_new_files = True
