@@ -29,6 +29,7 @@ nav:
       - docs/security.md
       - docs/monitoring.md
       - docs/operations.md
+      - docs/deleted-records.md
       - docs/backup.md
       - docs/tiered-storage.md
       - docs/migrating.md

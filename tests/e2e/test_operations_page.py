@@ -1,4 +1,4 @@
-"""The commands of docs/operations.md and docs/backup.md run as they stand there, but for their ports."""
+"""The commands of the pages about operations run as they stand there, but for their ports."""
 
 import re
 from pathlib import Path
@@ -9,7 +9,7 @@ from node.local.free_ports import free_ports
 from tests.e2e.test_testing_page import run
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGES = "".join((DOCS / name).read_text() for name in ("operations.md", "backup.md"))
+PAGES = "".join((DOCS / name).read_text() for name in ("operations.md", "backup.md", "deleted-records.md"))
 
 
 def run_section(directory, heading):
@@ -31,6 +31,7 @@ def run_section(directory, heading):
         ("Adding and removing controllers", "node 1 removed"),
         ("Automatic balancing", "broker 4 has been out of service for 5 s"),
         ("A partition without a leader", "all from offset 2 on: broker 4 is down"),
+        ("Records that are set aside", "one\ntwo\n"),
         ("A full disk", "clicks/0 now has the log start offset 0"),
         ("Damage", "no corrupt records are known"),
         ("A backup and its restore", "order 1\norder 2\n"),
