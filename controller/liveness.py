@@ -88,6 +88,8 @@ class _BrokerState:
         self.was_allowed_to_stop = False
         self.is_probe_in_flight = False
         self.probe_at_ms = 0
+        #: Until then it may be connecting to this new controller, so a failed probe does not count.
+        self.grace_until_ms = 0
         #: Why the broker is being probed. Becomes part of the reason if it is fenced.
         self.probe_reason = ""
         #: Whether a heartbeat or a probe has shown it to be alive since its last session ended.
@@ -115,13 +117,18 @@ class Liveness:
         self._ticked_ms = now_ms
         self.on_image(image, now_ms)
         for state in self._brokers.values():
-            state.probe_at_ms = now_ms + self._settings.connect_grace_ms
+            state.probe_at_ms = state.grace_until_ms = now_ms + self._settings.connect_grace_ms
             state.probe_reason = "it did not connect to the new controller"
 
     def on_controller_replaced(self, node_id: int, now_ms: int) -> list[Effect]:
         """Probe the broker on node `node_id`, whose controller this one has just replaced."""
         state = self._brokers.get(node_id)
-        return [] if state is None or state.broker.fenced else self._probe(state, now_ms)
+        if state is None or state.broker.fenced:
+            return []
+        state.grace_until_ms = now_ms
+        # The others are probed too, so that they are no longer in doubt when this broker is to be fenced.
+        probed = [each for each in self._brokers.values() if each is state or self._is_in_doubt(each, now_ms)]
+        return [probe for each in probed for probe in self._probe(each, now_ms)]
 
     def deactivate(self) -> None:
         self._active = False
@@ -153,6 +160,7 @@ class Liveness:
         if state is None:
             return []
         state.session, state.has_responded, state.failure = session, True, None
+        state.grace_until_ms = 0
         state.lease_until_ms = now_ms + self._settings.session_timeout_ms
         state.applied_offset = max(state.applied_offset, heartbeat.applied_offset)
         state.wants_shutdown = heartbeat.wants_shutdown
@@ -211,7 +219,7 @@ class Liveness:
             return self._due_fences(now_ms)
         if responder is not None:
             return self._fence(state, f"{state.probe_reason} and a new process responds at its address", now_ms)
-        if state.session is not None or self._was_stalled(now_ms):
+        if state.session is not None or now_ms < state.grace_until_ms or self._was_stalled(now_ms):
             return []
         return self._fence(state, f"{state.probe_reason} and it did not respond to a probe", now_ms)
 

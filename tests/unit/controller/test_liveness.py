@@ -291,6 +291,7 @@ def test_the_lowest_applied_offset_counts_unfenced_brokers_only() -> None:
 
 def test_a_new_controller_fences_the_brokers_that_failed_together_in_one_command() -> None:
     case = Case(brokers=3)
+    case.tick(300)
     assert case.probed(1, None) == case.probed(2, None) == []
     fences = case.heartbeat(3)
     assert [(each.broker_id, [other.broker_id for other in each.others]) for each in fences] == [(1, [2]), (2, [1])]
@@ -307,5 +308,6 @@ def test_leases_that_expire_shortly_after_each_other_are_one_failure() -> None:
 
 def test_brokers_that_are_alive_do_not_delay_a_fence() -> None:
     case = Case()
-    case.heartbeat(2)
+    case.liveness.on_controller_replaced(1, case.now)
+    case.probed(2, incarnation(2))
     assert [each.others for each in case.probed(1, None)] == [()]

@@ -38,7 +38,7 @@ class Broker:
         self.images: list[tuple[MetadataImage, MetadataImage]] = []
         self._hub = controllers.hub
         self.link = ControllerLink(
-            logs=LeaderlessLogs(lambda _: None, lambda _: 0),
+            logs=LeaderlessLogs(lambda _: None),
             is_short_of_space=lambda: False,
             net=self.net,
             clock=controllers.clock,
@@ -238,17 +238,19 @@ def test_brokers_find_a_controller_soon_after_a_quick_election() -> None:
     story(scenario)
 
 
-def test_only_the_broker_on_the_node_of_the_former_controller_is_probed_at_once() -> None:
+@pytest.mark.parametrize(("is_reachable", "limit_ms"), [(True, 20), (False, 50)])
+def test_only_the_broker_on_the_node_of_the_former_controller_is_fenced_at_once(is_reachable, limit_ms) -> None:
     async def scenario(controllers: Controllers) -> None:
         brokers = await _three(controllers)
         beside = await Broker(controllers, 100).start()
         assert await beside.link.wait_unfenced(5000)
-        # This broker can reach the controllers, but they cannot reach it.
-        del controllers.hub.nets[brokers[0].endpoint]
+        if not is_reachable:
+            # This broker can reach the controllers, but they cannot reach it. It is in doubt until it has connected.
+            del controllers.hub.nets[brokers[0].endpoint]
         await controllers.kill(100)
         await beside.kill()
         controllers.group.elect(101)
-        assert await controllers.until(lambda: _fenced(controllers, 100)) < 20
+        assert await controllers.until(lambda: _fenced(controllers, 100)) < limit_ms
         await asyncio.sleep(1)
         assert not any(new.brokers[1].fenced for new, _ in brokers[1].images if 100 in new.brokers)
         for broker in brokers:
