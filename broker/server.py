@@ -21,6 +21,7 @@ from broker.log.reserve import DiskReserve
 from broker.maintenance.deleted_records import DeletedRecords
 from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.maintenance.log_maintenance import LogMaintenance
+from broker.maintenance.moved_logs import retire_moved_logs
 from broker.maintenance.peer_clocks import PeerClocks
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
@@ -481,6 +482,7 @@ class BrokerServer:
             ("redirects", redirects.run()),
             *repair.tasks(),
             ("deleted-records", deleted_records.run(lambda: maintenance.is_short_of_space)),
+            ("moved-logs", retire_moved_logs(replicas, repair.copies, clock)),
             ("scrubber", scrubber.run()),
             ("disk-reserve", self._watch_reserve()),
             ("disk-watchdog", self._watch_disk()),

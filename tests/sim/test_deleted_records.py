@@ -60,6 +60,29 @@ async def test_an_unclean_election_does_not_revive_records_that_a_live_replica_k
     assert await lab.read() == values(range(20, 22))
 
 
+@pytest.mark.parametrize("others", ["have the records", "are empty", "have other records"])
+def test_a_log_that_has_moved_meanwhile_is_deleted_only_if_the_leader_has_its_records(others):
+    async def story(lab):
+        await lab.create(
+            replicas=2, remote_storage_enable=False, min_insync_replicas=1, unclean_leader_election_enable=True
+        )
+        await lab.write(range(10))
+        await asyncio.sleep(6)
+        leader, former = lab.state().replicas
+        lab.kill(former)
+        await lab.admin.alter_partition_reassignments({T0: [leader]})
+        if others != "have the records":
+            lab.kill(leader)
+            lab.start(leader, wiped=True)
+        await lab.write(range(0 if others == "are empty" else 20))
+        lab.start(former)
+        root = lab.world.machines[former].media["broker"].root
+        await lab.until(lambda: "t-0" not in root.entries)
+        assert any(name.endswith("-stray") for name in root.entries) == (others != "have the records")
+
+    TieredCluster().run(story)
+
+
 @simulated()
 async def test_the_intact_records_that_are_given_up_are_set_aside(lab):
     await lab.create(replicas=1, remote_storage_enable=False)

@@ -75,7 +75,7 @@ class LogRepair:
         self._flusher = flusher
         self._clock = clock
         on_error = replicas.on_storage_error
-        self._copies = ReplicaCopies(net=net, logs=logs, image=lambda: replicas.image, on_storage_error=on_error)
+        self.copies = ReplicaCopies(net=net, logs=logs, image=lambda: replicas.image, on_storage_error=on_error)
         self._file_watch = FileWatch(logs=logs, clock=clock, on_storage_error=on_error)
         #: For each log with a failed read, the segments to read, each with the position of the failure if known.
         self._suspects: dict[PartitionLog, dict[Segment, int | None]] = {}
@@ -238,7 +238,7 @@ class LogRepair:
         partition_log, state, runner = partition.log, partition.image, self._runner(partition.log, ())
         assert state is not None
         others = [each for each in dict.fromkeys((*state.isr, *state.replicas)) if each != self._broker_id]
-        sources = Sources(self._broker_id, partition_log, partition.key, self._copies)
+        sources = Sources(self._broker_id, partition_log, partition.key, self.copies)
         await sources.ask(others)
         await runner.settle()
         partition_log.give_up(span for history in sources.histories.values() for span in history.given_up)

@@ -42,6 +42,14 @@ class History(NamedTuple):
     purge: Purge = NO_PURGE
     given_up: tuple[Span, ...] = ()
 
+    def includes(self, offset: int, leader_epoch: int) -> bool:
+        """Return whether that log has, or has deleted, the record that `leader_epoch` wrote at `offset`."""
+        # A log that was fetched after compaction knows an epoch only from its first remaining batch on.
+        first_offset = self.spans[0].first_offset if self.spans else self.start_offset
+        return offset < first_offset or any(
+            span.first_offset <= offset < span.next_offset and span.leader_epoch <= leader_epoch for span in self.spans
+        )
+
 
 class ReplicaCopies:
     """Both sides of the calls."""
