@@ -254,10 +254,8 @@ class FollowerSession:
     def _resolve(self, partition: Partition, leader_epoch: int, refusal: Refusal) -> None:
         """Truncate the log if `refusal` asks for that, and subscribe again."""
         partition.give_up(spans_in(refusal.removals))
-        cause, not_comparable = (
-            cause_of(refusal, partition.log),
-            reasons.NotComparable(partition.tiers.remote is not None),
-        )
+        cause = cause_of(refusal, partition.log)
+        not_comparable = reasons.NotComparable(is_tiered=partition.tiers.remote is not None)
         if cause == Refusal.DIVERGED and partition.log.latest_epoch >= 0:
             self._truncate(partition, leader_epoch, refusal)
         elif cause == Refusal.DIVERGED:

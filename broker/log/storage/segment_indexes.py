@@ -244,7 +244,7 @@ class SegmentIndexes:
     def on_renamed(self, paths: tuple[str, str]) -> None:
         self._paths = paths
 
-    def remove_files(self) -> None:
+    def discard_files(self) -> None:
         """Delete the files of both indexes. They are rebuilt when they are needed."""
         for path in self._paths:
             self._files.discard(path)

@@ -107,7 +107,7 @@ class LogRepair:
         # Without a segment to read, the files of all segments are checked.
         suspects = self._suspects.setdefault(partition_log, {})
         if segment is not None and error.path in segment.index_paths():
-            segment.indexes.remove_files()
+            segment.indexes.discard_files()
         elif segment is not None and not isinstance(error, FileMissing):
             position = error.position if isinstance(error, LogCorrupt) else None
             suspects[segment] = position if suspects.get(segment, position) == position else None

@@ -135,7 +135,7 @@ class Scrubber:
             log.warning(
                 "%s: an index of segment %d was corrupt and is rebuilt", partition_log.partition, segment.base_offset
             )
-            segment.indexes.remove_files()
+            segment.indexes.discard_files()
             segment.rebuild_indexes()
 
     async def _read_indexes(self, segment: Segment) -> tuple[bytes, bytes]:
