@@ -14,8 +14,8 @@ SEGMENTS_MAX: Final = 32
 
 
 class Eviction(NamedTuple):
-    #: The segments with a missing or corrupt object. Nothing is evicted from the first of them on.
-    corrupt: list[RemoteSegment]
+    #: The segment at which the eviction has stopped, because one of its objects is missing or corrupt.
+    corrupt: RemoteSegment | None
     has_more: bool
 
 
@@ -32,14 +32,17 @@ async def evict(partition: Partition, manifest: RemoteManifest, end_offset: int,
     """Evict offsets below `end_offset`. `manifest` is the committed one. Raises StoreError and OSError."""
     log = partition.log
     generation, end_offset = log.generation, min(end_offset, manifest.end_offset, log.high_watermark)
-    leaving, size = manifest.between(log.log_start_offset, end_offset), 0
+    leaving = manifest.between(log.log_start_offset, end_offset)
     verified: list[RemoteSegment] = []
-    corrupt: list[RemoteSegment] = []
+    corrupt = None
     for segment in leaving[:SEGMENTS_MAX]:
-        if size < BYTES_MAX:
-            (verified if await uploader.is_intact(segment) else corrupt).append(segment)
-            size += segment.size
-    has_more = len(verified) + len(corrupt) < len(leaving)
+        if not await uploader.is_intact(segment):
+            corrupt = segment
+            break
+        verified.append(segment)
+        if sum(each.size for each in verified) >= BYTES_MAX:
+            break
+    has_more = corrupt is None and len(verified) < len(leaving)
     # Readers need the manifest too, and tiering may have ended meanwhile.
     latest = await committed_manifest(partition, uploader.bucket) if verified else None
     if latest is not None and log.generation == generation and verified[0] in latest.segments:

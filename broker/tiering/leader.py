@@ -352,9 +352,9 @@ class TieredLeader:
                 await self._services.bucket.write(name, render_manifest(committed.manifest))
             raise
         self.is_behind |= eviction.has_more
-        for segment in eviction.corrupt:
+        if eviction.corrupt is not None:
             self._check()
-            await self._upload_again(segment)
+            await self._upload_again(eviction.corrupt)
 
     @property
     def _is_short_of_space(self) -> bool:

@@ -186,8 +186,8 @@ class Tiering:
         is_due = partition.log.log_start_offset < min(remote.end_offset, partition.high_watermark)
         if is_due and (manifest := await committed_manifest(partition, self.bucket)) and not partition.log.closed:
             eviction = await evict(partition, manifest, manifest.end_offset, self.uploader)
-            if eviction.corrupt:
-                raise StoreError(f"an object in {eviction.corrupt[0].directory} is missing or corrupt")
+            if eviction.corrupt is not None:
+                raise StoreError(f"an object in {eviction.corrupt.directory} is missing or corrupt")
 
     def _measure_space(self, disk: Disk, replicas: int) -> None:
         try:
