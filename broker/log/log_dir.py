@@ -10,7 +10,7 @@ import errno
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from itertools import count
 from typing import Final
 
@@ -101,19 +101,19 @@ class LogDir:
         return self._is_earlier or self.has_lost_catalog
 
     def load(self, config_for: Callable[[TopicPartition], LogConfig]) -> None:
-        """Open every log that is in the catalog, or in the checkpoints if there is no catalog."""
+        """Open every log that is in the catalog, or in this directory's checkpoints."""
         disk, catalog = self.disk, self.catalog
         hints = importer.read_hints(disk, self._marked_epoch, is_earlier=self._is_earlier) if self.needs_import else {}
         self.other_starts = {
             name: other for name, each in hints.items() if (other := each.other_start_offset) is not None
         }
-        adopted = []
+        adopted, exported = [], cache(partial(importer.exported_logs, disk))
         for name in sorted({*disk.listdir(names.ROOT), *map(str, hints)} - catalog.stored.logs.keys()):
             partition = names.parse_partition_directory(name)
             if partition is None or not (partition in hints or disk.is_dir(name)):
                 continue
             known = hints.get(partition, importer.Hints())
-            if known.knows_log or (has_log_files(disk, name) and is_blank(disk, name)):
+            if known.knows_log or (has_log_files(disk, name) and (partition in exported() or is_blank(disk, name))):
                 adopted += [name] if self._adopt(name, known) else []
             else:
                 self.unlisted[partition] = known

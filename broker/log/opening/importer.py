@@ -109,6 +109,11 @@ def read_hints(disk: Disk, clean_epoch: int | None, *, is_earlier: bool) -> dict
     return {partition: check(str(partition), each) for partition, each in hints.items()}
 
 
+def exported_logs(disk: Disk) -> set[TopicPartition]:
+    """Return the logs that the catalog had at its last export. A crash can interrupt the deletion of one of them."""
+    return set(_read_offsets(disk, names.HIGH_WATERMARK_CHECKPOINT))
+
+
 def _with_checked_start(disk: Disk, directory: str, hints: Hints, *, is_clean: bool, has_checkpoint: bool) -> Hints:
     """Compare the log start offset with the start of the first leader epoch, which follows it at each flush."""
     verified = None if hints.listed is None else hints.listed.epochs

@@ -6,6 +6,8 @@ from dataclasses import replace
 import pytest
 
 from broker.log.config import LogConfig
+from broker.log.log_dir import open_log_dir
+from cluster.host.disk import HostDisk
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import RemoveTopicRecord
 from tests.fakes.virtual_loop import run
@@ -100,6 +102,16 @@ def test_a_foreign_folder_whose_name_is_needed_keeps_the_replica_offline(tmp_pat
     assert serve(tmp_path, TOPIC, HERE) is None
     assert list(contents(tmp_path / "t-0").values()) == [b"mine"]
     assert "a file or directory of this name exists" in caplog.text
+
+
+def test_a_deletion_that_a_crash_has_interrupted_is_completed(tmp_path):
+    serve(tmp_path, TOPIC, HERE, write="a")
+    logs = open_log_dir(HostDisk(str(tmp_path)), cluster_id="c", node_id=1, new_directory_id=OLD)
+    logs.catalog.remove("t-0")
+    logs.catalog.commit().finish()
+    logs.abandon()
+    serve(tmp_path, TOPIC, HERE, RemoveTopicRecord(topic_id=OLD))
+    assert not (tmp_path / "t-0").exists()
 
 
 def test_a_foreign_file_in_a_log_is_left(tmp_path):
