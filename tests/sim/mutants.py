@@ -34,8 +34,7 @@ from broker.coordinator.transactions.shard import Decision, TransactionShard
 from broker.coordinator.transactions.transaction import State, Transaction
 from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.entry import SegmentEntry
-from broker.log.deletion.reasons import Diverged
-from broker.log.epochs import EpochEnd, LeaderEpochs
+from broker.log.epochs import LeaderEpochs
 from broker.log.partition_log import PartitionLog
 from broker.log.producers.state import ProducerEntry, ProducerStates
 from broker.log.read import reader
@@ -306,7 +305,7 @@ def followers_cut_at_their_high_watermark(patch: Patch) -> None:
 
     def follow(self: FollowerSession, partition: Partition) -> None:
         if partition.key not in self._by_key and partition.high_watermark < partition.log.log_end_offset:
-            partition.truncate(Diverged(EpochEnd(partition.log.latest_epoch, partition.high_watermark)))
+            partition.log.truncate_to(partition.high_watermark)
         right(self, partition)
 
     patch.setattr(FollowerSession, "follow", follow)
