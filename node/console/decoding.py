@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from client.consumer.record_reader import ConsumerRecord
 from client.registry_target import RegistryTarget
+from client.reports.record_filter import RecordFilter
 from client.schemas.records.as_json import Decoded, JsonDecoder
 from client.schemas.records.decodings import DECODINGS, WITH_REGISTRY, plain_text
 from node.console.arguments import Arguments
@@ -30,6 +31,14 @@ AUTOMATIC: Final = ("auto", "auto")
 class DecodedRecord(NamedTuple):
     key: Outcome = None
     value: Outcome = None
+
+    def applied_to(self, record: ConsumerRecord) -> ConsumerRecord:
+        return record._replace(key=readable(record.key, self.key), value=readable(record.value, self.value))
+
+    def problem_for(self, wanted: RecordFilter) -> str | None:
+        """Return why the key or value that the filter searches could not be decoded."""
+        searched = (self.value if wanted.text or wanted.field else None, self.key if wanted.key else None)
+        return next((each for each in searched if isinstance(each, str)), None)
 
 
 NOT_DECODED: Final = DecodedRecord()

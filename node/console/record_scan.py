@@ -12,9 +12,9 @@ from typing import Any, Final, NamedTuple
 
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
+from client.reports.record_filter import RecordFilter
 from cluster.ids import TopicPartition
 from node.console.decoding import AUTOMATIC, DecodedRecord, Decodings, RecordDecoding
-from node.console.record_filter import RecordFilter
 from node.console.record_views import record_view
 
 RESULTS_MAX: Final = 50
@@ -118,11 +118,11 @@ class Scanner:
                 page.scanned[partition] += 1
                 page.cursor[partition] = record.offset + 1
                 times_ms[partition] = max(record.timestamp, times_ms.get(partition, -1))
-                if self.wanted.matches(record, decoded):
+                if self.wanted.matches(decoded.applied_to(record)):
                     page.add(times_ms[partition], record, decoded)
                     if not keep_newest and len(page.matches) == RESULTS_MAX:
                         return page
-                elif problem := self.wanted.decoding_problem(decoded):
+                elif problem := decoded.problem_for(self.wanted):
                     page.undecoded, page.decoding_problem = page.undecoded + 1, problem
             # The position also moves past transaction markers and aborted records.
             for partition in list(unfinished):

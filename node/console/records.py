@@ -13,6 +13,7 @@ from client.network.metadata import NO_LEADER
 from client.offset_search import offsets_at
 from client.positions import AtOffset, Position, Since
 from client.producer.producer import Producer
+from client.reports.record_filter import RecordFilter
 from client.reports.records import render_json
 from client.schemas.records.as_json import Decoded, json_encoder
 from client.wording import count, join_ids
@@ -22,7 +23,6 @@ from cluster.records.record import Headers
 from node.console.arguments import INT32_MAX, Arguments, BadRequest
 from node.console.decoding import NOT_DECODED, DecodedRecord, decodings_of, readable
 from node.console.groups import position_of
-from node.console.record_filter import RecordFilter
 from node.console.record_scan import RESULTS_MAX, Offsets, Page, Scanner
 from node.console.record_views import VALUE_BYTES_MAX, bytes_view, field_view, record_view
 from node.console.session import Session

@@ -126,7 +126,7 @@ def test_lines_of_json_are_encoded_and_decoded_with_references(run):
     run("schema register lines-key key.avsc")
     line = f"7|{FORMATS['protobuf'][1]}\n"
     failed = run("produce lines -k | --encode-key --message Order.Line", line + '8|{"cost": 1}\n', code=1)
-    assert "the value of record 2 cannot be encoded" in failed.stderr
+    assert "the value in line 2 cannot be encoded" in failed.stderr
     run("produce lines", b"plain\n\0\0\0\7\7unknown\n")
 
     decoded = run(r"consume lines --from beginning -e -f %k|%s\n")

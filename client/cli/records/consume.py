@@ -1,6 +1,8 @@
 """`blumfeld consume`: prints the records of a topic to standard output."""
 
+import os
 import sys
+from typing import TYPE_CHECKING
 
 import click
 
@@ -8,6 +10,9 @@ from client.cli.options import HELP_OPTIONS, Target, target_options
 from client.cli.schema.options import registry_options
 from client.registry_target import RegistryTarget
 from client.schemas.records.decodings import DECODINGS
+
+if TYPE_CHECKING:
+    from client.reports.record_filter import RecordFilter
 
 
 @click.command(context_settings=HELP_OPTIONS)
@@ -17,7 +22,7 @@ from client.schemas.records.decodings import DECODINGS
     "begin",
     metavar="WHERE",
     help="beginning, end, an offset, -N for the last N, 2026-03-01T12:00:00, @MILLISECONDS, 10m for ten minutes ago.  "
-    "[default: end]",
+    "[default: end; with --until, beginning]",
 )
 @click.option(
     "-p",
@@ -42,6 +47,12 @@ from client.schemas.records.decodings import DECODINGS
 )
 @click.option("-n", "--count", "limit", type=click.IntRange(min=1), metavar="N", help="Stop after N records.")
 @click.option("-e", "--exit", "exit_at_end", is_flag=True, help="Stop at the current end of the log.")
+@click.option("--until", metavar="WHERE", help="Stop before this offset or time, written as for --from. Implies -e.")
+@click.option("--grep", default="", metavar="TEXT", help="Only records whose key or value contains TEXT.")
+@click.option("--key", default="", metavar="TEXT", help="Only records whose key contains TEXT.")
+@click.option("--header", default="", metavar="NAME[=TEXT]", help="Only records with this header, containing TEXT.")
+@click.option("--field", default="", metavar="PATH[=VALUE]", help="Only JSON values with this field, equal to VALUE.")
+@click.option("-i", "--ignore-case", is_flag=True, help="These four filters ignore case.")
 @click.option(
     "-f",
     "--format",
@@ -77,6 +88,12 @@ def consume(
     share: str | None,
     limit: int | None,
     exit_at_end: bool,
+    until: str | None,
+    grep: str,
+    key: str,
+    header: str,
+    field: str,
+    ignore_case: bool,
     template: str | None,
     as_json: bool,
     committed: bool,
@@ -99,7 +116,17 @@ def consume(
       blumfeld consume jobs --share workers                        one of any number of workers
       blumfeld consume orders --from 10m -f '%p/%o %k=%s\\n'        since ten minutes ago
       blumfeld consume orders --from beginning -e --json | jq .value
+      blumfeld consume orders --from 2h --until 1h --field customer.city=Prague
     """
+    from client.reports.record_filter import RecordFilter
+
+    wanted = RecordFilter(
+        key=os.fsencode(key), header=header, text=os.fsencode(grep), field=field, ignores_case=ignore_case
+    )
+    if not wanted.is_empty and (group is not None or share is not None):
+        raise click.UsageError("a group would lose the records that a filter leaves out -> omit --group and --share")
+    if share is not None and until is not None:
+        raise click.UsageError("--share and --until cannot be combined")
     if share is not None and (group is not None or partitions):
         raise click.UsageError("--share cannot be combined with --group or -p")
     if share is not None and (begin is not None or tail is not None or committed):
@@ -120,12 +147,14 @@ def consume(
     start(
         registry.target,
         topic,
-        begin=f"-{tail}" if tail is not None else begin or "end",
+        begin=f"-{tail}" if tail is not None else begin or ("end" if until is None else "beginning"),
         partitions=partitions,
         group=group,
         share=share,
         limit=limit,
-        exit_at_end=exit_at_end,
+        exit_at_end=exit_at_end or until is not None,
+        until=until,
+        wanted=None if wanted.is_empty else wanted,
         template=template,
         as_json=as_json,
         committed=committed,
@@ -150,6 +179,7 @@ def start(
     quiet: bool,
     share: str | None = None,
     until: str | None = None,
+    wanted: "RecordFilter | None" = None,
     like_kcat: bool = False,
     shows_nulls: bool = False,
     registry: RegistryTarget | None = None,
@@ -162,7 +192,14 @@ def start(
     """
     from client.cli import failures
     from client.cli.records import run_consume
-    from client.cli.records.record_format import FormatError, Render, compile_format, render_json, render_kcat_json
+    from client.cli.records.record_format import (
+        FormatError,
+        Render,
+        compile_format,
+        filtered,
+        render_json,
+        render_kcat_json,
+    )
     from client.positions import PositionError, parse_position
     from cluster.host.clock import SystemClock
 
@@ -174,6 +211,7 @@ def start(
         raise click.UsageError(
             f"a group resumes at its committed offsets -> change them: blumfeld group seek {group} --to {begin}"
         )
+    option = "--from"
     try:
         render: Render
         if as_json:
@@ -183,20 +221,22 @@ def start(
             render = compile_format(template, for_terminal=sys.stdout.isatty(), null=b"NULL" if shows_nulls else b"")
         now_ms = SystemClock().wall_ms()
         position = parse_position(begin, now_ms)
+        option = "--until"
         end = None if until is None else parse_position(until, now_ms)
     except FormatError as error:
         raise click.BadParameter(str(error), param_hint="-f") from None
     except PositionError as error:
-        raise click.BadParameter(str(error), param_hint="-o" if like_kcat else "--from") from None
+        raise click.BadParameter(str(error), param_hint="-o" if like_kcat else option) from None
+    output = filtered(render, wanted)
     if registry is not None and decodings and set(decodings.values()) != {"text"}:
         from client.cli.records.schemas import decoding
 
-        render = decoding(render, registry, decodings, needs_registry=needs_registry)
+        output = decoding(render, registry, decodings, wanted, needs_registry=needs_registry)
     if share is not None:
         from client.cli.records import run_share
 
         (topic,) = topics
-        failures.run(run_share.consume(target, topic, share, render, limit=limit, exit_at_end=exit_at_end, quiet=quiet))
+        failures.run(run_share.consume(target, topic, share, output, limit=limit, exit_at_end=exit_at_end, quiet=quiet))
         return
     options = run_consume.ConsumeOptions(
         topics=topics,
@@ -208,4 +248,4 @@ def start(
         committed=committed,
         group=group,
     )
-    failures.run(run_consume.consume(target, options, render, quiet=quiet))
+    failures.run(run_consume.consume(target, options, output, quiet=quiet))

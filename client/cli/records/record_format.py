@@ -14,10 +14,13 @@ from typing import Final
 
 from client.cli.terminal import printable_bytes
 from client.consumer.record_reader import ConsumerRecord
+from client.reports.record_filter import RecordFilter
 from client.reports.records import render_json as render_json
 from client.reports.records import render_kcat_json as render_kcat_json
 
 Render = Callable[[ConsumerRecord], bytes]
+#: Returns None for a record that a filter leaves out.
+FilteredRender = Callable[[ConsumerRecord], bytes | None]
 
 _ESCAPES: Final = {"n": b"\n", "t": b"\t", "r": b"\r", "0": b"\0", "\\": b"\\"}
 _BYTE: Final = re.compile(r"\\x([0-9A-Fa-f]{2})")
@@ -49,6 +52,12 @@ _TOKENS: Final[dict[str, Render]] = {
     "h": _headers,
     "%": lambda record: b"%",
 }
+
+
+def filtered(render: Render, wanted: RecordFilter | None) -> FilteredRender:
+    if wanted is None:
+        return render
+    return lambda record: render(record) if wanted.matches(record) else None
 
 
 def unescape(text: str) -> bytes:

@@ -4,22 +4,24 @@ import asyncio
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass
+from itertools import islice
 from typing import Final
 
 from client.cli.options import Target
 from client.cli.output import count
 from client.cli.records.deleted_topics import DeletionCheck
-from client.cli.records.record_format import Render
+from client.cli.records.record_format import FilteredRender
 from client.cli.records.stalled_reads import StallCheck
 from client.cli.terminal import echo
 from client.config import CONSUMER_KEYS, consumer_config
 from client.consumer.consumer import Consumer
+from client.consumer.record_reader import ConsumerRecord
 from client.errors import failure
 from client.former_names import add_former_names
 from client.network.client import Cluster
 from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.offset_search import offsets_at
-from client.positions import Beginning, Position
+from client.positions import AtOffset, Beginning, Position
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 
@@ -49,7 +51,7 @@ class ConsumeOptions:
         return ", ".join(self.topics)
 
 
-async def consume(target: Target, wanted: ConsumeOptions, render: Render, *, quiet: bool) -> None:
+async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender, *, quiet: bool) -> None:
     settings: dict[str, str | int | bool] = {"auto_offset_reset": "none"}
     if wanted.group is not None:
         reset = "earliest" if isinstance(wanted.position, Beginning) else "latest"
@@ -68,14 +70,16 @@ async def consume(target: Target, wanted: ConsumeOptions, render: Render, *, qui
         unconfirmed = await confirm_leaders(cluster, wanted.topics)
         if unconfirmed := {key: unconfirmed[key] for key in partitions if key in unconfirmed}:
             echo(f"warning: {describe_unconfirmed(unconfirmed)}", err=True)
-        ends = await consumer.end_offsets(partitions)
-        if wanted.until is not None:
+        ends = log_ends = await consumer.end_offsets(partitions)
+        if isinstance(wanted.until, AtOffset):
+            ends = {partition: min(end, wanted.until.offset) for partition, end in ends.items()}
+        elif wanted.until is not None:
             ends = await offsets_at(consumer, wanted.until, ends)
         if wanted.group is not None:
             consumer.subscribe(wanted.topics)
         else:
             # Seek explicitly, so that an invalid offset is an error instead of a silent reset.
-            starts = await offsets_at(consumer, wanted.position, ends)
+            starts = await offsets_at(consumer, wanted.position, log_ends)
             consumer.assign(partitions)
             for partition, offset in starts.items():
                 consumer.seek(partition, offset)
@@ -86,10 +90,10 @@ async def consume(target: Target, wanted: ConsumeOptions, render: Render, *, qui
         try:
             while not await _is_done(consumer, printed, wanted, ends):
                 remaining = None if wanted.limit is None else wanted.limit - printed
-                polled = await _poll_and_print(consumer, remaining, wanted, ends, render)
-                printed += polled
+                records = await _poll(consumer, remaining, wanted, ends)
+                printed += _print(records, render, remaining)
                 deletion_check.check()
-                await stall_check.check(has_records=polled > 0)
+                await stall_check.check(has_records=bool(records))
         except asyncio.CancelledError:
             if not quiet:
                 echo(f"interrupted: {count(printed, 'record')} of {wanted.topic_list}", err=True)
@@ -137,29 +141,31 @@ async def _is_done(
     return True
 
 
-async def _poll_and_print(
-    consumer: Consumer,
-    remaining: int | None,
-    options: ConsumeOptions,
-    ends: Mapping[TopicPartition, int],
-    render: Render,
-) -> int:
-    """Poll once, print up to `remaining` records and return how many were printed.
+async def _poll(
+    consumer: Consumer, remaining: int | None, options: ConsumeOptions, ends: Mapping[TopicPartition, int]
+) -> list[ConsumerRecord]:
+    """Poll once. A group commits what it polls, so it gets at most `remaining` records.
 
-    With -e, records past the initial end offsets are not printed, and the consumer seeks back so they are not
-    committed.
+    With -e, records past `ends` are left out, and the consumer seeks back so they are not committed.
     """
-    records = await consumer.poll(_POLL_MS, max_records=None if remaining is None else min(remaining, _RECORDS_MAX))
+    records_max = None if remaining is None or options.group is None else min(remaining, _RECORDS_MAX)
+    records = await consumer.poll(_POLL_MS, max_records=records_max)
     if options.exit_at_end:
         past_end = [record for record in records if record.offset >= ends.get(TopicPartition(*record[:2]), 0)]
         for record in reversed(past_end):
             consumer.seek(TopicPartition(record.topic, record.partition), record.offset)
+        consumer.pause(*{TopicPartition(*record[:2]) for record in past_end})
         records = [record for record in records if record.offset < ends.get(TopicPartition(*record[:2]), 0)]
-    if records:
-        out = sys.stdout.buffer
-        out.write(b"".join(map(render, records)))
-        out.flush()
-    return len(records)
+    return records
+
+
+def _print(records: list[ConsumerRecord], render: FilteredRender, remaining: int | None) -> int:
+    """Print up to `remaining` records, and return their number."""
+    lines = list(islice((line for line in map(render, records) if line is not None), remaining))
+    if lines:
+        sys.stdout.buffer.write(b"".join(lines))
+        sys.stdout.buffer.flush()
+    return len(lines)
 
 
 add_former_names(__name__)

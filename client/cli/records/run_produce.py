@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator
 from dataclasses import dataclass
 from typing import IO, Any, Final
 
@@ -12,7 +12,9 @@ from client.cli.failures import CommandFailed, exit_code_of, format_error
 from client.cli.options import Target
 from client.cli.output import count
 from client.cli.records.deleted_topics import DeletionCheck
-from client.cli.records.standard_input import read_lines
+from client.cli.records.documents import BadLine, CsvSplitter, Document, JsonSplitter
+from client.cli.records.input_records import InputRecord
+from client.cli.records.standard_input import read_lines, read_text
 from client.cli.terminal import echo
 from client.config import PRODUCER_KEYS, producer_config
 from client.errors import AbortableError, failure
@@ -30,6 +32,10 @@ _WARN_AFTER_MS: Final = 2000
 _RATE_RECORDS_MIN: Final = 1000
 #: How long an interrupted command waits for outstanding acknowledgements.
 _FINAL_FLUSH_TIMEOUT_MS: Final = 2000
+#: JSON writes a byte as up to six characters.
+_ESCAPED_SIZE_FACTOR: Final = 6
+#: With a rate, a delay up to this is made up for.
+_CATCH_UP_MS: Final = 100
 _ACKNOWLEDGED_BY: Final = {-1: "every in-sync replica", 1: "the leader", 0: "no broker (acks=0)"}
 
 
@@ -71,6 +77,11 @@ class LineFormat:
             return key or (None if self.like_kcat else key), value or None
         return key, value
 
+    def records(self, lines: list[bytes], first_number: int) -> Iterator[InputRecord]:
+        for number, line in enumerate(lines, first_number):
+            if not self.should_skip(line):
+                yield InputRecord(number, *self.split(line, number))
+
     def encode(self, key: bytes | None, value: bytes | None, number: int) -> tuple[bytes | None, bytes | None]:
         """Apply the encoders. Raises CommandFailed."""
         field = "key"
@@ -81,13 +92,39 @@ class LineFormat:
             if value is not None and self.value_encoder is not None:
                 value = self.value_encoder(value)
         except ValueError as error:
-            raise CommandFailed(f"the {field} of record {number} cannot be encoded: {error}") from None
+            raise CommandFailed(f"the {field} in line {number} cannot be encoded: {error}") from None
         return key, value
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DocumentFormat:
+    """The rules for converting JSON or CSV input to records."""
+
+    splitter: JsonSplitter | CsvSplitter
+    #: Raises ValueError.
+    to_record: Callable[[Document], InputRecord]
+    encoding: str | None
+
+    async def read(self, source: IO[bytes], size_bytes_max: int) -> AsyncIterator[Iterable[InputRecord]]:
+        try:
+            async for text in read_text(source, self.encoding):
+                yield map(self._record, self.splitter.feed(text, is_last=False))
+                if len(self.splitter.rest) > _ESCAPED_SIZE_FACTOR * size_bytes_max:
+                    raise ValueError(f"the record is malformed, or larger than max.request.size={size_bytes_max}")
+        except ValueError as error:
+            raise BadLine(self.splitter.line, str(error)) from None
+        yield map(self._record, self.splitter.feed("", is_last=True))
+
+    def _record(self, document: Document) -> InputRecord:
+        try:
+            return self.to_record(document)
+        except (ValueError, RecursionError) as error:
+            raise BadLine(document.line, str(error)) from None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Input:
-    """The input: `files`, each sent as one record, or else `source` split at `delimiter`."""
+    """The input: `files`, each sent as one record, or else `source`, as `documents` or split at `delimiter`."""
 
     source: IO[bytes]
     #: The record delimiter. A trailing carriage return is also removed, unless `exact` is set.
@@ -98,6 +135,23 @@ class Input:
     records_max: int | None = None
     #: If set, every sent value is also written here.
     tee: IO[bytes] | None = None
+    documents: DocumentFormat | None = None
+    records_per_second: float | None = None
+
+    def records(self, line_format: LineFormat, size_bytes_max: int) -> AsyncIterator[Iterable[InputRecord]]:
+        """Yield the records as they arrive. Each group must be read before the next. Raises BadLine and OSError."""
+        if self.documents is not None:
+            return self.documents.read(self.source, size_bytes_max)
+        return self._line_records(line_format, size_bytes_max)
+
+    async def _line_records(self, line_format: LineFormat, size_bytes_max: int) -> AsyncIterator[Iterable[InputRecord]]:
+        number = 1
+        try:
+            async for lines in self.batches(size_bytes_max):
+                yield line_format.records(lines, number)
+                number += len(lines)
+        except ValueError as error:
+            raise BadLine(number, f"{error}; records are limited by max.request.size") from None
 
     async def batches(self, size_bytes_max: int) -> AsyncIterator[list[bytes]]:
         """Yield lists of raw records. Raises ValueError for an oversized record, and OSError."""
@@ -300,17 +354,36 @@ async def _send_all(
 ) -> None:
     """Send records until the input ends or a record fails."""
     await committer.begin()
+    clock = SystemClock()
+    due_ms = float(clock.now_ms())
     try:
-        async for lines in given_input.batches(record_size_max):
-            for line in lines:
-                if line_format.should_skip(line):
-                    continue
-                key, value = line_format.split(line, progress.sent + 1)
+        async for records in given_input.records(line_format, record_size_max):
+            for line, key, value, headers, timestamp_ms, partition in records:
+                if given_input.records_per_second:
+                    if (wait_ms := due_ms - clock.now_ms()) > 0:
+                        await clock.sleep_ms(wait_ms)
+                    due_ms = max(due_ms, clock.now_ms() - _CATCH_UP_MS) + 1000 / given_input.records_per_second
+                    progress.report()
+                    if producer.counters.first_error is not None:
+                        return
+                key = line_format.key if key is None and given_input.documents else key
                 if line_format.value_encoder or line_format.key_encoder:
-                    key, value = line_format.encode(key, value, progress.sent + 1)
-                await producer.send(
-                    line_format.topic, value, key=key, partition=line_format.partition, headers=line_format.headers
-                )
+                    key, value = line_format.encode(key, value, line)
+                try:
+                    await producer.send(
+                        line_format.topic,
+                        value,
+                        key=key,
+                        partition=line_format.partition if partition is None else partition,
+                        timestamp_ms=timestamp_ms,
+                        headers=headers + line_format.headers,
+                    )
+                except ValueError as error:
+                    raise BadLine(line, str(error)) from None
+                except KafkaError as error:
+                    if error.code is not ErrorCode.MESSAGE_TOO_LARGE:
+                        raise
+                    raise CommandFailed(f"line {line}: {format_error(error)}", exit_code_of(error)) from None
                 progress.sent += 1
                 await committer.on_sent()
                 if given_input.tee is not None:
@@ -322,8 +395,8 @@ async def _send_all(
             if producer.counters.first_error is not None:
                 return
         await committer.end()
-    except ValueError as error:
-        raise CommandFailed(f"line {progress.sent + 1}: {error}; records are limited by max.request.size") from None
+    except BadLine as error:
+        raise CommandFailed(str(error)) from None
     except OSError as error:
         raise CommandFailed(f"the input cannot be read: {error.strerror}: {error.filename or 'input'}") from None
 

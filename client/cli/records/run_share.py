@@ -6,7 +6,7 @@ from typing import Final
 from client.admin.admin import Admin
 from client.cli.connection import open_admin
 from client.cli.options import Target
-from client.cli.records.record_format import Render
+from client.cli.records.record_format import FilteredRender
 from client.cli.terminal import echo
 from client.config import SHARE_CONSUMER_KEYS
 from client.share.consumer import ShareConsumer
@@ -16,7 +16,7 @@ _POLL_MS: Final = 500
 
 
 async def consume(
-    target: Target, topic: str, group: str, render: Render, *, limit: int | None, exit_at_end: bool, quiet: bool
+    target: Target, topic: str, group: str, render: FilteredRender, *, limit: int | None, exit_at_end: bool, quiet: bool
 ) -> None:
     async with open_admin(target) as admin:
         described = (await admin.describe_topics([topic]))[topic]
@@ -29,7 +29,7 @@ async def consume(
             printed = 0
             while limit is None or printed < limit:
                 records = await consumer.poll(_POLL_MS, max_records=None if limit is None else limit - printed)
-                sys.stdout.buffer.write(b"".join(render(each.record) for each in records))
+                sys.stdout.buffer.write(b"".join(render(each.record) or b"" for each in records))
                 sys.stdout.buffer.flush()
                 for each in records:
                     each.accept()

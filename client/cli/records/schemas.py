@@ -4,16 +4,24 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from client.cli.failures import EXIT_USAGE, CommandFailed
-from client.cli.records.record_format import Render, render_json
+from client.cli.records.record_format import FilteredRender, Render, filtered, render_json
 from client.cli.schema.run import connected
 from client.cli.terminal import echo
 from client.consumer.record_reader import ConsumerRecord
 from client.registry_target import RegistryTarget
+from client.reports.record_filter import RecordFilter
 from client.schemas.records.as_json import JsonDecoder, RegistryUnavailable, json_encoder
 from client.schemas.records.decodings import WITH_REGISTRY, plain_text
 
 
-def decoding(render: Render, registry: RegistryTarget, decodings: Mapping[str, str], *, needs_registry: bool) -> Render:
+def decoding(
+    render: Render,
+    registry: RegistryTarget,
+    decodings: Mapping[str, str],
+    wanted: RecordFilter | None = None,
+    *,
+    needs_registry: bool,
+) -> FilteredRender:
     """Return `render` with the `decodings` of key and value. What cannot be decoded stays as it is, with one warning.
 
     With `needs_registry`, a failure of the registry ends the command instead.
@@ -23,6 +31,7 @@ def decoding(render: Render, registry: RegistryTarget, decodings: Mapping[str, s
         with connected(registry) as client:
             decoders = {field: JsonDecoder(client, field, _warn) for field in fields}
     needs_id = set(decodings.values()) <= {"auto", "text"}
+    render_stored = filtered(render, wanted)
     warned: set[str] = set()
 
     def decoded(record: ConsumerRecord, field: str, data: bytes | None, origins: dict[str, Any]) -> bytes | None:
@@ -43,14 +52,16 @@ def decoding(render: Render, registry: RegistryTarget, decodings: Mapping[str, s
         origins[field] = result.origin()
         return result.text.encode()
 
-    def render_decoded(record: ConsumerRecord) -> bytes:
+    def render_decoded(record: ConsumerRecord) -> bytes | None:
         key, value = record.key, record.value
         if needs_id and not (record.headers or (value and not value[0]) or (key and not key[0])):
-            return render(record)
+            return render_stored(record)
         origins: dict[str, Any] = {}
         record = record._replace(
             key=decoded(record, "key", key, origins), value=decoded(record, "value", value, origins)
         )
+        if wanted is not None and not wanted.matches(record):
+            return None
         return render_json(record, origins) if render is render_json else render(record)
 
     return render_decoded

@@ -71,6 +71,17 @@ async def read_lines(
         yield [rest.removesuffix(suffix)]
 
 
+async def read_text(source: IO[bytes], encoding: str | None) -> AsyncIterator[str]:
+    """Yield pieces of text, with undecodable bytes as surrogates. Raises ValueError and OSError."""
+    decoder = codecs.getincrementaldecoder(encoding or "utf-8")("surrogateescape")
+    mark = "\ufeff"
+    async for chunk in read_chunks(source) if encoding else _as_utf8(read_chunks(source)):
+        if text := decoder.decode(chunk):
+            yield text.removeprefix(mark)
+            mark = ""
+    yield decoder.decode(b"", final=True)
+
+
 async def _as_utf8(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
     """Strip a byte-order mark, which Windows programs often write, and convert UTF-16 to UTF-8. Raises ValueError."""
     head = b""

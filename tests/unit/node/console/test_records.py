@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from client.consumer.record_reader import ConsumerRecord
+from client.reports.record_filter import RecordFilter
 from node.console.arguments import Arguments, BadRequest
-from node.console.record_filter import RecordFilter
 from node.console.record_views import bytes_view, record_view
 
 

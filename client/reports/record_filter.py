@@ -1,12 +1,11 @@
-"""Decides which records a search shows. No I/O."""
+"""Decides which records `consume` or a search in the console shows. No I/O."""
 
 import json
 import re
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from client.consumer.record_reader import ConsumerRecord
-from node.console.decoding import NOT_DECODED, DecodedRecord, readable
 
 #: An escaped backslash is matched too, so that a `u` after it does not start an escape.
 _JSON_ESCAPES: Final = re.compile(rb"\\\\|(?:\\u[0-9a-fA-F]{4})+")
@@ -29,8 +28,9 @@ class RecordFilter:
     def is_empty(self) -> bool:
         return not (self.key or self.header or self.text or self.field)
 
-    def matches(self, record: ConsumerRecord, decoded: DecodedRecord = NOT_DECODED) -> bool:
-        key, value = readable(record.key, decoded.key) or b"", readable(record.value, decoded.value) or b""
+    def matches(self, record: ConsumerRecord) -> bool:
+        """The caller has decoded the key and the value."""
+        key, value = record.key or b"", record.value or b""
         name, _, part = self.header.partition("=")
         return (
             self._contains(key, self.key)
@@ -38,11 +38,6 @@ class RecordFilter:
             and (not name or any(n == name and self._contains(v or b"", part.encode()) for n, v in record.headers))
             and (not self.field or self._has_field(value))
         )
-
-    def decoding_problem(self, decoded: DecodedRecord) -> str | None:
-        """Return why the key or value that this filter searches could not be decoded."""
-        searched = (decoded.value if self.text or self.field else None, decoded.key if self.key else None)
-        return next((each for each in searched if isinstance(each, str)), None)
 
     def _contains(self, data: bytes, part: bytes) -> bool:
         if part in data:
@@ -54,11 +49,7 @@ class RecordFilter:
         path, has_value, expected = self.field.partition("=")
         try:
             # Numbers stay text, so that large ones are not rounded.
-            found = json.loads(data, parse_int=str, parse_float=str)
-            for step in path.split("."):
-                if not isinstance(found, dict | list):
-                    return False
-                found = found[int(step)] if isinstance(found, list) else found[step]
+            found = field_at(json.loads(data, parse_int=str, parse_float=str), path)
             text = found if isinstance(found, str) else json.dumps(found)
         except (ValueError, LookupError, RecursionError):
             return False
@@ -66,6 +57,20 @@ class RecordFilter:
 
     def _folded(self, data: bytes) -> bytes:
         return data.decode(errors="replace").casefold().encode() if self.ignores_case else data
+
+
+def field_at(content: Any, path: str) -> Any:
+    """Return the part of a JSON value at a path such as `items.0`. Raises LookupError."""
+    if isinstance(content, dict) and path in content:
+        return content[path]
+    for step in path.split("."):
+        if isinstance(content, list) and step.removeprefix("-").isdecimal():
+            content = content[int(step)]
+        elif isinstance(content, dict):
+            content = content[step]
+        else:
+            raise LookupError(path)
+    return content
 
 
 def _unescaped(data: bytes) -> bytes:
