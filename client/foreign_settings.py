@@ -50,7 +50,6 @@ FOREIGN_ADVICE: Final = {
         "use sasl.oauthbearer.token, which may be a function": ("oauth.cb", "sasl.oauth.token.provider"),
         "omit it: versions are negotiated": ("api.version", "api.version.request", "broker.version.fallback"),
         "omit it: the client uses the running event loop": ("loop",),
-        "pass a function as the keyword argument partitioner, such as blumfeld.crc32_partitioner": ("partitioner",),
         "it is a keyword argument of Producer, with an underscore": ("key.serializer", "value.serializer"),
         "it is a keyword argument of consumers, with an underscore": ("key.deserializer", "value.deserializer"),
     }.items()

@@ -16,7 +16,7 @@ def dump_model(model: Any, value: Any) -> str:
     for options in ({}, {"round_trip": True}):
         text: str = value.model_dump_json(by_alias=True, **options)
         try:
-            path = _difference(value, model.model_validate_json(text))
+            path = _difference(value, model.model_validate_json(text), is_root=True)
         except ValueError as error:
             if not hasattr(error, "errors"):
                 raise
@@ -27,18 +27,22 @@ def dump_model(model: Any, value: Any) -> str:
                 return text
             problem = "would be read back as another value"
     raise ValueError(
-        f"{'.'.join(map(str, (model.__name__, *(path or ()))))} {problem} -> avoid NaN, infinity, secrets, and "
+        f"{'.'.join(map(str, (model.__name__, *(path or ()))))} {problem} -> avoid NaN, infinity, secrets, subclasses, and "
         "aliases or serializers that work in one direction; to write the value regardless, use the serializer "
         "`lambda value: value.model_dump_json(by_alias=True)`"
     )
 
 
-def _difference(sent: Any, read: Any) -> tuple[object, ...] | None:
+def _difference(sent: Any, read: Any, *, is_root: bool = False) -> tuple[object, ...] | None:
     """Return the path of the first part that differs, or None."""
     if _comparable(sent) == _comparable(read) or (sent != sent and read != read):
         return None
     parts: list[tuple[object, Any, Any]]
     if hasattr(type(read), "model_fields") and isinstance(sent, type(read)):
+        # Only the root is written by its own class. Below it, pydantic omits the fields that a subclass adds.
+        for name, field in () if is_root else type(sent).model_fields.items():
+            if not field.exclude and not hasattr(read, name):
+                return (name,)
         names = [name for name, field in type(read).model_fields.items() if not field.exclude]
         parts = [(name, getattr(sent, name, None), getattr(read, name)) for name in names]
         parts += [(name, each, getattr(read, name, None)) for name, each in (sent.model_extra or {}).items()]

@@ -68,7 +68,7 @@ def parse_position(text: str, now_ms: int) -> Position:
     if text.startswith("-") and text[1:].isascii() and text[1:].isdigit():
         return Last(int(text[1:]))
     if text.startswith("@") and text[1:].isascii() and text[1:].isdigit():
-        return Since(int(text[1:]))
+        return Since(_checked_ms(int(text[1:])))
     ago_ms = duration_ms(text)
     if ago_ms is not None:
         return Since(max(0, now_ms - ago_ms))
@@ -79,3 +79,12 @@ def parse_position(text: str, now_ms: int) -> Position:
             f"{text!r} is not a position: use beginning, end, an offset, -N for the last N, "
             "2026-03-01T12:00:00, @MILLISECONDS, or 10m for ten minutes ago"
         ) from None
+
+
+def _checked_ms(number: int) -> int:
+    """Refuse a time of this century in another unit, which would select all records or none."""
+    if 10**9 <= number < 10**10:
+        raise PositionError(f"@{number} is in 1970, as the unit is milliseconds -> write @{number}000")
+    if number >= 10**14:
+        raise PositionError(f"@{number} is after the year 5000, as the unit is milliseconds -> write @{number!s:.13}")
+    return number

@@ -118,6 +118,7 @@ class Consumer(Generic[KeyT, ValueT]):
         self._ready = ReadyRecords(decoder)
         self._missing_topics = MissingTopics(self._cluster)
         self._wakeup_requested = False
+        self._is_stopped = False
         self._closed = False
         self._close_ended = asyncio.Event()
 
@@ -131,8 +132,8 @@ class Consumer(Generic[KeyT, ValueT]):
         await self.close()
 
     def _on_block_left(self, error: BaseException | None) -> None:
-        """Keep `close` from committing records whose processing has failed. GeneratorExit is a caller's `break`."""
-        if error is not None and not isinstance(error, GeneratorExit):
+        """Keep `close` from committing records whose processing may have failed, which GeneratorExit includes."""
+        if error is not None:
             self._ready.put_back()
 
     async def close(self, *, timeout_ms: int = 30_000) -> None:
@@ -172,6 +173,11 @@ class Consumer(Generic[KeyT, ValueT]):
         """Make the current `poll`, or else the next one, return immediately."""
         self._wakeup_requested = True
         self._poll_wakeup.set()
+
+    def stop(self) -> None:
+        """End the iteration before its next record, and call `wakeup`. `close` then commits only what was returned."""
+        self._is_stopped = True
+        self.wakeup()
 
     # Assignment and positions.
 
@@ -374,12 +380,12 @@ class Consumer(Generic[KeyT, ValueT]):
         return self
 
     async def __anext__(self) -> ConsumerRecord[KeyT, ValueT]:
-        """Return the next record, waiting until there is one or the consumer is closed."""
-        if self._is_poll_due() and not self._closed:
+        """Return the next record, waiting until there is one or the consumer is stopped or closed."""
+        if self._is_poll_due() and not self._closed and not self._is_stopped:
             await self._fill(None, None)
             # Heartbeats and commits need the loop, also if the program never waits.
             await asyncio.sleep(0)
-        while not self._closed:
+        while not self._closed and not self._is_stopped:
             if (record := self._ready.take_one()) is not None:
                 return record
             await self._fill(None, None)

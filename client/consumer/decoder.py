@@ -38,6 +38,8 @@ class RecordDecoder:
         try:
             return deserialize(data, SerializationContext(record.topic, field, record.headers))
         except Exception as cause:
+            if _is_outage(cause):
+                raise
             error = DeserializationError(
                 ErrorCode.INVALID_RECORD,
                 f"the {field} cannot be deserialized: {type(cause).__name__}: {cause}",
@@ -46,3 +48,13 @@ class RecordDecoder:
             )
             error.record = record
             raise error from cause
+
+
+def _is_outage(error: Exception) -> bool:
+    """Return whether a service of the deserializer has failed. The record may then be valid, and is not to skip."""
+    # Imported late because it loads an HTTP client.
+    from client.schemas.registry import SchemaRegistryError
+
+    if isinstance(error, SchemaRegistryError):
+        return error.status != 404
+    return isinstance(error, ConnectionError | TimeoutError)

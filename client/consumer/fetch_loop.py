@@ -118,8 +118,13 @@ class FetchLoop:
             if leader is None:
                 self._cluster.request_refresh()
                 continue
+            topic_id = metadata.topics[partition.topic].topic_id
+            if self._fetcher.reset_if_recreated(partition, topic_id):
+                self._wake.set()
+                self._on_arrival()
+                continue
             node_id = replica if replica in metadata.brokers and replica is not None else leader.node_id
-            by_node.setdefault(node_id, {})[partition] = (leader, metadata.topics[partition.topic].topic_id)
+            by_node.setdefault(node_id, {})[partition] = (leader, topic_id)
         for node_id, partitions in by_node.items():
             if node_id not in self._nodes_in_flight:
                 self._fetch_from(node_id, partitions, now_ms)

@@ -96,6 +96,7 @@ class _Partition:
         "reset",
         "resolving",
         "retry_at_ms",
+        "topic_id",
     )
 
     def __init__(self) -> None:
@@ -103,6 +104,8 @@ class _Partition:
         self.generation = object()
         #: Offset of the next record to return, or None while it is being looked up.
         self.position: int | None = None
+        #: The topic in which the position was used, or zero before its first fetch.
+        self.topic_id = ZERO_UUID
         #: The pending ListOffsets target: LATEST, EARLIEST, BY_DURATION or a timestamp.
         self.reset: int | None = None
         self.resolving = False
@@ -125,6 +128,7 @@ class _Partition:
         """Change the position, and discard prefetched data and pending responses."""
         self.generation = object()
         self.position, self.reset = position, reset
+        self.topic_id = ZERO_UUID
         self.resolving = self.needs_committed = False
         self.buffer.clear()
         self.last_epoch = NO_LEADER_EPOCH
@@ -309,6 +313,18 @@ class Fetcher:
                 fetchable.append((partition, replica))
         return fetchable
 
+    def reset_if_recreated(self, partition: TopicPartition, topic_id: Uuid) -> bool:
+        """Reset a position that belongs to a deleted topic of the same name, and return whether it did."""
+        state = self._partitions[partition]
+        if state.topic_id in (topic_id, ZERO_UUID) or topic_id == ZERO_UUID:
+            return False
+        if self._settings.auto_offset_reset is None:
+            self._reset_position(partition, state, "the topic was deleted and created again")
+        else:
+            # Every record of the new topic is later than the position, so `latest` must not skip it.
+            state.move(None, EARLIEST)
+        return True
+
     def next_event_ms(self, now_ms: int) -> int | None:
         """Return the time at which the next backoff ends, or None."""
         waits = (state.retry_at_ms for state in self._partitions.values() if state.retry_at_ms > now_ms)
@@ -320,7 +336,7 @@ class Fetcher:
         topics: dict[str, FetchTopic] = {}
         for partition, (leader, topic_id) in leaders.items():
             state = self._partitions[partition]
-            state.in_flight = True
+            state.in_flight, state.topic_id = True, topic_id
             requested[partition] = _RequestedPartition(state.generation, state.fetch_offset)
             topic = topics.setdefault(
                 partition.topic, FetchTopic(topic=partition.topic, topic_id=topic_id, partitions=[])

@@ -14,7 +14,7 @@ from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.network.retry import Deadline
 from client.producer.delivery import Delivery
-from client.producer.partitioner import StickyPartition, partition_for_key
+from client.producer.partitioner import StickyPartition, partition_by_name, partition_for_key
 from client.producer.sender import Sender
 from client.producer.transactions import Phase, Transactions
 from cluster.await_shared import await_shared
@@ -167,7 +167,10 @@ class Intake:
             chosen = self._partitioner(routes.metadata.name, key, list(routes.partitions), list(routes.with_leader))
             if chosen is not None:
                 return check_integer("the result of partitioner", chosen, -INT64_MAX)
-        if key is not None:
+        if (name := self._config.partitioner) != "murmur2_random":
+            if (chosen := partition_by_name(name, key, len(routes.partitions))) is not None:
+                return chosen
+        elif key is not None:
             return partition_for_key(key, len(routes.partitions))
         return routes.sticky.choose(routes.with_leader or list(routes.partitions), size_bytes)
 

@@ -50,6 +50,23 @@ def crc32_partitioner(
     return None if key is None else zlib.crc32(key) % len(partitions)
 
 
+def partition_by_name(name: str, key: bytes | None, partition_count: int) -> int | None:
+    """Return the partition that librdkafka's partitioner `name` chooses, or None if any will do."""
+    if name == "random" or (key is None and name.endswith("_random")) or (not key and name == "consistent_random"):
+        return None
+    if name.startswith("murmur2"):
+        return partition_for_key(key or b"", partition_count)
+    return (zlib.crc32(key or b"") if name.startswith("consistent") else _fnv1a(key or b"")) % partition_count
+
+
+def _fnv1a(data: bytes) -> int:
+    """Return the absolute value of the signed 32-bit FNV-1a hash."""
+    result = 0x811C9DC5
+    for byte in data:
+        result = (result ^ byte) * 0x01000193 & _MASK
+    return min(result, _MASK + 1 - result)
+
+
 class StickyPartition:
     """Chooses partitions for one topic's records that have no key."""
 

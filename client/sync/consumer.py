@@ -95,6 +95,11 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
         inner = self._inner
         self._thread.call_soon(inner.wakeup)
 
+    def stop(self) -> None:
+        """See `blumfeld.Consumer.stop`. Safe to call from any thread, and from a signal handler."""
+        self._inner._is_stopped = True
+        self.wakeup()
+
     @property
     def assignment(self) -> frozenset[TopicPartition]:
         """The currently assigned partitions."""
@@ -152,7 +157,7 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
         inner = self._client if self._process_id == os.getpid() else self._inner
         may_take = not inner._is_poll_due()
         # In a forked child, `close` stops only the facade.
-        while not inner._closed and not self._thread.is_stopped:
+        while not inner._closed and not inner._is_stopped and not self._thread.is_stopped:
             if may_take and (record := inner._ready.take_one()) is not None:
                 return record
             self._check_not_in_listener("poll")

@@ -21,16 +21,20 @@ from client.schemas.records.avro_scalars import (
     to_time,
 )
 from client.schemas.records.avro_writer import Fit, Notation
-from client.schemas.records.codec import json_float
+from client.schemas.records.codec import json_float, shortest_single
 
 #: The digits of a second that `fromisoformat` drops.
 _BELOW_MICROSECONDS: Final = re.compile(r"[.,]\d{6}(\d+)")
+#: Python also takes spaces, underscores and leading zeros, which are more likely bytes of Avro's own JSON encoding.
+_DECIMAL: Final = re.compile(r"[+-]?(0|[1-9][0-9]*)?(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 
 
 class JsonNotation(Notation):
     def to_bare(self, type: Type, value: Any) -> tuple[Any, Fit]:
         logical, is_text = logical_type(type), isinstance(value, str)
         if logical == "decimal":
+            if is_text and not _DECIMAL.fullmatch(value):
+                raise ValueError
             bare: Any = from_decimal(type, Decimal(str(value)))
         elif logical in UNITS_NS and is_text:
             bare = plain_scalar(type, _units(logical, value))
@@ -55,10 +59,16 @@ class JsonNotation(Notation):
             pass
         if isinstance(bare, bytes):
             return bare.decode("latin-1")
+        if type.kind == "float":
+            bare = shortest_single(bare)
         return json_float(bare) if isinstance(bare, float) else bare
 
     def named(self, label: str, value: Any) -> Any:
         return {label: value}
+
+    def must_fit_exactly(self, branch: Type, value: Any) -> bool:
+        # In Avro's own JSON encoding, {"bytes": "19"} is two bytes and not nineteen.
+        return logical_type(branch) == "decimal" and isinstance(value, str) and "." not in value
 
     def name_in(self, value: Any) -> tuple[str, Any] | None:
         return next(iter(value.items())) if isinstance(value, dict) and len(value) == 1 else None

@@ -55,6 +55,10 @@ class Notation:
         """Return the label and the value, if `value` has the form that names a branch."""
         return None
 
+    def must_fit_exactly(self, branch: Type, value: Any) -> bool:
+        """Return whether a value that names its branch is ambiguous in any form but the one that a reader returns."""
+        return False
+
     def may_be_plain(self, value: Any) -> bool:
         """Return whether a value that has a `name_in` it can also be a record or a map."""
         return True
@@ -167,6 +171,8 @@ class Writer:
         if named is None:
             return self._best(union, value)
         by_name = self._attempt(*named)
+        if isinstance(by_name, _Choice) and by_name.fit is not Fit.EXACT and self._notation.must_fit_exactly(*named):
+            by_name = Misfit.expected(f"{describe(named[0])}, written with all its digits", named[1])
         if not self._notation.may_be_plain(value) or (has_choice(union) and isinstance(by_name, _Choice)):
             return by_name
         plain = self._best(union, value)

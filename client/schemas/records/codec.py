@@ -6,6 +6,7 @@ import math
 import struct
 from collections import Counter
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from decimal import Decimal
 from typing import Any, Final, NoReturn, Protocol
 
@@ -110,6 +111,16 @@ def exact_fraction(text: str) -> Decimal:
 def dump_json(value: Any) -> str:
     """Return one line that can be encoded in UTF-8. Raises ValueError and TypeError."""
     return _encode_json(value).encode(errors="backslashreplace").decode()
+
+
+def shortest_single(value: float) -> float:
+    """Return the number with the fewest digits that is stored as this 32-bit float."""
+    for digits in range(6, 10):
+        # Rounding the largest float up overflows.
+        with suppress(ValueError, ArithmeticError):
+            if to_float(shorter := float(f"{value:.{digits}g}"), is_single=True) == value:
+                return shorter
+    return value
 
 
 def json_float(number: float) -> float | str:

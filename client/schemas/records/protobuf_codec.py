@@ -19,7 +19,7 @@ _FIRST: Final = (0,)
 
 
 class ProtobufCodec:
-    """See `Codec`. Values are messages. In JSON, `@type` names one that could be taken for the file's first."""
+    """See `Codec`. Values are messages. In JSON, `@type` names any but the file's first."""
 
     def __init__(self, text: str, imports: Mapping[str, str], message: str | None) -> None:
         self._file = parse(text, imports, strict=False).file_descriptor()
@@ -61,9 +61,7 @@ class ProtobufCodec:
         try:
             value, name = to_json(message), message.DESCRIPTOR.full_name
             if name != first.DESCRIPTOR.full_name and self._names_messages:
-                with suppress(Misfit):
-                    from_json(value, first())
-                    value = {TYPE_KEY: name, **value}
+                value = {TYPE_KEY: name, **value}
             return dump_json(value)
         except RecursionError:
             raise ValueError("the value is nested too deeply") from None
@@ -75,10 +73,10 @@ class ProtobufCodec:
         return str(self._split(data)[0].DESCRIPTOR.full_name)
 
     def payload_for(self, kind: type[Message], data: bytes) -> bytes:
-        """Return the bytes after the indexes. Raises ValueError if the schema has `kind`, but as another message."""
+        """Return the bytes after the indexes. Raises ValueError for another message than `kind`, in any package."""
         written, payload = self._split(data)
         found, wanted = written.DESCRIPTOR.full_name, kind.DESCRIPTOR.full_name
-        if found != wanted and wanted in self._paths:
+        if found != wanted and (wanted in self._paths or written.DESCRIPTOR.name != kind.DESCRIPTOR.name):
             raise ValueError(f"the record is a {found}, not a {wanted} -> to read all messages, pass no class")
         return payload
 

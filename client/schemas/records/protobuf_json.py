@@ -20,7 +20,7 @@ from google.protobuf.unknown_fields import UnknownFieldSet
 
 from client.schemas.json_text import shown
 from client.schemas.protobuf.to_descriptor import SCALAR_TYPES
-from client.schemas.records.codec import Misfit, json_float, to_float
+from client.schemas.records.codec import Misfit, json_float, shortest_single, to_float
 
 TYPE_KEY: Final = "@type"
 _BYTES_KEY: Final = "@base64"
@@ -121,8 +121,7 @@ def _show(field: Any, value: Any) -> Any:
         case Field.CPPTYPE_INT64 | Field.CPPTYPE_UINT64:
             return str(value)
         case Field.CPPTYPE_FLOAT:
-            shorter = (float(f"{value:.{digits}g}") for digits in range(6, 10))
-            return json_float(next((each for each in shorter if to_float(each, is_single=True) == value), value))
+            return json_float(shortest_single(value))
         case Field.CPPTYPE_DOUBLE:
             return json_float(value)
     return value

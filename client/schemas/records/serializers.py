@@ -179,6 +179,8 @@ class Protobuf(_RegistrySerializer, Generic[T]):
         super().__init__("PROTOBUF", registry, subject, register)
         self._message = message
         self._indexes = b""
+        #: The schemas that have the message at `_indexes`.
+        self._checked: set[tuple[str, int | str]] = set()
         self._imported: dict[str, SchemaReference] = {}
 
     def serialize(self, value: T, context: SerializationContext, /) -> bytes:
@@ -193,10 +195,13 @@ class Protobuf(_RegistrySerializer, Generic[T]):
         from client.schemas.records.protobuf_codec import ProtobufCodec, indexes_of, parse_message
 
         self._indexes = self._indexes or indexes_of(self._message)
-        if rest.startswith(self._indexes):
+        subject, has_own_indexes = self._subject_of(context), rest.startswith(self._indexes)
+        if has_own_indexes and (subject, schema_id) in self._checked:
             return cast("T", parse_message(self._message, rest[len(self._indexes) :]))
-        codec = cast("ProtobufCodec", self._codec(schema_id, self._subject_of(context)))
-        return cast("T", parse_message(self._message, codec.payload_for(self._message, rest)))
+        payload = cast("ProtobufCodec", self._codec(schema_id, subject)).payload_for(self._message, rest)
+        if has_own_indexes:
+            self._checked.add((subject, schema_id))
+        return cast("T", parse_message(self._message, payload))
 
     def _own_schema(self, subject: str) -> SchemaText | None:
         if self._message is None:

@@ -89,3 +89,11 @@ def test_a_time_in_the_hour_that_a_zone_repeats_is_written_in_any_container(fold
     for annotation, value in [(datetime, at), (Visit, Visit(at)), *containers]:
         model = create_model("Event", when=(annotation, ...))
         assert at.isoformat() in Json(model).serialize(model(when=value), None)
+
+
+def test_a_field_of_a_subclass_that_would_not_be_written_is_named():
+    payment = create_model("Payment", cents=(int, ...))
+    card = create_model("Card", __base__=payment, number=(str, ...))(cents=1, number="4")
+    with pytest.raises(ValueError, match=r"Order\.payments\.0\.number"):
+        round_trip(create_model("Order", payments=(list[payment], ...))(payments=[card]))
+    assert b"number" in Json(payment).serialize(card, None)

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import confluent_kafka
 import pytest
 
 from client.cli.records import deleted_topics
@@ -135,3 +136,17 @@ def test_blank_lines_are_skipped_when_a_key_separator_is_set(fake: FakeCluster, 
     assert run("produce", "users", "-k", ":", given="a:1\n\n  \nb:2\n\n").exit_code == 0
     assert run("produce", "users", "-k", "\t", given="\t\n").exit_code == 0
     assert fake.topics["users"].logs[0].records() == [(b"a", b"1"), (b"b", b"2"), (b"", b"")]
+
+
+@pytest.mark.parametrize(
+    "name", ["consistent", "consistent_random", "murmur2", "murmur2_random", "fnv1a", "fnv1a_random"]
+)
+def test_a_partitioner_puts_keys_where_librdkafka_does(fake, run, name):
+    keys, expected = [b"key%d" % number for number in range(20)] + [b""] * (name != "consistent_random"), {}
+    theirs = confluent_kafka.Producer({"test.mock.num.brokers": 1, "partitioner": name})
+    topic = fake.add_topic("t", len(theirs.list_topics("t", 30).topics["t"].partitions))
+    for key in keys:
+        theirs.produce("t", key=key, on_delivery=lambda _, sent: expected.update({sent.key() or b"": sent.partition()}))
+    theirs.flush(30)
+    run("cat", "-P", "-t", "t", "-K", ":", "-X", f"partitioner={name}", given=b":v\n".join([*keys, b""]))
+    assert {key: number for number, log in enumerate(topic.logs) for key, _ in log.records()} == expected

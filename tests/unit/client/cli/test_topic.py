@@ -294,3 +294,11 @@ def test_create_uses_the_num_partitions_of_the_cluster_if_that_is_above_three(
 ) -> None:
     fake.num_partitions = configured
     assert f" partitions={expected} " in run("topic", "create", "orders", *arguments).stdout
+
+
+@pytest.mark.parametrize("time", ["@1767225600", "@1767225600000000", "@1767225600000000000"])
+def test_a_time_in_another_unit_deletes_nothing(fake, run, time):
+    fake.add_topic("t")
+    result = run("topic", "delete-records", "t", "--before", time)
+    assert result.exit_code == 2
+    assert "write @1767225600000\n" in result.stderr

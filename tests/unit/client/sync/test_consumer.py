@@ -7,7 +7,16 @@ from contextlib import suppress
 
 import pytest
 
-from client import ConfigError, DeserializationError, Json, RebalanceListener, TopicPartition, sync
+from client import (
+    Avro,
+    ConfigError,
+    DeserializationError,
+    Json,
+    RebalanceListener,
+    SchemaRegistryError,
+    TopicPartition,
+    sync,
+)
 from cluster.wire.messages.offsets import OFFSET_COMMIT
 from tests.unit.client.consumer.test_group_consumer import settings
 
@@ -177,3 +186,55 @@ def test_a_close_from_another_thread_ends_iteration_and_still_commits(fake):
 def test_an_address_in_place_of_the_settings_is_refused_with_the_cure():
     with pytest.raises(TypeError, match=r"config must be a dict .* bootstrap_servers="):
         sync.Consumer("127.0.0.1:9092")
+
+
+def test_a_generator_that_is_closed_does_not_commit_the_records_in_hand(fake):
+    produce(fake, b"a", b"b")
+
+    def records():
+        with sync.Consumer(settings(fake)) as consumer:
+            consumer.subscribe("orders")
+            yield from consumer.poll(10_000)
+
+    generator = records()
+    next(generator)
+    generator.close()
+    assert not any(each.topics[0].partitions[0].committed_offset for each in fake.requests_of(OFFSET_COMMIT))
+
+
+def test_an_outage_of_the_registry_is_not_a_bad_record(fake):
+    produce(fake, b"\0\0\0\0\1\2")
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        avro = Avro(f"http://127.0.0.1:{unused.getsockname()[1]}")
+        with sync.Consumer(settings(fake), value_deserializer=avro) as consumer:
+            consumer.assign([ORDERS])
+            with pytest.raises(SchemaRegistryError):
+                consumer.poll(10_000)
+            assert consumer.position(ORDERS) == 0
+
+
+def test_a_topic_that_is_created_again_is_read_from_its_beginning(fake):
+    produce(fake, b"old")
+    with sync.Consumer(settings(fake)) as consumer:
+        consumer.assign([ORDERS])
+        next(consumer)
+        consumer.pause(ORDERS)
+        fake.add_topic("orders")
+        produce(fake, b"a", b"b")
+        consumer.resume(ORDERS)
+        assert consumer.poll(10_000)[0].value == b"a"
+
+
+def test_stop_ends_the_iteration_and_only_the_processed_records_are_committed(fake):
+    produce(fake, b"a", b"b")
+    with sync.Consumer(settings(fake)) as consumer:
+        consumer.subscribe("orders")
+        for _ in consumer:
+            consumer.stop()
+    assert fake.requests_of(OFFSET_COMMIT)[-1].topics[0].partitions[0].committed_offset == 1
+    with sync.Consumer(settings(fake)) as consumer:
+        consumer.subscribe("orders")
+        next(consumer)
+        threading.Timer(0.05, consumer.stop).start()
+        assert list(consumer) == []

@@ -8,11 +8,12 @@ from decimal import Decimal
 
 import pytest
 
+from client import Protobuf, SerializationContext
 from client.schemas.records.as_json import JsonDecoder
 from client.schemas.records.codec import codec_of
 from client.schemas.records.samples import sample
 from client.schemas.records.wire import id_prefix, split_path, write_path
-from client.schemas.registry import SchemaRegistryError, SchemaText
+from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaText, SchemaVersion
 
 
 def avro(type):
@@ -261,3 +262,34 @@ def test_binary_keys_and_a_stopped_registry_cause_few_lookups(status, lookups):
         with pytest.raises(ValueError):
             decoder.decode(id_prefix(number), ())
     assert len(asked) == lookups
+
+
+def test_a_float_is_printed_with_the_digits_that_it_has():
+    assert avro("float").decode_json(avro("float").encode_json(b"123.45")) == "123.45"
+
+
+@pytest.mark.parametrize("value", [{"bytes": "09"}, {"bytes": "19"}, "09", "\n5", "1_0"])
+def test_the_bytes_of_a_decimal_are_not_taken_for_its_digits(value):
+    codec = avro(["null", logical("decimal", "bytes", precision=9, scale=2)])
+    assert codec.encode_json(b'{"bytes": "123.45"}').endswith(b"09")
+    with pytest.raises(ValueError, match="decimal"):
+        codec.encode_json(json.dumps(value).encode())
+
+
+def test_a_printed_message_that_is_not_the_first_can_be_written_again():
+    codec = protobuf("message A { optional int32 a = 1; } message B { optional int32 b = 1; }")
+    data = codec.encode_json(b'{"@type": "B", "b": 1}')
+    assert codec.encode_json(codec.decode_json(data).encode()) == data
+
+
+def test_the_first_message_of_another_file_is_refused():
+    class Registry(SchemaRegistry):
+        def find(self, id, subject=""):
+            text = {1: "package other; message Placed {}", 2: "message Cancelled {}"}[id]
+            return SchemaVersion(subject, 1, id, SchemaText("PROTOBUF", text))
+
+    placed = protobuf("message Placed {}").decode(b"\0")
+    reader, context = Protobuf(Registry("http://127.0.0.1"), type(placed)), SerializationContext("t", "value", ())
+    assert reader.deserialize(id_prefix(1) + b"\0", context) == placed
+    with pytest.raises(ValueError, match="is a Cancelled, not a Placed"):
+        reader.deserialize(id_prefix(2) + b"\0", context)
