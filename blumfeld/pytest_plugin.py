@@ -1,4 +1,4 @@
-"""The pytest fixtures `blumfeld_cluster`, `blumfeld_topic`, `blumfeld_queue` and `blumfeld_chaos`: real nodes.
+"""The pytest fixtures: `blumfeld_cluster`, which has real nodes, and those that build on it.
 
 pytest loads this plugin wherever Blumfeld is installed, so the rest of Blumfeld is imported only when a test uses a
 fixture. See docs/testing.md.
@@ -113,6 +113,7 @@ def blumfeld_cluster(request: pytest.FixtureRequest) -> Iterator["Cluster"]:
 @pytest.fixture
 def blumfeld_topic(blumfeld_cluster: "Cluster", request: pytest.FixtureRequest) -> Iterator[str]:
     """The name of a new topic, derived from the test's name. The topic is deleted after the test."""
+    _reset_first(request)
     with blumfeld_cluster.topic(*_name_and_partitions(request.node)) as name:
         yield name
 
@@ -120,6 +121,7 @@ def blumfeld_topic(blumfeld_cluster: "Cluster", request: pytest.FixtureRequest) 
 @pytest.fixture
 def blumfeld_queue(blumfeld_cluster: "Cluster", request: pytest.FixtureRequest) -> Iterator[str]:
     """The name of a new topic, and of a share group that delivers from its first record. Both are deleted later."""
+    _reset_first(request)
     with blumfeld_cluster.queue(*_name_and_partitions(request.node)) as name:
         yield name
 
@@ -134,6 +136,23 @@ def blumfeld_chaos(blumfeld_cluster: "Cluster") -> "Cluster":
     if not blumfeld_cluster.is_local:
         pytest.skip(f"the nodes of {blumfeld_cluster.bootstrap_servers} are external: cannot inject faults")
     return blumfeld_cluster
+
+
+@pytest.fixture
+def blumfeld_clean(blumfeld_cluster: "Cluster", monkeypatch: pytest.MonkeyPatch) -> "Cluster":
+    """The same cluster after a `reset`, with its `environment` set. Skips the test if the cluster is external."""
+    if not blumfeld_cluster.is_local:
+        pytest.skip(f"{blumfeld_cluster.bootstrap_servers} is external and may hold other data: cannot reset it")
+    blumfeld_cluster.reset()
+    for name, value in blumfeld_cluster.environment.items():
+        monkeypatch.setenv(name, value)
+    return blumfeld_cluster
+
+
+def _reset_first(request: pytest.FixtureRequest) -> None:
+    """A later reset would delete the topic that the calling fixture creates."""
+    if "blumfeld_clean" in request.fixturenames:
+        request.getfixturevalue("blumfeld_clean")
 
 
 # An old-style hook wrapper, because older pytest versions support no other kind.

@@ -451,6 +451,7 @@ class BrokerServer:
             certificate_expiries=self._certificate_expiries,
             is_disk_hung=lambda: self.disk_watchdog.is_hung,
             repair=repair,
+            compact=lambda partition, offset: maintenance.compactor.request(partition, offset),
             tiering=self._tiering,
             store_wait_ms=lambda: self._live.integer("remote.fetch.max.wait.ms"),
         )

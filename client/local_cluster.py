@@ -11,6 +11,10 @@ from cluster.config.text import decode_text
 CLUSTER_FILE: Final = "cluster.json"
 #: The file with the client settings of a secured cluster; see `blumfeld up --secure`.
 CLIENT_FILE: Final = "client.properties"
+#: `blumfeld run` passes the directory of its cluster in this variable.
+DIRECTORY_VARIABLE: Final = "BLUMFELD_DIR"
+#: The name of such a directory starts with this.
+TEST_DIRECTORY_PREFIX: Final = "blumfeld-test-"
 #: The key under which a command remembers the directory of its local cluster.
 LOCAL_DIRECTORY_KEY: Final = "blumfeld.folder"
 

@@ -27,9 +27,9 @@ def dump_model(model: Any, value: Any) -> str:
                 return text
             problem = "would be read back as another value"
     raise ValueError(
-        f"{'.'.join(map(str, (model.__name__, *(path or ()))))} {problem} -> avoid NaN, infinity, secrets, subclasses, and "
-        "aliases or serializers that work in one direction; to write the value regardless, use the serializer "
-        "`lambda value: value.model_dump_json(by_alias=True)`"
+        f"{'.'.join(map(str, (model.__name__, *(path or ()))))} {problem} -> avoid NaN, infinity, secrets, "
+        "subclasses, and aliases or serializers that work in one direction; to write the value regardless, use the "
+        "serializer `lambda value: value.model_dump_json(by_alias=True)`"
     )
 
 

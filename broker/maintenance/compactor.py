@@ -1,6 +1,7 @@
 """Compacts the logs that are due, one at a time, the one with the highest dirty ratio first."""
 
 import logging
+from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
@@ -18,12 +19,17 @@ from broker.replication.flusher import Flusher
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from cluster.config.properties import BrokerProperties
+from cluster.errors import ErrorCode, KafkaError
 from cluster.seams import Clock
 from cluster.storage import FULL
+from cluster.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 
 RETRY_MS = 600_000
+
+#: See `Compactor.request`.
+RequestCompaction = Callable[[Partition, int], int]
 
 
 class _Due(NamedTuple):
@@ -51,12 +57,31 @@ class Compactor:
         self._properties = properties
         #: The logs whose compaction has failed unexpectedly, each with the time of its next attempt.
         self._failed: dict[PartitionLog, int] = {}
+        self._requested: dict[Partition, int] = {}
+        self._wakeup = Wakeup()
+
+    def request(self, partition: Partition, offset: int) -> int:
+        """Try once to compact below `offset`, whatever the dirty ratio. Return the end of the compacted part."""
+        if not self._properties.boolean("log.cleaner.enable"):
+            raise KafkaError(ErrorCode.POLICY_VIOLATION, "log.cleaner.enable is false")
+        reached = max(partition.log.clean_end_offset, partition.log.log_start_offset)
+        if reached < offset <= partition.high_watermark and partition.log.config.compacted:
+            self._requested[partition] = offset
+            self._wakeup.set()
+        return reached
 
     async def run(self) -> None:
         while self._properties.boolean("log.cleaner.enable"):
-            due = await self._dirtiest()
+            due = await self._next_requested() or await self._dirtiest()
             if due is None or not await self._compact(*due):
-                await self._clock.sleep_ms(self._properties.integer("log.cleaner.backoff.ms"))
+                await self._wakeup.wait_at_most(self._clock, self._properties.integer("log.cleaner.backoff.ms"))
+
+    async def _next_requested(self) -> _Due | None:
+        while self._requested and not self._replicas.is_disk_full:
+            partition, offset = self._requested.popitem()
+            if partition.log not in self._failed and (due := await self._due_part(partition, offset)):
+                return due
+        return None
 
     async def _dirtiest(self) -> _Due | None:
         due: list[tuple[float, Partition]] = []
@@ -73,11 +98,11 @@ class Compactor:
         # The log may have changed while the others were looked at.
         return await self._due_part(partition)
 
-    async def _due_part(self, partition: Partition) -> _Due | None:
+    async def _due_part(self, partition: Partition, requested: int = 0) -> _Due | None:
         if (time := await self._peer_clocks.agreed_time(partition)) is None:
             return None
         try:
-            return await when_cached(self._logs.files, partial(_due_part, partition, time))
+            return await when_cached(self._logs.files, partial(_due_part, partition, time, requested))
         except OSError as error:
             self._replicas.on_storage_error(error)
         except AssertionError:
@@ -139,12 +164,14 @@ class Compactor:
         log.exception("%s: compaction failed, and is tried again in %d s", partition_log.partition, RETRY_MS // 1000)
 
 
-def _due_part(partition: Partition, time: AgreedTime) -> _Due | None:
+def _due_part(partition: Partition, time: AgreedTime, requested: int) -> _Due | None:
     each = partition.log
     if each.closed or partition.role is None or each.damage() or each.to_remove or lacks_derived_state(each):
         return None
     if partition.tiers.remote is not None:
         # A broker's default policy can ask for this. The uploaded records would outlive their tombstones.
         return None
+    if each.segments.active.base_offset < requested <= each.log_end_offset:
+        each.roll()
     dirty = dirty_part_of(each, now_ms=time.earliest_ms, high_watermark=partition.high_watermark)
-    return _Due(partition, dirty, time) if dirty is not None and dirty.is_due(each.config) else None
+    return _Due(partition, dirty, time) if dirty is not None and (requested or dirty.is_due(each.config)) else None

@@ -400,13 +400,19 @@ class Admin(
                 results[partition] = error
         return results
 
-    async def _delete_before(self, partition: TopicPartition, offset: int, deadline: Deadline) -> int:
+    async def _delete_before(
+        self, partition: TopicPartition, offset: int, deadline: Deadline, *, even_if_compacted: bool = False
+    ) -> int:
         connection, _ = await self._cluster.leader_connection(partition, deadline)
         request = DeleteRecordsRequest(
             topics=[
                 DeleteRecordsTopic(
                     name=partition.topic,
-                    partitions=[DeleteRecordsPartition(partition_index=partition.partition, offset=offset)],
+                    partitions=[
+                        DeleteRecordsPartition(
+                            partition_index=partition.partition, offset=offset, even_if_compacted=even_if_compacted
+                        )
+                    ],
                 )
             ],
             timeout_ms=self._broker_timeout_ms(deadline),

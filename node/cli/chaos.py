@@ -10,6 +10,7 @@ import click
 
 from client.cli.failures import EXIT_INTERRUPTED
 from client.cli.options import HELP_OPTIONS, parse_duration
+from client.local_cluster import DIRECTORY_VARIABLE
 from node.cli.errors import reporting_errors
 from node.local import faults
 from node.local.chaos import REMEDIES, schedule
@@ -17,7 +18,15 @@ from node.local.cluster import ClusterError, LocalCluster, load
 
 
 @click.command(context_settings=HELP_OPTIONS)
-@click.option("--dir", "directory", type=click.Path(path_type=Path), required=True, help="The cluster's directory.")
+@click.option(
+    "--dir",
+    "directory",
+    type=click.Path(path_type=Path),
+    required=True,
+    envvar=DIRECTORY_VARIABLE,
+    show_envvar=True,
+    help="The cluster's directory.",
+)
 @click.option(
     "--duration",
     "duration_ms",

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 import click
 
 from client.cli.options import reduce_replicas_option, throttle_option
+from client.local_cluster import DIRECTORY_VARIABLE
 from node.cli.errors import reporting_errors
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -292,7 +293,15 @@ def node() -> None:
 
 
 _NODE_ID = click.argument("node_id", metavar="N", type=int)
-_DIR = click.option("--dir", "directory", type=PATH, required=True, help="The cluster's directory.")
+_DIR = click.option(
+    "--dir",
+    "directory",
+    type=PATH,
+    envvar=DIRECTORY_VARIABLE,
+    show_envvar=True,
+    required=True,
+    help="The cluster's directory.",
+)
 
 
 @node.command()

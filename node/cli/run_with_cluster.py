@@ -7,10 +7,7 @@ from collections.abc import Mapping, Sequence
 from types import FrameType
 from typing import Final
 
-from node.testing.cluster_handle import helper_cluster
-
-#: The environment variables that pass the cluster's address to the command.
-ADDRESS_VARIABLES: Final = ("KAFKA_BOOTSTRAP_SERVERS", "BOOTSTRAP_SERVERS")
+from node.testing.cluster_handle import helper_cluster, variables_for
 
 #: Shells report a command killed by a signal as this plus the signal number.
 _SIGNAL_EXIT_BASE: Final = 128
@@ -27,10 +24,10 @@ def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, 
     signals = _Signals()
     try:
         with helper_cluster(nodes, settings) as cluster:
-            variables = dict.fromkeys(ADDRESS_VARIABLES, cluster.local.bootstrap_servers)
-            variables["SCHEMA_REGISTRY_URL"] = cluster.local.schema_registry_url or ""
             signals.defer()
-            process = subprocess.Popen(command, env={**os.environ, **variables})
+            process = subprocess.Popen(
+                command, env={**os.environ, **variables_for(cluster.local.bootstrap_servers, cluster)}
+            )
             signals.forward_to(process)
             code = process.wait()
             # The command has exited. Keep signals from interrupting the cluster's cleanup.

@@ -47,6 +47,10 @@ def pause(node: LocalNode) -> None:
     node.pause_marker_file.write_text(str(node.pid))
 
 
+def is_paused(node: LocalNode) -> bool:
+    return (pid := node.pid) is not None and _holds_pid(node.pause_marker_file, pid)
+
+
 def resume(node: LocalNode) -> None:
     signal_node(node, signal.SIGCONT, whole_group=True)
     node.pause_marker_file.unlink(missing_ok=True)

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, Any
 
+from client.local_cluster import DIRECTORY_VARIABLE, TEST_DIRECTORY_PREFIX
 from node.local.cluster import ClusterError, LocalCluster, load, print_ignored_settings
 
 #: Timeout for the helper process to kill its nodes and exit.
@@ -47,6 +48,15 @@ class ClusterHandle:
             return _read_response(self._helper, self._stderr_file)
 
 
+def variables_for(bootstrap_servers: str, handle: ClusterHandle | None) -> dict[str, str]:
+    """Return the environment variables that lead a program to a cluster. An external one has no `handle`."""
+    variables = dict.fromkeys(("KAFKA_BOOTSTRAP_SERVERS", "BOOTSTRAP_SERVERS"), bootstrap_servers)
+    if handle is not None:
+        variables["SCHEMA_REGISTRY_URL"] = handle.local.schema_registry_url or ""
+        variables[DIRECTORY_VARIABLE] = str(handle.local.directory)
+    return variables
+
+
 @contextmanager
 def helper_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[ClusterHandle]:
     """Run a cluster of `nodes` nodes, with `settings` added to server.properties, for a `with` block.
@@ -54,7 +64,7 @@ def helper_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[ClusterH
     Raises ClusterError.
     """
     with (
-        tempfile.TemporaryDirectory(prefix="blumfeld-test-", ignore_cleanup_errors=True) as directory,
+        tempfile.TemporaryDirectory(prefix=TEST_DIRECTORY_PREFIX, ignore_cleanup_errors=True) as directory,
         tempfile.TemporaryFile("w+") as stderr_file,
     ):
         assignments = [f"{key}={value}" for key, value in settings.items()]

@@ -17,6 +17,7 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +26,7 @@ from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 from cluster.host.rng import SystemRng
 from cluster.ids import format_uuid
-from node.local.cluster import ClusterError, LocalCluster, LocalNode, create, kill_all
+from node.local.cluster import ClusterError, LocalCluster, LocalNode, create, kill_all, load
 from node.local.free_ports import free_ports
 from node.local.registry_process import start_registry, stop_registry
 from node.local.up import fork_node, wait_until_in_service
@@ -73,6 +74,9 @@ def _run_cluster(directory: Path, nodes: int, assignments: Sequence[str], respon
         return 0
     finally:
         stop_registry(cluster)
+        # A test may have added nodes.
+        with suppress(ClusterError, OSError):
+            cluster = load(directory)
         kill_all(cluster)
 
 

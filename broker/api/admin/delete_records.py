@@ -5,12 +5,14 @@ moves at once, and followers learn it with the next replication frame. Internal 
 compacted, are rejected. For a tiered partition, the response waits until the controller has committed the offset.
 
 With tagged fields of ours, a client instead gives up damaged offsets of the replica on this broker, for any topic.
+Other tagged fields have that replica compacted now, or allow the deletion in a compacted topic.
 
 Differs from Kafka: the response does not wait for the followers. A new leader that has not learned the offset yet may
 still serve the deleted records, which a client cannot distinguish from a late response.
 """
 
 from broker.log.config import CleanupPolicy
+from broker.maintenance.compactor import RequestCompaction
 from broker.maintenance.repair.loop import LogRepair
 from broker.replication.lookup import ReplicaLookup
 from broker.requests.registry import serves
@@ -23,6 +25,7 @@ from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.topics import (
     DAMAGED_RECORDS,
     DELETE_RECORDS,
+    SUPERSEDED_RECORDS,
     DeleteRecordsPartition,
     DeleteRecordsPartitionResult,
     DeleteRecordsRequest,
@@ -35,7 +38,10 @@ _Due = list[tuple[RemoteLogAlteration, DeleteRecordsPartitionResult]]
 
 
 class DeleteRecordsApi:
-    def __init__(self, *, replicas: ReplicaLookup, repair: LogRepair | None, commits: Commits) -> None:
+    def __init__(
+        self, *, replicas: ReplicaLookup, repair: LogRepair | None, commits: Commits, compact: RequestCompaction | None
+    ) -> None:
+        self._compact = compact
         self._commits = commits
         self._repair = repair
         self._replicas = replicas
@@ -71,9 +77,12 @@ class DeleteRecordsApi:
             if topic in INTERNAL_TOPICS:
                 raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{topic} is written by brokers only")
             partition = self._replicas.partition(topic, item.partition_index)
+            if item.offset == SUPERSEDED_RECORDS and self._compact is not None and item.compact_below >= 0:
+                reached = self._compact(partition, item.compact_below)
+                return DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=reached)
             partition.leader_role()
             partition.check_writable()
-            if partition.log.config.cleanup_policy == {CleanupPolicy.COMPACT}:
+            if partition.log.config.cleanup_policy == {CleanupPolicy.COMPACT} and not item.even_if_compacted:
                 raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{topic} has cleanup.policy=compact")
             low_watermark = partition.delete_records(item.offset)
         except KafkaError as error:

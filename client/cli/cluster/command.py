@@ -1,5 +1,9 @@
 """`blumfeld cluster`: its status, its brokers and their replicas, and its config."""
 
+import os
+import sys
+from pathlib import Path
+
 import click
 
 from client.cli.options import (
@@ -7,10 +11,12 @@ from client.cli.options import (
     Target,
     format_option,
     parse_assignments,
+    read_bootstrap_servers,
     reduce_replicas_option,
     target_options,
     throttle_option,
 )
+from client.local_cluster import DIRECTORY_VARIABLE, LOCAL_DIRECTORY_KEY, TEST_DIRECTORY_PREFIX
 
 _BROKER = click.argument("broker", type=click.IntRange(0, 2**31 - 1))
 _DRY_RUN = click.option("--dry-run", is_flag=True, help="Only show the plan.")
@@ -144,3 +150,31 @@ def config(
         failures.run(run.alter(target, broker, dict(changes), removals))
     else:
         failures.run(run.show(target, broker, words, everything=everything))
+
+
+@cluster.command()
+@click.option("--keep-topics", is_flag=True, help="Empty the topics instead, and keep the subjects.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask. The cluster of `blumfeld run` never asks.")
+@target_options
+def reset(keep_topics: bool, yes: bool, target: Target) -> None:
+    """Delete all groups, topics and schema subjects of a local cluster, between two tests.
+
+    \b
+      blumfeld cluster reset                    under blumfeld run
+      blumfeld cluster reset --dir demo --keep-topics --yes
+    """
+    from client.cli import failures, for_tests
+    from client.registry_target import RegistryTarget
+
+    directory = click.get_current_context().meta.get(LOCAL_DIRECTORY_KEY)
+    of_run = Path(os.environ.get(DIRECTORY_VARIABLE, ""))
+    if of_run.name.startswith(TEST_DIRECTORY_PREFIX) and read_bootstrap_servers(of_run) == target.bootstrap_servers:
+        directory = of_run
+    elif directory is None:
+        raise click.UsageError("only a local cluster can be reset -> pass its --dir")
+    elif not yes:
+        loss = f"all records of the cluster in {directory} would be lost"
+        if not sys.stdin.isatty():
+            raise click.UsageError(f"{loss}; pass --yes to confirm")
+        click.confirm(f"{loss}. Reset it?", abort=True)
+    failures.run(for_tests.reset_cluster(RegistryTarget(target=target, directory=directory), keep_topics=keep_topics))

@@ -1,4 +1,4 @@
-"""`blumfeld group`: list, describe, lag, seek, config, redrive, delete."""
+"""`blumfeld group`: list, describe, lag, wait, evict, seek, config, redrive, delete."""
 
 from typing import Final
 
@@ -173,6 +173,46 @@ def delete(names: tuple[str, ...], target: Target) -> None:
     from client.cli.group import run
 
     failures.run(run.delete(target, names))
+
+
+@group.command()
+@click.argument("name", metavar="GROUP")
+@click.option("--members", type=click.IntRange(min=0), metavar="N", help="Wait for exactly N members.  [default: any]")
+@click.option("--consumed", is_flag=True, help="Instead, wait until the group has committed all present records.")
+@click.option(
+    "-t", "--topic", "topics", multiple=True, metavar="TOPIC", help="With --consumed: of this topic; may be repeated."
+)
+@target_options
+def wait(name: str, members: int | None, consumed: bool, topics: tuple[str, ...], target: Target) -> None:
+    """Wait until a group's members have their partitions. Without --timeout, fail after 30 s.
+
+    \b
+      blumfeld group wait billing --members 2
+      blumfeld group wait billing --consumed -t orders
+    """
+    from client.cli import failures, for_tests
+
+    if consumed and members is not None:
+        raise click.UsageError("--members and --consumed cannot be combined")
+    if topics and not consumed:
+        raise click.UsageError("--topic needs --consumed")
+    failures.run(for_tests.wait(target, name, members, topics, consumed=consumed))
+
+
+@group.command()
+@click.argument("name", metavar="GROUP")
+@click.argument("members", nargs=-1, metavar="[MEMBER]...")
+@target_options
+def evict(name: str, members: tuple[str, ...], target: Target) -> None:
+    """Remove members as if their sessions had expired. A member that still runs joins again.
+
+    \b
+      blumfeld group evict billing              all members
+      blumfeld group evict billing worker-1     by member id, group.instance.id or client.id
+    """
+    from client.cli import failures, for_tests
+
+    failures.run(for_tests.evict(target, name, members))
 
 
 def _topic_and_partitions(text: str) -> tuple[str, tuple[int, ...]]:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from client.cli.options import HELP_OPTIONS, Target, target_options
+from client.cli.options import HELP_OPTIONS, Target, duration_ms, target_options
 from client.cli.schema.options import registry_options
 from client.registry_target import RegistryTarget
 from client.schemas.records.decodings import DECODINGS
@@ -48,6 +48,7 @@ if TYPE_CHECKING:
 @click.option("-n", "--count", "limit", type=click.IntRange(min=1), metavar="N", help="Stop after N records.")
 @click.option("-e", "--exit", "exit_at_end", is_flag=True, help="Stop at the current end of the log.")
 @click.option("--until", metavar="WHERE", help="Stop before this offset or time, written as for --from. Implies -e.")
+@click.option("--within", metavar="DURATION", help="Stop after this time. Fail if -n or -e is not reached by then.")
 @click.option("--grep", default="", metavar="TEXT", help="Only records whose key or value contains TEXT.")
 @click.option("--key", default="", metavar="TEXT", help="Only records whose key contains TEXT.")
 @click.option("--header", default="", metavar="NAME[=TEXT]", help="Only records with this header, containing TEXT.")
@@ -89,6 +90,7 @@ def consume(
     limit: int | None,
     exit_at_end: bool,
     until: str | None,
+    within: str | None,
     grep: str,
     key: str,
     header: str,
@@ -125,8 +127,11 @@ def consume(
     )
     if not wanted.is_empty and (group is not None or share is not None):
         raise click.UsageError("a group would lose the records that a filter leaves out -> omit --group and --share")
-    if share is not None and until is not None:
-        raise click.UsageError("--share and --until cannot be combined")
+    if share is not None and (until is not None or within is not None):
+        raise click.UsageError("--share cannot be combined with --until or --within")
+    within_ms = None if within is None else duration_ms(within)
+    if within is not None and not within_ms:
+        raise click.BadParameter(f"{within!r} is not a duration: use 500ms, 2s, 10m, 1h", param_hint="--within")
     if share is not None and (group is not None or partitions):
         raise click.UsageError("--share cannot be combined with --group or -p")
     if share is not None and (begin is not None or tail is not None or committed):
@@ -154,6 +159,7 @@ def consume(
         limit=limit,
         exit_at_end=exit_at_end or until is not None,
         until=until,
+        within_ms=within_ms,
         wanted=None if wanted.is_empty else wanted,
         template=template,
         as_json=as_json,
@@ -180,6 +186,7 @@ def start(
     share: str | None = None,
     until: str | None = None,
     wanted: "RecordFilter | None" = None,
+    within_ms: int | None = None,
     like_kcat: bool = False,
     shows_nulls: bool = False,
     registry: RegistryTarget | None = None,
@@ -242,6 +249,7 @@ def start(
         topics=topics,
         position=position,
         until=end,
+        within_ms=within_ms,
         partitions=tuple(dict.fromkeys(partitions)),
         limit=limit,
         exit_at_end=exit_at_end,

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
+from client.cli.failures import CommandFailed
 from client.cli.options import Target
 from client.cli.output import count
 from client.cli.records.deleted_topics import DeletionCheck
@@ -45,6 +46,7 @@ class ConsumeOptions:
     group: str | None = None
     #: A position at which to stop instead of the current end of the log.
     until: Position | None = None
+    within_ms: int | None = None
 
     @property
     def topic_list(self) -> str:
@@ -63,7 +65,7 @@ async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender
         max_poll_records=_RECORDS_MAX,
         **settings,
     )
-    printed = 0
+    printed, is_late = 0, False
     cluster = await _connect(target, config)
     async with Consumer(config, cluster=cluster) as consumer:
         partitions = await _partitions(consumer, wanted)
@@ -87,8 +89,12 @@ async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender
             echo(f"reading {wanted.topic_list}; end with Ctrl-C", err=True)
         deletion_check = DeletionCheck(cluster, wanted.topics)
         stall_check = StallCheck(cluster, consumer, ends)
+        started_ms = cluster.clock.now_ms()
         try:
             while not await _is_done(consumer, printed, wanted, ends):
+                if wanted.within_ms is not None and cluster.clock.now_ms() - started_ms >= wanted.within_ms:
+                    is_late = True
+                    break
                 remaining = None if wanted.limit is None else wanted.limit - printed
                 records = await _poll(consumer, remaining, wanted, ends)
                 printed += _print(records, render, remaining)
@@ -98,6 +104,9 @@ async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender
             if not quiet:
                 echo(f"interrupted: {count(printed, 'record')} of {wanted.topic_list}", err=True)
             raise
+    # Raised outside the block, so that a group commits what was printed.
+    if is_late and (wanted.limit is not None or wanted.exit_at_end):
+        raise CommandFailed(f"only {count(printed, 'record')} of {wanted.topic_list} arrived in the time of --within")
 
 
 async def _connect(target: Target, config: dict[str, str | int | bool]) -> Cluster:

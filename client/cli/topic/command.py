@@ -194,6 +194,37 @@ def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
     failures.run(run.delete(target, names))
 
 
+@topic.command()
+@click.argument("names", nargs=-1, required=True, metavar="NAME...")
+@target_options
+def clear(names: tuple[str, ...], target: Target) -> None:
+    """Delete all records of topics, also of compacted ones. Settings and offset numbering are kept.
+
+    \b
+      blumfeld topic clear orders payments
+    """
+    from client.cli import failures, for_tests
+
+    for name in names:
+        if name in _INTERNAL:
+            raise click.UsageError(f"{name} holds {_INTERNAL[name]}")
+    failures.run(for_tests.clear(target, names))
+
+
+@topic.command()
+@click.argument("name")
+@target_options
+def compact(name: str, target: Target) -> None:
+    """Compact a topic now, and wait for its in-sync replicas. Without --timeout, fail after 30 s.
+
+    \b
+      blumfeld topic compact prices
+    """
+    from client.cli import failures, for_tests
+
+    failures.run(for_tests.compact(target, name))
+
+
 _PARTITIONS: Final = click.option(
     "-p",
     "--partition",

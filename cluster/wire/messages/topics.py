@@ -137,6 +137,8 @@ class DeleteRecordsTopic(Struct):
 
 #: The `offset` of a request that gives up damaged records. Brokers that do not know this extension reject it.
 DAMAGED_RECORDS = -2
+#: The same for a request to compact a replica now. The response's `low_watermark` is the end of the compacted part.
+SUPERSEDED_RECORDS = -3
 
 
 class DeleteRecordsPartition(Struct):
@@ -145,6 +147,10 @@ class DeleteRecordsPartition(Struct):
     #: With DAMAGED_RECORDS, the offsets to give up. Both are inclusive.
     first_damaged_offset: int64 = field("2+", tag=PRIVATE_TAG)
     last_damaged_offset: int64 = field("2+", default=-1, tag=PRIVATE_TAG + 1)
+    #: With SUPERSEDED_RECORDS, the offset up to which to compact.
+    compact_below: int64 = field("2+", default=-1, tag=PRIVATE_TAG + 2)
+    #: Whether to delete records of a topic that has cleanup.policy=compact.
+    even_if_compacted: bool = field("2+", tag=PRIVATE_TAG + 3)
 
 
 class DeleteRecordsResponse(Response, api=DELETE_RECORDS):

@@ -96,4 +96,4 @@ def test_a_field_of_a_subclass_that_would_not_be_written_is_named():
     card = create_model("Card", __base__=payment, number=(str, ...))(cents=1, number="4")
     with pytest.raises(ValueError, match=r"Order\.payments\.0\.number"):
         round_trip(create_model("Order", payments=(list[payment], ...))(payments=[card]))
-    assert b"number" in Json(payment).serialize(card, None)
+    assert "number" in Json(payment).serialize(card, None)

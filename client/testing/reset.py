@@ -1,0 +1,55 @@
+"""Removes the groups, topics and subjects that a test has left in a cluster."""
+
+from collections.abc import Callable
+
+from client.mirror.schema_ids import SCHEMAS_TOPIC
+from client.schemas.registry import SchemaRegistry
+from client.testing.groups import EVICTABLE, evict
+from client.testing.topics import TopicAdmin, checked
+from client.testing.waiting import wait_until
+from cluster.errors import ErrorCode
+
+
+async def reset(
+    admin: TopicAdmin, registry: Callable[[], SchemaRegistry], timeout_ms: int, *, keep_topics: bool
+) -> None:
+    """With `keep_topics`, empty topics and all subjects stay. Raises KafkaError, SchemaRegistryError, TimeoutError."""
+
+    async def delete_groups() -> str | None:
+        groups = await admin.list_groups()
+        for group in groups:
+            if group.type.lower() in EVICTABLE:
+                await evict(admin, group.group_id)
+        for name, error in (await admin.delete_groups([group.group_id for group in groups])).items():
+            if error is not None and error.code is ErrorCode.NON_EMPTY_GROUP:
+                return f"the group {name} still has members -> close its consumers"
+            checked(error)
+        return None
+
+    await wait_until(delete_groups, timeout_ms)
+    known = await admin.topics_of_any_broker()
+    doomed = {topic_id: name for topic_id, name in known.items() if name != SCHEMAS_TOPIC}
+    if keep_topics:
+        for name in doomed.values():
+            await admin.clear(name)
+        return
+
+    async def still_known() -> str | None:
+        left = doomed.keys() & await admin.topics_of_any_broker()
+        return f"a broker still knows the topic {doomed[min(left)]}" if left else None
+
+    if doomed:
+        for error in (await admin.delete_topics(set(doomed.values()))).values():
+            if error is not None and error.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                raise error
+        await wait_until(still_known, timeout_ms)
+    if SCHEMAS_TOPIC in known.values():
+        _delete_subjects(registry())
+
+
+def _delete_subjects(registry: SchemaRegistry) -> None:
+    """A schema is newer than those that it imports, and must be deleted before them."""
+    versions = [registry.version(name, number) for name in registry.subjects() for number in registry.versions(name)]
+    for each in sorted(versions, key=lambda each: each.id, reverse=True):
+        registry.delete(each.subject, each.version)
+        registry.delete(each.subject, each.version, permanent=True)

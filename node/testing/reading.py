@@ -1,0 +1,31 @@
+"""Reads whole topics for the assertions of a test."""
+
+import time
+from collections.abc import Iterator
+
+from client import ConsumerRecord, TopicPartition, sync
+
+
+def committed_records(
+    servers: str, ends: dict[TopicPartition, int], count: int, timeout_s: float
+) -> Iterator[ConsumerRecord]:
+    """Yield the records below `ends`, and later ones until there are `count`. Raises TimeoutError and KafkaError.
+
+    The timeout starts again with each record below `ends`, so a large topic does not cause it.
+    """
+    with sync.Consumer(
+        bootstrap_servers=servers, auto_offset_reset="earliest", isolation_level="read_committed"
+    ) as consumer:
+        consumer.assign(list(ends))
+        deadline, seen = time.monotonic() + timeout_s, 0
+        while (ends := {key: end for key, end in ends.items() if consumer.position(key) < end}) or seen < count:
+            if time.monotonic() > deadline:
+                unread = f"{', '.join(map(str, ends))} cannot be read to the end; a transaction may be open"
+                raise TimeoutError(
+                    f"after {timeout_s:g} s, {unread if ends else f'{seen} of {count} records are there'}"
+                )
+            records = consumer.poll(50)
+            yield from records
+            seen += len(records)
+            if any(each.offset < ends.get(TopicPartition(*each[:2]), 0) for each in records):
+                deadline = time.monotonic() + timeout_s

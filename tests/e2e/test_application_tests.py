@@ -1,0 +1,182 @@
+"""What the tests of an application use instead of sleeps: the cluster's methods, and the same as commands."""
+
+import asyncio
+import os
+import subprocess
+import sys
+from contextlib import nullcontext
+from pathlib import Path
+
+import confluent_kafka
+import pytest
+
+from blumfeld import ConfigResource, NewTopic, ResourceType, SchemaRegistry, TopicPartition
+from blumfeld.sync import Admin, Consumer, Producer, ShareConsumer
+from blumfeld.testing import Cluster, ClusterError, local_cluster
+from client.schemas.registry import SchemaReference, SchemaText
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with local_cluster(
+        settings={"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
+    ) as started:
+        yield started
+
+
+@pytest.fixture
+def config(cluster):
+    return {"bootstrap.servers": cluster.bootstrap_servers}
+
+
+def values(records):
+    return [record.value for record in records]
+
+
+def test_an_acknowledged_str_is_found(cluster, config):
+    with Producer(config) as producer:
+        producer.send("text", "é").result()
+    cluster.forget_acknowledged()
+    cluster.acknowledged("text", "é")
+    cluster.assert_nothing_lost()
+
+
+def test_an_aborted_record_counts_as_lost(cluster, config):
+    with Producer(config, transactional_id="aborting") as producer:
+        producer.begin()
+        producer.send("aborted", b"a").result()
+        producer.abort()
+    cluster.forget_acknowledged()
+    cluster.acknowledged("aborted", b"a")
+    with pytest.raises(AssertionError, match="1 of 1"):
+        cluster.assert_nothing_lost()
+
+
+def test_read_shows_extra_records_and_counts_missing_ones_also_in_an_event_loop(cluster):
+    cluster.send("read", {"a": 1}, "b", None, key=7, headers={"h": "v"})
+
+    async def read():
+        return cluster.read("read", 2)
+
+    assert values(asyncio.run(read())) == [b'{"a": 1}', b"b", None]
+    with pytest.raises(ClusterError, match="3 of 4 records"):
+        cluster.read("read", 4, timeout_s=2)
+
+
+def test_markers_and_aborted_records_need_not_be_consumed(cluster, config):
+    with (
+        cluster.topic("paid", 2),
+        Producer(config, transactional_id="paying") as producer,
+        Consumer(config, group_id="paying") as consumer,
+    ):
+        for end in (producer.commit, producer.abort):
+            producer.begin()
+            producer.send("paid", b"a", partition=1).result()
+            end()
+        consumer.commit({TopicPartition("paid", 0): 0})
+        with pytest.raises(ClusterError, match="paid/1 up to offset 0 of"):
+            cluster.wait_until_consumed("paying", timeout_s=2)
+        consumer.commit({TopicPartition("paid", 1): 1})
+        cluster.wait_until_consumed("paying")
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_member_is_awaited_and_evicted(cluster, config, protocol):
+    cluster.send("joined", "a")
+    consumer = confluent_kafka.Consumer(config | {"group.id": protocol, "group.protocol": protocol, "client.id": "app"})
+    try:
+        consumer.subscribe(["joined"])
+        cluster.wait_for_group(protocol, 1)
+        with pytest.raises(ClusterError, match="no member other"):
+            cluster.evict(protocol, "other")
+        assert len(cluster.evict(protocol, "app")) == 1
+    finally:
+        consumer.close()
+    cluster.wait_for_group(protocol, 0)
+
+
+def test_a_share_group_is_awaited(cluster, config):
+    with cluster.queue("jobs"), ShareConsumer(config, group_id="jobs") as worker:
+        cluster.send("jobs", "a")
+        worker.subscribe("jobs")
+        worker.poll(30_000)[0].accept()
+        worker.commit()
+        cluster.wait_for_group("jobs")
+        cluster.wait_until_consumed("jobs")
+        with pytest.raises(ClusterError, match="share group"):
+            cluster.evict("jobs")
+
+
+@pytest.mark.parametrize("mode", ["idempotent", "transactional", "oversized"])
+def test_a_batch_that_is_too_large_for_its_topic_is_split(cluster, config, mode):
+    sent = [b"%100d" % number for number in range(500)]
+    with Admin(config) as admin:
+        admin.create_topic(NewTopic(name=mode, partitions=1, configs={"max.message.bytes": "1500"}))
+    settings = {"transactional.id": mode} if mode == "transactional" else {}
+    with Producer(config | settings, linger_ms=200) as producer, producer.transaction() if settings else nullcontext():
+        futures = [producer.send(mode, value) for value in sent[:250]]
+        oversized = producer.send(mode, bytes(2000)) if mode == "oversized" else None
+        futures += [producer.send(mode, value) for value in sent[250:]]
+    assert [each.result(0).offset for each in futures] == list(range(500))
+    assert oversized is None or "MESSAGE_TOO_LARGE" in str(oversized.exception(0))
+    assert values(cluster.read(mode)) == sent
+
+
+def test_a_reset_leaves_no_group_topic_or_subject(cluster, config):
+    registry = SchemaRegistry(cluster.schema_registry_url)
+    registry.register("a", SchemaText("AVRO", '{"type": "fixed", "name": "A", "size": 1}'))
+    registry.register("b", SchemaText("AVRO", '["A"]', [SchemaReference("A", "a", 1)]))
+    cluster.send("left", "a")
+    with Consumer(config, group_id="left") as consumer:
+        consumer.commit({TopicPartition("left", 0): 1})
+    with pytest.raises(ClusterError, match="external"):
+        Cluster(cluster.bootstrap_servers).reset()
+    cluster.reset(keep_topics=True)
+    assert (cluster.read("left"), registry.subjects()) == ([], ["a", "b"])
+    cluster.reset()
+    with Admin(config) as admin:
+        assert [topic.name for topic in admin.list_topics()] == ["_schemas"]
+        assert admin.list_groups() == registry.subjects() == []
+
+
+def test_clearing_and_compacting_reach_the_followers_and_keep_the_configs(cluster, config):
+    resources = [ConfigResource(ResourceType.TOPIC, "prices")]
+    with Admin(config) as admin:
+        admin.create_topic(NewTopic(name="prices", partitions=2, configs={"cleanup.policy": "compact"}))
+        cluster.send("prices", 0, key="cleared", partition=0)
+        before = admin.describe_configs(resources)
+        cluster.clear("prices")
+        assert cluster.read("prices") == []
+        for price in (1, 2):
+            cluster.send("prices", 0, price, key="a", partition=0)
+            cluster.compact("prices")
+        assert admin.describe_configs(resources) == before
+    with cluster.topic("plain"), pytest.raises(ClusterError, match="policy=delete"):
+        cluster.compact("plain")
+    cluster.kill(cluster.leader("prices"))
+    assert values(cluster.read("prices")) == [b"2"]
+    cluster.heal()
+
+
+def test_the_commands_find_the_cluster_in_the_environment(cluster):
+    environment = os.environ | cluster.environment
+
+    def run(line, **variables):
+        command = [Path(sys.executable).with_name("blumfeld"), *line.split()]
+        return subprocess.run(
+            command, env=environment | variables, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=60
+        )
+
+    cluster.send("few", "a")
+    late = run("consume few --from beginning -n 2 --within 2s")
+    assert (late.returncode, late.stdout) == (1, "a\n")
+    assert run("group wait nobody --timeout 1s").returncode == 1
+    assert (
+        "only a local cluster"
+        in run("cluster reset --yes", KAFKA_BOOTSTRAP_SERVERS=cluster.bootstrap_servers.split(",")[0]).stderr
+    )
+    assert "--yes" in run(f"cluster reset --dir {environment['BLUMFELD_DIR']}", BLUMFELD_DIR="").stderr
+    assert run("node pause 3").returncode == 0
+    cluster.heal()
+    assert values(cluster.read("few")) == [b"a"]
+    cluster.wait_in_sync()
