@@ -10,6 +10,7 @@ from client.backup.calls import BackupAdmin
 from client.backup.restore import some_of
 from client.mirror.errors import at_source
 from client.mirror.records import RecordReader
+from client.mirror.used_ids import UsedIds
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid, format_uuid
 from cluster.metadata.image import MetadataImage
@@ -85,6 +86,7 @@ class SchemaIds:
         self._theirs, self._ours = _Registry(source), _Registry(destination)
         self._source = source
         self._note = note
+        self._used_ids = UsedIds(source)
         #: The source logs each denied request, so a run asks only once.
         self._is_access_checked = False
 
@@ -114,17 +116,26 @@ class SchemaIds:
         ours = await self._ours.read(own.topic_id)
         known, misled = {each.id: each.content for each in ours}, _with_other_imports(versions, ours)
         names, affected = set[str](), set[str]()
-        for each in versions:
+        misread = [each for each in versions if known.get(each.id) != each.content or each.place in misled]
+        used = await self._sample(source, topics) if misread else {}
+        for each in misread:
             # A subject is named after its topic, or after a record type, which any topic may have.
             topic = each.subject.rpartition("-")[0]
-            if (known.get(each.id) != each.content or each.place in misled) and (topic in topics or not topic):
+            users = {name for name, ids in used.items() if each.id in ids}
+            if topic in topics or not topic:
+                users.add(topic)
+            if users:
                 names.add(f"id {each.id} of {each.subject} is {'another schema' if each.id in known else 'unknown'}")
-                affected.add(topic)
+                affected |= users
         problem = (
             f"the destination's registry would misread copied records: {some_of(names)} there -> import unknown "
             "schemas with their ids, or keep the source's registry for these topics and add --skip-schemas"
         )
         return dict.fromkeys(topics if "" in affected else affected, problem)
+
+    async def _sample(self, source: MetadataImage, topics: Collection[str]) -> dict[str, set[str]]:
+        with at_source():
+            return {each.name: await self._used_ids.of(each) for each in map(source.topic, topics) if each is not None}
 
     async def _note_if_hidden(self) -> None:
         """A source without a registry denies the topic too, so a denial must not stop the switch."""

@@ -9,6 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from blumfeld import SchemaReference, SchemaRegistry, SchemaText
+from blumfeld.sync import Producer
 from client.cli.mirror.command import mirror
 from client.mirror import switch as switching
 from client.mirror.follower import Mirror
@@ -129,6 +130,10 @@ def test_beside_a_registry_in_use_only_topics_without_a_clash_are_switched(pair)
     assert register(pair.old, "orders", "cents") == register(pair.new, "weather", "celsius")
     assert "a registry of its own" in pair.refusal()
     assert "id 2 of orders-value is another schema" in pair.refusal("--exclude-topic", "_schemas")
+    pair.old.fill("failed")
+    with Producer(pair.old.config) as producer:
+        producer.send("failed", b"\0\0\0\0\2\2").result()
+    assert "id 2 of orders-value is another schema" in pair.refusal("--topic", "failed")
     switch = commands_of("The steps")[-1]
     pair.run(f"{switch} --topic shared")
     pair.run(f"{switch} --exclude-topic _schemas --skip-schemas")
