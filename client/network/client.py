@@ -499,7 +499,10 @@ class Cluster:
             self._notify()
             raise
         except ClientError as error:
-            self.problems.warn(("connection", key[0]), str(error))
+            explained = self._advertised_address_error(key[0], error)
+            self.problems.warn(("connection", key[0]), str(explained or error))
+            if explained is not None:
+                raise explained from None
             raise
         finally:
             del self._open_timeouts[key]
@@ -508,6 +511,20 @@ class Cluster:
         if connection.features_epoch >= self._features_epoch:
             self._features, self._features_epoch = connection.features, connection.features_epoch
         return connection
+
+    def _advertised_address_error(self, endpoint: Endpoint, error: ClientError) -> ClientError | None:
+        """Explain a failed connection if no advertised address has ever worked, while another address does."""
+        advertised = {broker.endpoint: node_id for node_id, broker in self.metadata.brokers.items()}
+        working = next((each.endpoint for each in self._connections.values() if each.is_open), None)
+        if error.advice != BROKER_UNREACHABLE_ADVICE or endpoint not in advertised or working is None:
+            return None
+        if any(reached in advertised for reached, _ in self._connections):
+            return None
+        return disconnected(
+            error.subject,
+            f"{error.message}; {working} responds, but broker {advertised[endpoint]} advertises {endpoint}",
+            "if that broker runs, set its advertised.listeners to a host and port that this machine reaches",
+        )
 
     def _on_opened(self, key: tuple[Endpoint, Channel], task: "asyncio.Task[Connection]") -> None:
         self._opening.pop(key, None)

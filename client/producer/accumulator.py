@@ -21,7 +21,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.records import batch as record_batch
 from cluster.records.compression import CompressionType
-from cluster.records.record import BatchBuilder, NewRecord
+from cluster.records.record import BatchBuilder, NewRecord, decode_records
 
 #: Maximum size in bytes of a record, excluding its key, value and headers.
 _RECORD_OVERHEAD_MAX: Final = 32
@@ -321,6 +321,39 @@ class Accumulator:
         if code.retriable and can_retry:
             return True
         return not self._drop(batch)
+
+    def split(self, batch: Batch) -> list[Batch]:
+        """Replace a batch that was refused as too large by its halves, and return them. They keep its sequences.
+
+        Return nothing if it has one record, or may not be sent again.
+        """
+        state, settings = self._partitions.get(batch.partition), self._settings
+        if state is None or batch not in state.unacked or batch.record_count == 1 or batch.attempts > settings.retries:
+            return []
+        header = record_batch.unpack_header(batch.encoded, 0)
+        records = [
+            NewRecord(e.key, e.value, e.timestamp, e.headers) for e in decode_records(bytes(batch.encoded), header)
+        ]
+        halves, middle = [], len(records) // 2
+        for start, end in ((0, middle), (middle, len(records))):
+            half = Batch(
+                self._next_number,
+                batch.partition,
+                settings.compression,
+                batch.created_ms,
+                transactional=settings.transactional,
+            )
+            self._next_number += 1
+            for record in records[start:end]:
+                half.append(record, record_size(record))
+            half.attempts = batch.attempts
+            if state.producer is not None:
+                half.set_sequence(state.producer, (header.base_sequence + start) % _SEQUENCE_MODULUS)
+            state.unacked.insert(state.unacked.index(batch), half)
+            self._used_bytes += half.size_bytes
+            halves.append(half)
+        self._remove(batch)
+        return halves
 
     def expire(self, now_ms: int) -> list[Batch]:
         """Drop and return the batches past their delivery timeout. In-flight batches are left to their request

@@ -45,6 +45,8 @@ class BatchAck(NamedTuple):
 
     base_offset: int
     log_append_time: int
+    #: If the batch was split, the record count and the finished outcome of each half apply instead.
+    halves: "tuple[tuple[int, asyncio.Future[BatchAck]], ...]" = ()
 
 
 class Delivery:
@@ -72,24 +74,35 @@ class Delivery:
 
     def __await__(self) -> Generator[Any, None, RecordMetadata]:
         # The records of a batch share one future. Cancelling one waiter must not cancel it for the others.
-        return self._metadata((yield from await_shared(self._outcome).__await__()))
+        yield from await_shared(self._outcome).__await__()
+        outcome, index = self._own_outcome()
+        return self._metadata(outcome.result(), index)
 
     def _run_callback(self, callback: OnDelivery, _outcome: "asyncio.Future[BatchAck]") -> None:
         callback(*self._result())
 
     def _result(self) -> tuple[RecordMetadata | None, KafkaError | None]:
         """Return the metadata or the error of a delivery that is done. Any thread may call it."""
-        error = self._outcome.exception()
+        outcome, index = self._own_outcome()
+        error = outcome.exception()
         if error is None:
-            return self._metadata(self._outcome.result()), None
+            return self._metadata(outcome.result(), index), None
         assert isinstance(error, KafkaError), error
         return None, error
 
-    def _metadata(self, ack: BatchAck) -> RecordMetadata:
+    def _own_outcome(self) -> "tuple[asyncio.Future[BatchAck], int]":
+        """Return the outcome of the batch in which the record was last sent, and its index there."""
+        outcome, index = self._outcome, self._record_index
+        while outcome.exception() is None and (halves := outcome.result().halves):
+            (count, first), (_, second) = halves
+            outcome, index = (first, index) if index < count else (second, index - count)
+        return outcome, index
+
+    def _metadata(self, ack: BatchAck, index: int) -> RecordMetadata:
         offset = ack.base_offset
         return RecordMetadata(
             self._partition.topic,
             self._partition.partition,
-            offset if offset == NO_OFFSET else offset + self._record_index,
+            offset if offset == NO_OFFSET else offset + index,
             self._timestamp if ack.log_append_time < 0 else ack.log_append_time,
         )

@@ -52,6 +52,7 @@ _VERSION_WITHOUT_IMPLICIT_ADD: Final = 11
 #: A pass of the sender looks at every pending partition. A loop of sends yields to the sender once it has started a
 #: batch for every this many of them, so that the cost for a batch does not grow with the partitions.
 _PARTITIONS_PER_NEW_BATCH: Final = 8
+_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 #: The process that started each sender. A forked child must not send its parent's records.
 _process_ids: Final[WeakKeyDictionary["Sender", int]] = WeakKeyDictionary()
 
@@ -72,6 +73,8 @@ class Sender:
                 cluster, transactions, config.transactional_id, lambda: self._accumulator.is_empty, self.wake
             )
         self._outcomes: dict[int, asyncio.Future[BatchAck]] = {}
+        #: For each half of a split batch, the number of that batch and its result.
+        self._splits: dict[int, tuple[int, BatchAck]] = {}
         self._buffer_waiters: deque[asyncio.Future[None]] = deque()
         self._in_flight: dict[int, int] = {}
         #: For each broker, the connection that got the last request with acks=0.
@@ -478,6 +481,8 @@ class Sender:
             self._on_batch_failed(batch, error, has_leader_hint=False)
 
     def _on_batch_failed(self, batch: Batch, error: KafkaError, *, has_leader_hint: bool) -> None:
+        if error.code in _TOO_LARGE and self._split(batch):
+            return
         now_ms = self._clock.now_ms()
         if error.code in STALE_METADATA and not has_leader_hint:
             self._cluster.request_refresh()
@@ -499,6 +504,22 @@ class Sender:
             self._fail_and_report(batch, error)
         self._wake.set()
 
+    def _split(self, batch: Batch) -> bool:
+        """Send a batch again in halves, if that is possible."""
+        halves, loop = self._accumulator.split(batch), asyncio.get_running_loop()
+        self._outcomes |= {half.number: loop.create_future() for half in halves}
+        ack = BatchAck(NO_OFFSET, -1, tuple((half.record_count, self._outcomes[half.number]) for half in halves))
+        self._splits |= {half.number: (batch.number, ack) for half in halves}
+        return bool(halves)
+
+    def _complete_splits(self, number: int) -> None:
+        """Complete the split batches of which this one was the last pending part."""
+        while number in self._splits:
+            number, ack = self._splits.pop(number)
+            if not all(outcome.done() for _, outcome in ack.halves):
+                return
+            self._outcomes.pop(number).set_result(ack)
+
     def _acknowledge(self, batch: Batch, ack: BatchAck) -> None:
         self._accumulator.on_acknowledged(batch)
         self._last_error = None
@@ -507,6 +528,7 @@ class Sender:
             outcome.set_result(ack)
             self.counters.pending -= batch.record_count
             self.counters.acknowledged += batch.record_count
+            self._complete_splits(batch.number)
         self._wake_next_waiter()
         self._wake_session_if_drained()
 
@@ -542,6 +564,7 @@ class Sender:
             outcome.exception()
             self.counters.pending -= batch.record_count
             self.counters.failed += batch.record_count
+            self._complete_splits(batch.number)
             self.counters.first_error = self.counters.first_error or error
         self._wake_next_waiter()
         self._wake_session_if_drained()
@@ -560,6 +583,8 @@ class Sender:
         attempts_text = f"after {batch.attempts} attempts" if batch.attempts else "without an attempt"
         message = f"not acknowledged within delivery.timeout.ms={self._config.delivery_timeout_ms}, {attempts_text}"
         cause = batch.last_error
+        if cause is None and self._last_error is not None and self._last_error.code is ErrorCode.NETWORK_EXCEPTION:
+            cause = self._last_error
         if self._cluster.metadata.leader(batch.partition) is None:
             cause = self._no_leader_error(batch.partition)
         if not isinstance(cause, ClientError):

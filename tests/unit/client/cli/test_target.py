@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import socket
 from functools import partial
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from client.cli import options
 from client.cli.options import DEFAULT_SERVER, SERVERS_VARIABLE, duration_ms
 from client.cli.topic.command import topic
 from client.local_cluster import has_own_cluster_file
+from cluster.ids import Endpoint
 from node.runtime import node_lock
 from tests.unit.client.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
@@ -198,3 +200,15 @@ def test_an_invalid_host_name_is_rejected_with_a_clear_error(host: str) -> None:
 def test_a_cluster_file_with_servers_of_the_wrong_type_is_rejected_with_a_clear_error(tmp_path: Path) -> None:
     (tmp_path / "cluster.json").write_text('{"bootstrap_servers": 5}')
     assert "cannot be read" in list_topics("--dir", str(tmp_path))[1]
+
+
+@pytest.mark.parametrize("command", ["produce t", "consume t -e", "topic create u"])
+def test_an_advertised_address_that_fails_is_named_with_its_cure(fake, run, command):
+    fake.add_topic("t")
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        for broker in fake.brokers.values():
+            broker.endpoint = Endpoint(*unused.getsockname())
+        result = run(*command.split(), "--timeout", "500ms", given="a")
+    assert f"advertises {broker.endpoint}" in result.stderr
+    assert "set its advertised.listeners" in result.stderr
