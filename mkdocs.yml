@@ -18,6 +18,7 @@ nav:
       - docs/queues.md
       - docs/schemas.md
       - docs/schema-records.md
+      - docs/records.md
       - docs/testing.md
       - docs/console.md
   - Operating:
