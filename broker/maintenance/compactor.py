@@ -102,6 +102,13 @@ class Compactor:
         if (time := await self._peer_clocks.agreed_time(partition)) is None:
             return None
         try:
+            each = partition.log
+            if (
+                requested
+                and _may_compact(partition)
+                and each.segments.active.base_offset < requested <= each.log_end_offset
+            ):
+                each.roll()
             return await when_cached(self._logs.files, partial(_due_part, partition, time, requested))
         except OSError as error:
             self._replicas.on_storage_error(error)
@@ -164,14 +171,17 @@ class Compactor:
         log.exception("%s: compaction failed, and is tried again in %d s", partition_log.partition, RETRY_MS // 1000)
 
 
-def _due_part(partition: Partition, time: AgreedTime, requested: int) -> _Due | None:
+def _may_compact(partition: Partition) -> bool:
     each = partition.log
     if each.closed or partition.role is None or each.damage() or each.to_remove or lacks_derived_state(each):
+        return False
+    # A broker's default policy can ask to compact a tiered log. The uploaded records would outlive their tombstones.
+    return partition.tiers.remote is None
+
+
+def _due_part(partition: Partition, time: AgreedTime, requested: int) -> _Due | None:
+    if not _may_compact(partition):
         return None
-    if partition.tiers.remote is not None:
-        # A broker's default policy can ask for this. The uploaded records would outlive their tombstones.
-        return None
-    if each.segments.active.base_offset < requested <= each.log_end_offset:
-        each.roll()
+    each = partition.log
     dirty = dirty_part_of(each, now_ms=time.earliest_ms, high_watermark=partition.high_watermark)
     return _Due(partition, dirty, time) if dirty is not None and (requested or dirty.is_due(each.config)) else None
