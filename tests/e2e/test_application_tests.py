@@ -9,10 +9,14 @@ from pathlib import Path
 
 import confluent_kafka
 import pytest
+from click.testing import CliRunner
 
 from blumfeld import ConfigResource, NewTopic, ResourceType, SchemaRegistry, TopicPartition
 from blumfeld.sync import Admin, Consumer, Producer, ShareConsumer
 from blumfeld.testing import Cluster, ClusterError, local_cluster
+from client.cli.records.consume import consume
+from client.cli.records.produce import produce
+from client.schemas.records.wire import id_prefix, write_path
 from client.schemas.registry import SchemaReference, SchemaText
 
 
@@ -156,6 +160,16 @@ def test_clearing_and_compacting_reach_the_followers_and_keep_the_configs(cluste
     cluster.kill(cluster.leader("prices"))
     assert values(cluster.read("prices")) == [b"2"]
     cluster.heal()
+
+
+def test_a_decoded_export_is_encoded_as_the_same_protobuf_message(cluster):
+    schema = SchemaText("PROTOBUF", "message A { optional int32 a = 1; } message B { optional int32 b = 1; }")
+    schema_id = SchemaRegistry(cluster.schema_registry_url).register("events-value", schema)
+    cluster.send("events", stored := id_prefix(schema_id) + write_path([1]) + b"\x08\x07")
+    runner = CliRunner(env=cluster.environment)
+    exported = runner.invoke(consume, "events --until end --json --decode --field b=7").stdout
+    runner.invoke(produce, "events --format json --encode", input=exported)
+    assert values(cluster.read("events")) == [stored, stored]
 
 
 def test_the_commands_find_the_cluster_in_the_environment(cluster):

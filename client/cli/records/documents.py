@@ -136,6 +136,8 @@ class CsvSplitter:
         self._skip_lines = skip_lines
         self._json_columns = json_columns
         self._names: list[str] = []
+        #: Whether the header has a space after each delimiter. Such spaces are then not part of the cells.
+        self._is_spaced = False
         # The caller limits `rest` instead.
         csv.field_size_limit(2**31 - 1)
 
@@ -147,9 +149,11 @@ class CsvSplitter:
         while not self._names and first < len(lines) and self._precedes_header(lines[first]):
             first, self.line = first + 1, self.line + 1
         lines, taken = lines[first:], 0
-        if not self._delimiter and (header := _unquoted_row(lines)):
-            self._delimiter = max(_DELIMITERS, key=header.count) if set(header) & set(_DELIMITERS) else ","
-        rows = csv.reader(lines, delimiter=self._delimiter or ",", strict=True)
+        if not self._names and (header := _unquoted_row(lines)):
+            likely = max(_DELIMITERS, key=header.count)
+            self._delimiter = delimiter = self._delimiter or (likely if likely in header else ",")
+            self._is_spaced = 0 < header.count(delimiter) == header.count(f"{delimiter} ")
+        rows = csv.reader(lines, delimiter=self._delimiter or ",", strict=True, skipinitialspace=self._is_spaced)
         try:
             for cells in rows if self._delimiter or is_last else ():
                 if (content := self._content(cells)) is not None:

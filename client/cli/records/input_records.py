@@ -1,6 +1,7 @@
 """Turns the documents of `produce --format` into records. No I/O."""
 
 import base64
+import json
 from collections.abc import Collection
 from typing import Any, Final, NamedTuple
 
@@ -50,8 +51,19 @@ def exported_record(document: Document, *, keeps_partition: bool, encoded: Colle
     partition = _integer(content, "partition") if keeps_partition else None
     if keeps_partition and partition is None:
         raise ValueError("the record has no partition -> omit --keep-partitions")
-    key, value, headers = _data(content, "key"), _data(content, "value"), _headers(content.get("headers") or [])
+    key, value, headers = _typed(content, "key"), _typed(content, "value"), _headers(content.get("headers") or [])
     return InputRecord(document.line, key, value, headers, _integer(content, "timestamp"), partition)
+
+
+def _typed(content: dict[str, Any], field: str) -> bytes | None:
+    """Return the key or the value. A decoded Protobuf message gets its `@type`, as the encoder assumes the first."""
+    data, schema = _data(content, field), content.get(f"{field}_schema")
+    name = schema.get("message") if isinstance(schema, dict) else None
+    # The JSON forms of the well-known types have no place for it.
+    if not data or not name or not isinstance(name, str) or name.startswith("google.protobuf."):
+        return data
+    message = json.loads(data, parse_int=Number, parse_float=Number)
+    return dump({"@type": name} | message).encode() if isinstance(message, dict) else data
 
 
 def _headers(given: Any) -> tuple[tuple[str, bytes | None], ...]:

@@ -19,7 +19,7 @@ _FIRST: Final = (0,)
 
 
 class ProtobufCodec:
-    """See `Codec`. Values are messages. In JSON, `@type` names any but the file's first."""
+    """See `Codec`. Values are messages. In JSON, `@type` names one that could be taken for the file's first."""
 
     def __init__(self, text: str, imports: Mapping[str, str], message: str | None) -> None:
         self._file = parse(text, imports, strict=False).file_descriptor()
@@ -61,7 +61,9 @@ class ProtobufCodec:
         try:
             value, name = to_json(message), message.DESCRIPTOR.full_name
             if name != first.DESCRIPTOR.full_name and self._names_messages:
-                value = {TYPE_KEY: name, **value}
+                with suppress(Misfit):
+                    from_json(value, first())
+                    value = {TYPE_KEY: name, **value}
             return dump_json(value)
         except RecursionError:
             raise ValueError("the value is nested too deeply") from None

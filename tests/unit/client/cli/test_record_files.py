@@ -73,6 +73,7 @@ def test_the_commands_keep_every_part_of_a_record(fake, run):
         ("csv --json-column n", "id\tn\t\né\t1.10\t".encode("utf-16")),
         ("csv --json-column n --encoding cp1252", b'sep=;\nid;n\n"\xe9";1.10\n'),
         ("csv --json-column n --skip-lines 1", "Orders, May\n\nid;n\né;1.10\n"),
+        ("csv --json-column n", 'id, n\né, "1.10"\n'),
         ("json-values", '\n{"id":"é","n":1.10}\r\n\r\n'),
         ("json-values", '[\r\n {\r\n  "id":"é",\r\n  "n":1.10\r\n }\r\n]'.encode("utf-16")),
     ],

@@ -276,12 +276,6 @@ def test_the_bytes_of_a_decimal_are_not_taken_for_its_digits(value):
         codec.encode_json(json.dumps(value).encode())
 
 
-def test_a_printed_message_that_is_not_the_first_can_be_written_again():
-    codec = protobuf("message A { optional int32 a = 1; } message B { optional int32 b = 1; }")
-    data = codec.encode_json(b'{"@type": "B", "b": 1}')
-    assert codec.encode_json(codec.decode_json(data).encode()) == data
-
-
 def test_the_first_message_of_another_file_is_refused():
     class Registry(SchemaRegistry):
         def find(self, id, subject=""):
