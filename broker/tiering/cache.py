@@ -182,6 +182,10 @@ class ObjectCache:
         """Yield the offsets that readers have found missing or corrupt, each with the object and the reason."""
         return ((each.wanted.needed_for, key[0], each.reason) for key, each in self._failures.items() if each.is_damage)
 
+    def is_damaged(self, manifest: str) -> bool:
+        """Return whether a reader has found both copies missing or corrupt."""
+        return (failure := self._failures.get((manifest, 0))) is not None and failure.is_damage
+
     def tidy(self, is_needed: Callable[[OffsetRange, str], bool]) -> None:
         """Drop idle objects, and try the damaged ones again unless no reader needs them any more."""
         now_ms = self._clock.now_ms()

@@ -4,6 +4,7 @@ from typing import Final, NamedTuple
 
 from broker.log.deletion.reasons import Evicted
 from broker.replication.partition import Partition
+from broker.tiering.marks import StoreMarks
 from broker.tiering.upload import Uploader
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.manifest import RemoteManifest, RemoteSegment
@@ -28,7 +29,9 @@ async def committed_manifest(partition: Partition, bucket: Bucket) -> RemoteMani
     return manifest if partition.tiers.remote == remote else None
 
 
-async def evict(partition: Partition, manifest: RemoteManifest, end_offset: int, uploader: Uploader) -> Eviction:
+async def evict(
+    partition: Partition, manifest: RemoteManifest, end_offset: int, uploader: Uploader, marks: StoreMarks
+) -> Eviction:
     """Evict offsets below `end_offset`. `manifest` is the committed one. Raises StoreError and OSError."""
     log = partition.log
     generation, end_offset = log.generation, min(end_offset, manifest.end_offset, log.high_watermark)
@@ -43,6 +46,8 @@ async def evict(partition: Partition, manifest: RemoteManifest, end_offset: int,
         if sum(each.size for each in verified) >= BYTES_MAX:
             break
     has_more = corrupt is None and len(verified) < len(leaving)
+    if leaving:
+        await marks.check()
     # Readers need the manifest too, and tiering may have ended meanwhile.
     latest = await committed_manifest(partition, uploader.bucket) if verified else None
     if latest is not None and log.generation == generation and verified[0] in latest.segments:

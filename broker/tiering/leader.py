@@ -18,6 +18,9 @@ from broker.tiering import policy
 from broker.tiering.cache import ObjectCache
 from broker.tiering.commits import Commits, alteration
 from broker.tiering.eviction import evict
+from broker.tiering.marks import StoreMarks
+from broker.tiering.rebuild import SegmentSearch
+from broker.tiering.scan import Scan
 from broker.tiering.store_watch import StoreWatch
 from broker.tiering.upload import Uploader
 from cluster.bucket import names
@@ -49,6 +52,7 @@ class TieringServices(NamedTuple):
     bucket: Bucket
     cache: ObjectCache
     uploader: Uploader
+    marks: StoreMarks
     watch: StoreWatch
     commits: Commits
     peer_clocks: PeerClocks
@@ -101,6 +105,9 @@ class TieredLeader:
         #: Why the steps of the last round have failed, and why nothing may be deleted.
         self._failures: list[str] = []
         self._conflict = ""
+        scan_ms = services.properties.integer("blumfeld.remote.scan.interval.ms")
+        self._scan = Scan(directory, services.bucket, services.marks, services.clock, scan_ms)
+        self._search: SegmentSearch | None = None
 
     @property
     def is_current(self) -> bool:
@@ -113,11 +120,17 @@ class TieredLeader:
             f"{offsets_text(hole.start, hole.stop)} are neither local nor in the object store"
             for hole in (holes if self._committed.sequence == self._remote.sequence else ())
         ]
+        if incomplete := self._incomplete_segments():
+            first, last = incomplete[0], incomplete[-1]
+            offsets = offsets_text(max(first.base_offset, start_offset), first.next_offset)
+            more = f", as have {len(incomplete) - 1} more segments below offset {last.next_offset}"
+            lost.append(f"{offsets} have missing or truncated objects in {first.directory}{more * (first != last)}")
         return [*self._failures, *filter(None, [self._conflict]), *lost]
 
     def is_due(self) -> bool:
         now_ms = self._clock.now_ms()
-        return now_ms >= self._retry_ms and (now_ms >= self._check_ms or self._inputs != self._current_inputs())
+        is_time = now_ms >= self._check_ms or self._scan.is_due
+        return now_ms >= self._retry_ms and (is_time or self._inputs != self._current_inputs())
 
     async def run_round(self) -> None:
         """A step that fails does not keep the later ones from running."""
@@ -125,7 +138,15 @@ class TieredLeader:
         try:
             self._check()
             self._inputs = self._current_inputs()
-            for step in (self._load, self._apply_retention, self._upload, self._commit, self._evict, self._collect):
+            for step in (
+                self._load,
+                self._apply_retention,
+                self._check_objects,
+                self._upload,
+                self._commit,
+                self._evict,
+                self._collect,
+            ):
                 if (failure := await self._run_step(step)) and failure not in failures:
                     failures.append(failure)
                 if self._committed.sequence != self._remote.sequence:
@@ -188,18 +209,65 @@ class TieredLeader:
             return
         name, manifest = remote.uploaded.manifest, RemoteManifest()
         if remote.is_empty:
-            # Deleting all uploaded records is the cure for a lost manifest, so none is needed then.
+            # Deleting all uploaded records is the cure for their loss, so no manifest is needed then.
             name = ""
         else:
-            manifest = await bucket.read_manifest(name)
+            try:
+                manifest = await bucket.read_manifest(name)
+            except (ObjectMissing, ObjectCorrupt) as error:
+                await self._rebuild(remote, str(error))
+                return
             await bucket.write(name + names.COMMITTED_SUFFIX, render_manifest(manifest))
         self._adopt(_Committed(remote.sequence, name, manifest))
 
+    async def _rebuild(self, remote: RemoteLog, reason: str) -> None:
+        """Replace a lost manifest. One that lacked evicted offsets would turn their remaining objects into garbage."""
+        await self._services.marks.check()
+        self._search = self._search or SegmentSearch(self._services.bucket, self._directory, self._check)
+        found = await self._search.find(remote, self._clock.wall_ms())
+        local = await when_cached(self._log.files, lambda: self._local_segments(self._log.log_start_offset))
+        offset = remote.start_offset
+        if (lost_end := policy.missing_end(found, offset, min(self._log.log_start_offset, remote.end_offset))) > offset:
+            raise _Blocked(
+                f"{reason}, and cannot be rebuilt without the segment of offset {lost_end - 1}: put the objects back, "
+                f"or give up the records below offset {lost_end} with `blumfeld topic delete-records`"
+            )
+        segments = []
+        for segment in found:
+            if segment.base_offset == offset:
+                segments.append(segment)
+                offset = segment.next_offset
+        # The rest is listed without objects, so that the scan has it uploaded again.
+        for each in local:
+            if each.size and offset < (end := min(each.next_offset, remote.end_offset)):
+                directory, wall_ms = self._new_segment(remote.sequence + 1), self._clock.wall_ms()
+                size = policy.bytes_between(self._log, offset, end)
+                segments.append(RemoteSegment(offset, end, size, 1, each.max_timestamp, wall_ms, directory))
+                offset = end
+        self._scan.make_due()
+        uploaded = remote.uploaded
+        manifest = RemoteManifest(remote.start_offset, uploaded.complete_ms, uploaded.epochs, tuple(segments))
+        await self._publish(remote.sequence + 1, manifest)
+        log.warning("%s: %s; the manifest is rebuilt from %d segments", self._log.partition, reason, len(segments))
+
+    async def _repair_manifest(self) -> None:
+        """Write those copies of the committed manifest again that are missing or corrupt."""
+        bucket, committed = self._services.bucket, self._committed
+        await self._services.marks.check()
+        for name in names.manifest_copies(committed.name):
+            try:
+                await bucket.read(name)
+            except (ObjectMissing, ObjectCorrupt) as error:
+                self._check()
+                await bucket.write(name, render_manifest(committed.manifest))
+                log.warning("%s: %s, and is written again", self._log.partition, error)
+
     def _adopt(self, committed: _Committed) -> None:
+        self._search = None
         self._committed, self._added, self._complete_ms = committed, [], None
 
     async def _commit(self) -> None:
-        remote, old, services = self._remote, self._committed, self._services
+        remote, old = self._remote, self._committed
         start_offset = self.partition.tiers.start_offset
         has_outdated_start = remote.uploaded.manifest and (old.manifest.start_offset < start_offset or not old.name)
         if not (remote.is_enabled and (self._added or has_outdated_start)):
@@ -214,11 +282,15 @@ class TieredLeader:
         spans = self._log.epochs.spans(max(old.manifest.end_offset, self._log.log_start_offset), end_offset)
         complete_ms = remote.uploaded.complete_ms if self._complete_ms is None else self._complete_ms
         manifest = policy.next_manifest(old.manifest, start_offset, self._added, spans, complete_ms)
-        new = _Committed(old.sequence + 1, self._new_name(names.MANIFESTS), manifest)
-        item, body = (
-            alteration(self.partition, start_offset, manifest.summary(new.name), new.sequence),
-            render_manifest(manifest),
-        )
+        await self._publish(old.sequence + 1, manifest)
+
+    async def _publish(self, sequence: int, manifest: RemoteManifest) -> None:
+        services = self._services
+        mark = await services.marks.claim()
+        self._check()
+        new = _Committed(sequence, names.new_manifest(self._directory, sequence, services.rng.uuid(), mark), manifest)
+        item = alteration(self.partition, manifest.start_offset, manifest.summary(new.name), sequence)
+        body = render_manifest(manifest)
         await services.bucket.write(new.name + names.MANIFEST_SUFFIX, body)
         services.cache.add_manifest(new.name, manifest)
         await services.commits.commit(item)
@@ -227,8 +299,30 @@ class TieredLeader:
         await services.bucket.write(new.name + names.COMMITTED_SUFFIX, body)
         self._adopt(new)
 
-    def _new_name(self, kind: str) -> str:
-        return self._directory + kind + names.new_stem(self._committed.sequence + 1, self._services.rng.uuid())
+    def _new_segment(self, sequence: int) -> str:
+        return f"{self._directory}{names.SEGMENTS}{names.new_stem(sequence, self._services.rng.uuid())}/"
+
+    # Scanning.
+
+    def _incomplete_segments(self) -> list[RemoteSegment]:
+        return self._scan.incomplete(self._committed.manifest.segments, self.partition.tiers.start_offset)
+
+    async def _check_objects(self) -> None:
+        """Scan when that is due, and upload again what the store has lost and the local log still has."""
+        committed = self._committed
+        for segment in self._incomplete_segments()[:1]:
+            await self._scan.recheck(segment)
+        if self._scan.is_due or self._services.cache.is_damaged(committed.name):
+            if committed.name:
+                await self._repair_manifest()
+            await self._scan.run(committed.manifest.segments)
+        for segment in self._incomplete_segments():
+            self._check()
+            if self._is_round_full:
+                self.is_behind = True
+                return
+            if max(segment.base_offset, self.partition.tiers.start_offset) >= self._log.log_start_offset:
+                await self._upload_again(segment)
 
     # Uploading.
 
@@ -274,7 +368,7 @@ class TieredLeader:
             return
         segments = self._log.segments.from_offset(offset)
         for limit in [min(each.next_offset, end_offset) for each in segments if each.base_offset < end_offset]:
-            if len(self._added) >= ROUND_SEGMENTS or sum(each.size for each in self._added) >= ROUND_BYTES:
+            if self._is_round_full:
                 self.is_behind = True
                 return
             if (segment := await self._upload_range(range(offset, limit))) is not None:
@@ -282,8 +376,14 @@ class TieredLeader:
         if is_complete:
             self._complete_ms = began_ms
 
+    @property
+    def _is_round_full(self) -> bool:
+        return len(self._added) >= ROUND_SEGMENTS or sum(each.size for each in self._added) >= ROUND_BYTES
+
     async def _upload_range(self, offsets: range) -> RemoteSegment | None:
-        directory = self._new_name(names.SEGMENTS) + "/"
+        if not self._added:
+            await self._services.marks.check()
+        directory = self._new_segment(self._committed.sequence + 1)
         segment = await self._services.uploader.upload(self._log, offsets, directory, self._check)
         if segment is not None:
             self._added.append(segment)
@@ -345,11 +445,12 @@ class TieredLeader:
         if self._is_short_of_space:
             due_offset = committed.manifest.end_offset
         try:
-            eviction = await evict(self.partition, committed.manifest, due_offset, self._services.uploader)
+            eviction = await evict(
+                self.partition, committed.manifest, due_offset, self._services.uploader, self._services.marks
+            )
         except (ObjectMissing, ObjectCorrupt):
             # Both copies of the manifest are lost. The next round finds them again.
-            for name in names.manifest_copies(committed.name):
-                await self._services.bucket.write(name, render_manifest(committed.manifest))
+            await self._repair_manifest()
             raise
         self.is_behind |= eviction.has_more
         if eviction.corrupt is not None:
@@ -383,7 +484,8 @@ class TieredLeader:
         # Without a name, the manifest that is to replace a needless one is not committed yet.
         if self._committed.name == self._remote.uploaded.manifest:
             await self._delete_garbage(self._to_collect)
-        self._collected_sequence, self._collect_ms = self._to_collect.sequence, now_ms + COLLECT_MS_MAX
+        pause_ms = CHECK_MS_MAX if self._conflict else COLLECT_MS_MAX
+        self._collected_sequence, self._collect_ms = self._to_collect.sequence, now_ms + pause_ms
         if self._committed.sequence != self._collected_sequence:
             self._to_collect, self._garbage_since_ms, self._collect_ms = self._committed, now_ms, now_ms + delay_ms
 
@@ -393,13 +495,18 @@ class TieredLeader:
         self._check()
         foreign = policy.foreign_commit(manifests, listed, self._remote.sequence, self._remote.uploaded.manifest)
         self._conflict = (
-            f"no object is deleted, because this cluster has not committed {foreign}: a copy of its disks uses the "
-            "same store, or its metadata is from an old snapshot"
+            "no object is deleted, because the store has commits that this cluster has not made: a copy of its disks "
+            "uses the same store, or it went back to old snapshots. `blumfeld restore URL` may bring those commits. To "
+            f"give them up, stop any copy, and delete the objects *{names.COMMITTED_SUFFIX} below "
+            f"{self._directory.partition('/')[0]}"
             if foreign
             else ""
         )
         if foreign:
             return
+        copies = names.manifest_copies(self._committed.name.removeprefix(manifests))
+        if self._committed.name and not set(copies).issubset(listed):
+            await self._repair_manifest()
         referenced = {*names.manifest_copies(committed.name), *(each.directory for each in committed.manifest.segments)}
         await bucket.delete(manifests, policy.garbage(manifests, listed, committed.sequence, referenced))
         segments = self._directory + names.SEGMENTS

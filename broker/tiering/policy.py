@@ -110,6 +110,14 @@ def holes(manifest: RemoteManifest, start_offset: int, local_start_offset: int) 
         yield from (range(first, end) for first, end in bounds if first < end)
 
 
+def missing_end(segments: Sequence[RemoteSegment], start_offset: int, end_offset: int) -> int:
+    """Return the offset after the last one below `end_offset` that no segment has, or `start_offset` without any."""
+    for each in reversed(segments):
+        if each.base_offset < end_offset <= each.next_offset:
+            end_offset = each.base_offset
+    return max(start_offset, end_offset)
+
+
 def garbage(directory: str, listed: Iterable[str], sequence: int, referenced: set[str]) -> list[str]:
     """Return the names in a listing of `directory` that neither the commit `sequence` nor any later one refers to.
 

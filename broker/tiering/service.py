@@ -20,6 +20,7 @@ from broker.tiering.cache import ObjectCache
 from broker.tiering.commits import Commits, alteration, next_sequence
 from broker.tiering.eviction import committed_manifest, evict
 from broker.tiering.leader import TieredLeader, TieringServices
+from broker.tiering.marks import StoreMarks
 from broker.tiering.state_export import StateExport
 from broker.tiering.store_watch import StoreWatch
 from broker.tiering.upload import Uploader
@@ -70,11 +71,13 @@ class Tiering:
         self.bucket = bucket
         self.cache = cache
         self.uploader = Uploader(bucket, clock)
-        self.watch = StoreWatch(broker_id=broker_id, bucket=bucket, controller=controller, clock=clock)
+        self._marks = marks = StoreMarks(bucket, controller, rng)
+        self.watch = StoreWatch(broker_id=broker_id, bucket=bucket, marks=marks, controller=controller, clock=clock)
         self._services = TieringServices(
             bucket=bucket,
             cache=cache,
             uploader=self.uploader,
+            marks=marks,
             watch=self.watch,
             commits=Commits(broker_id, controller),
             peer_clocks=peer_clocks,
@@ -88,6 +91,7 @@ class Tiering:
         self._export = StateExport(
             broker_id=broker_id,
             bucket=bucket,
+            marks=marks,
             watch=self.watch,
             replicas=replicas,
             configs=configs,
@@ -137,12 +141,14 @@ class Tiering:
         remote = partition.tiers.remote
         if remote is not None and remote.uploaded.manifest and remote.end_offset == manifest.end_offset:
             return
+        directory, body, mark = self._directory_of(partition), render_manifest(manifest), await self._marks.claim()
         sequence = next_sequence(partition)
-        name = self._directory_of(partition) + names.MANIFESTS + names.new_stem(sequence, self._services.rng.uuid())
-        await self.bucket.write(name + names.MANIFEST_SUFFIX, render_manifest(manifest))
+        name = names.new_manifest(directory, sequence, self._services.rng.uuid(), mark)
+        _check_is_empty(partition)
+        await self.bucket.write(directory + names.RESTORED, body)
+        await self.bucket.write(name + names.MANIFEST_SUFFIX, body)
         item = alteration(partition, manifest.start_offset, manifest.summary(name), sequence)
-        if partition.log.log_end_offset:
-            raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.topic}/{partition.partition} is not empty")
+        _check_is_empty(partition)
         await self._services.commits.commit(replace(item, is_restored=True), timeout_ms)
 
     async def _run(self) -> None:
@@ -185,7 +191,7 @@ class Tiering:
             return
         is_due = partition.log.log_start_offset < min(remote.end_offset, partition.high_watermark)
         if is_due and (manifest := await committed_manifest(partition, self.bucket)) and not partition.log.closed:
-            eviction = await evict(partition, manifest, manifest.end_offset, self.uploader)
+            eviction = await evict(partition, manifest, manifest.end_offset, self.uploader, self._marks)
             if eviction.corrupt is not None:
                 raise StoreError(f"an object in {eviction.corrupt.directory} is missing or corrupt")
 
@@ -250,3 +256,8 @@ class Tiering:
         if remote is None or offsets.next_offset <= remote.start_offset:
             return False
         return names.MANIFESTS not in name or name == remote.uploaded.manifest
+
+
+def _check_is_empty(partition: Partition) -> None:
+    if partition.log.log_end_offset:
+        raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.topic}/{partition.partition} is not empty")

@@ -20,6 +20,7 @@ from broker.replication.roles import LeaderRole
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.registry import ApiTable
 from broker.tiering.group_offsets import read_groups
+from broker.tiering.marks import StoreMarks
 from broker.tiering.store_watch import StoreWatch
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
@@ -57,6 +58,7 @@ class StateExport:
         *,
         broker_id: int,
         bucket: Bucket,
+        marks: StoreMarks,
         watch: StoreWatch,
         replicas: ReplicaManager,
         configs: TopicConfigs,
@@ -66,6 +68,8 @@ class StateExport:
     ) -> None:
         self._broker_id = broker_id
         self._bucket = bucket
+        self._marks = marks
+        self._refusals = 0
         self._watch = watch
         self._replicas = replicas
         self._configs = configs
@@ -92,6 +96,9 @@ class StateExport:
             await self._clock.sleep_ms(interval_ms)
             if self._watch.problem or self._watch.absent([self._broker_id]):
                 continue
+            if self._refusals != self._marks.refusals:
+                # The documents may have gone to another store.
+                self._refusals, self._written, self._seen_image = self._marks.refusals, {}, None
             problem = "; ".join([f"{effect}: {why}" for step, effect in steps if (why := await self._attempt(step))])
             if problem and not self.problem:
                 log.warning("the object store is not up to date: %s", problem)
@@ -116,6 +123,7 @@ class StateExport:
         return self._broker_id == min(unfenced.difference(self._watch.absent(unfenced)), default=None)
 
     async def _write(self, directory: str, version: int, body: bytes, inputs: object) -> None:
+        await self._marks.check()
         await self._bucket.write_version(names.cluster_directory(self._replicas.image) + directory, version, body)
         self._written[directory] = inputs
 

@@ -6,9 +6,11 @@ evicted records on one machine.
 
 import logging
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Final
 
 from broker.metadata.commands import Controller
+from broker.tiering.marks import StoreMarks
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.seams import Clock, StoreError
@@ -24,9 +26,12 @@ FIRST_CHECK_MS: Final = 5000
 
 
 class StoreWatch:
-    def __init__(self, *, broker_id: int, bucket: Bucket, controller: Controller, clock: Clock) -> None:
+    def __init__(
+        self, *, broker_id: int, bucket: Bucket, marks: StoreMarks, controller: Controller, clock: Clock
+    ) -> None:
         self._broker_id = broker_id
         self._bucket = bucket
+        self._marks = marks
         self._controller = controller
         self._clock = clock
         self._listed: set[str] = set()
@@ -73,10 +78,13 @@ class StoreWatch:
         if self._first_check_ms is None:
             self._first_check_ms = self._clock.now_ms()
         try:
+            await self._marks.check(refresh=True)
             listed = await bucket.children(directory)
             if own not in listed:
                 await bucket.write(directory + own, b"")
-            await bucket.delete(directory, [name for name in listed if _is_earlier(name, own)])
+                # Keys that may not delete can still upload. The deletion of garbage reports them.
+                with suppress(StoreError):
+                    await bucket.delete(directory, [name for name in listed if _is_earlier(name, own)])
         except StoreError as error:
             if not self._failure:
                 log.error("the object store %s cannot be used: %s", bucket.url, error)

@@ -1,7 +1,7 @@
 """An object store with a deadline for each call, checksums, and the operations that span several objects."""
 
 import asyncio
-from collections.abc import Awaitable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Sequence
 from typing import Final
 
 from crc32c import crc32c
@@ -40,6 +40,12 @@ class Bucket:
 
     async def children(self, directory: str) -> list[str]:
         return await self._in_time(self._store.children(directory))
+
+    async def walk(self, directory: str) -> AsyncIterator[dict[str, int]]:
+        """Each page has a deadline of its own."""
+        pages = self._store.walk(directory)
+        while (page := await self._in_time(anext(pages, None))) is not None:
+            yield page
 
     async def delete(self, directory: str, children: Sequence[str]) -> None:
         """Delete objects of a listing of `directory`, and its subdirectories with all that they hold."""

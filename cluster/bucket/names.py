@@ -4,10 +4,13 @@
     CLUSTER/topics/TOPIC_ID/PARTITION/segments/STEM/index      its blocks and aborted transactions
     CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.manifest  the list of segments, written before the commit
     CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.committed its copy, written after the commit
+    CLUSTER/topics/TOPIC_ID/PARTITION/restored                 the manifest that a restore began with
     CLUSTER/state/metadata/VERSION, schemas/VERSION, groups/PARTITION/VERSION
     CLUSTER/brokers/ID-EPOCH                                   shows that a broker uses this store
+    CLUSTER/marks/MARK                                         identifies the store
 
 A STEM is the sequence of the commit that is to introduce the object, and a random part. So no name is used twice.
+Since 0.7.0, the STEM of a manifest ends with `_MARK`.
 """
 
 import hashlib
@@ -24,11 +27,15 @@ BROKERS: Final = "brokers/"
 METADATA: Final = "state/metadata/"
 SCHEMAS: Final = "state/schemas/"
 GROUPS: Final = "state/groups/"
+MARKS: Final = "marks/"
+RESTORED: Final = "restored"
 INDEX: Final = "index"
+PART_SUFFIX: Final = ".log"
 MANIFEST_SUFFIX: Final = ".manifest"
 COMMITTED_SUFFIX: Final = ".committed"
 
 _NUMBER: Final = re.compile(r"[0-9]{20}")
+_MARK: Final = re.compile(r"[0-9a-f]{12}")
 _CLUSTER: Final = re.compile(r"[A-Za-z0-9_-]{22}\.[0-9a-f]{12}/")
 
 
@@ -59,6 +66,24 @@ def new_stem(sequence: int, unique: Uuid) -> str:
     return f"{number_name(sequence)}-{unique.hex()}"
 
 
+def new_mark(unique: bytes) -> str:
+    return unique.hex()[-12:]
+
+
+def is_mark(name: str) -> bool:
+    return _MARK.fullmatch(name) is not None
+
+
+def new_manifest(directory: str, sequence: int, unique: Uuid, mark: str) -> str:
+    """`directory` is the partition's."""
+    return f"{directory}{MANIFESTS}{new_stem(sequence, unique)}_{mark}"
+
+
+def mark_of(manifest: str) -> str:
+    """Return the mark of the store that got a manifest, or an empty string for a manifest of release 0.6.0."""
+    return manifest.rpartition("/")[2].partition("_")[2]
+
+
 def number_of(name: str) -> int | None:
     """Return the sequence or the version that a name in a listing begins with, or None for a foreign object."""
     match = _NUMBER.match(name)
@@ -66,7 +91,7 @@ def number_of(name: str) -> int | None:
 
 
 def part_name(segment_directory: str, number: int) -> str:
-    return f"{segment_directory}{number}.log"
+    return f"{segment_directory}{number}{PART_SUFFIX}"
 
 
 def manifest_copies(manifest: str) -> tuple[str, str]:

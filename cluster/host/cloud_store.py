@@ -9,7 +9,7 @@ import re
 import sys
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import timedelta
 from typing import Any, Final
@@ -19,6 +19,7 @@ from obstore import exceptions, store
 from cluster.config.store import StoreSettings
 from cluster.seams import ObjectMissing, StoreError
 
+_PAGE_OBJECTS: Final = 1000
 _MESSAGE_CHARS_MAX: Final = 300
 _ERROR_CODE: Final = re.compile(r"<Code>(\w+)</Code>")
 #: The request and its duration, which would make the same failure look different in each report.
@@ -78,6 +79,11 @@ class CloudStore:
         paths = [*(each["path"] for each in found["objects"]), *(f"{each}/" for each in found["common_prefixes"])]
         # Some stores list a directory's own placeholder.
         return sorted(path[len(directory) :] for path in paths if len(path) > len(directory))
+
+    async def walk(self, directory: str) -> AsyncIterator[dict[str, int]]:
+        with self._translating_errors():
+            async for page in self._store.list(directory or None, chunk_size=_PAGE_OBJECTS):
+                yield {each["path"]: each["size"] for each in page}
 
     async def delete(self, names: Sequence[str]) -> None:
         with self._translating_errors():

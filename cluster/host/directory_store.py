@@ -4,10 +4,11 @@ import asyncio
 import os
 import queue
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,6 +16,7 @@ from cluster.seams import ObjectMissing, ResultT, StoreError
 from cluster.storage import TEMPORARY_SUFFIX
 
 _THREADS: Final = 8
+_PAGE_OBJECTS: Final = 1000
 #: Another process may remove a new directory as empty before its first file is created.
 _CREATE_ATTEMPTS: Final = 5
 
@@ -35,6 +37,11 @@ class DirectoryStore:
 
     async def children(self, directory: str) -> list[str]:
         return await self._run(partial(self._children, self._path(directory)))
+
+    async def walk(self, directory: str) -> AsyncIterator[dict[str, int]]:
+        sizes = self._sizes(directory)
+        while page := await self._run(lambda: dict(islice(sizes, _PAGE_OBJECTS))):
+            yield page
 
     async def delete(self, names: Sequence[str]) -> None:
         await self._run(partial(self._delete, list(map(self._path, names))))
@@ -91,6 +98,14 @@ class DirectoryStore:
         except FileNotFoundError:
             self._check_root()
             return []
+
+    def _sizes(self, directory: str) -> Iterator[tuple[str, int]]:
+        for child in self._children(self._path(directory)):
+            if child.endswith("/"):
+                yield from self._sizes(directory + child)
+            else:
+                with suppress(FileNotFoundError):
+                    yield directory + child, self._path(directory + child).stat().st_size
 
     def _delete(self, paths: list[Path]) -> None:
         self._check_root()

@@ -66,6 +66,12 @@ async def test_a_listing_has_the_sorted_names_of_one_directory(store):
     assert await store.children("") == ["a/", "ab/", "top"]
     assert await store.children("a/") == ["1.log", "1/", "10", "2", "Z-_"]
     assert await store.children("absent/") == []
+    assert await walked(store, "a/") == [(f"a/{name}", 1) for name in ("1.log", "1/deep/er", "10", "2", "Z-_")]
+    assert await walked(store, "absent/") == []
+
+
+async def walked(store, directory):
+    return sorted([each async for page in store.walk(directory) for each in page.items()])
 
 
 @in_a_loop
@@ -88,6 +94,15 @@ async def test_a_listing_is_longer_than_a_page_of_s3(store):
     for start in range(0, len(names), 10):
         await asyncio.gather(*(store.put(f"a/{name}", b"") for name in names[start : start + 10]))
     assert await store.children("a/") == names
+
+
+@pytest.mark.long
+@in_a_loop
+async def test_a_walk_has_each_object_once_when_a_page_ends_inside_a_directory(store):
+    names = [f"a/{number:04d}/{name}" for number in range(350) for name in ("0.log", "1.log", "index")]
+    for start in range(0, len(names), 10):
+        await asyncio.gather(*(store.put(name, b"12") for name in names[start : start + 10]))
+    assert await walked(store, "a/") == [(name, 2) for name in names]
 
 
 async def failures(store, *, only_reads=False):

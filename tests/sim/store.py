@@ -50,6 +50,14 @@ class SimStore:
 
         return await self._call("children", listing)
 
+    async def walk(self, directory):
+        def listing():
+            return [(name, len(content)) for name, content in self.objects.items() if name.startswith(directory)]
+
+        sizes = await self._call("children", listing)
+        for start in range(0, len(sizes), 5):
+            yield dict(sizes[start : start + 5])
+
     async def delete(self, names):
         def remove():
             for name in names:

@@ -170,11 +170,11 @@ async def test_an_object_that_is_lost_before_the_eviction_is_uploaded_again(lab)
 
 
 @simulated()
-async def test_deleting_the_uploaded_records_cures_a_lost_manifest(lab):
+async def test_deleting_the_uploaded_records_cures_the_loss_of_all_their_objects(lab):
     await lab.create()
     await lab.write(range(10))
     await lab.evicted()
-    for name in lab.objects("/manifests/"):
+    for name in lab.objects():
         del lab.store.objects[name]
     await lab.fail_over()
     await lab.write(range(10, 30))

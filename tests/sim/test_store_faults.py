@@ -1,0 +1,215 @@
+"""A store that is swapped, emptied or damaged: the rows of "The object store" in docs/guarantees.md."""
+
+import asyncio
+import copy
+
+import pytest
+
+from cluster.bucket import names
+from cluster.bucket.documents import frame, unframe
+from cluster.ids import TopicPartition
+from tests.sim.test_tiered_changes import garbage, limit_disks, lost_cluster, restore
+from tests.sim.tiered_cluster import TieredCluster, simulated, values
+
+REFUSAL = "not the store that has the cluster's records"
+
+
+def lose(lab, part):
+    return {name: lab.store.objects.pop(name) for name in lab.objects(part)}
+
+
+async def fill(lab, **configs):
+    await lab.create(**configs)
+    await lab.write(range(30))
+    await lab.evicted()
+    await asyncio.sleep(2)
+
+
+async def restart_all(lab, meanwhile=lambda: None):
+    machines = lab.world.machines.values()
+    for role in ("broker", "controller"):
+        for machine in machines:
+            machine.held_down.add(role)
+            await lab.world.stop_role(machine, role)
+    meanwhile()
+    for machine in machines:
+        machine.held_down.clear()
+        for role in ("controller", "broker"):
+            lab.world.start_role(machine, role)
+    await asyncio.sleep(10)
+
+
+@pytest.mark.parametrize("other", ["empty", "with another mark", "empty, after release 0.6.0"])
+def test_a_swapped_store_gets_nothing(other, monkeypatch):
+    async def story(lab):
+        with monkeypatch.context() as patch:
+            if "0.6.0" in other:
+                marked = names.new_manifest
+                patch.setattr(names, "new_manifest", lambda *parts: marked(*parts).rpartition("_")[0])
+            await fill(lab)
+        if "0.6.0" in other:
+            lose(lab, names.MARKS)
+        before = {names.cluster_directory(lab.image) + names.MARKS + "1" * 12: b""} if "mark" in other else {}
+        right, lab.store.objects = lab.store.objects, dict(before)
+        limit_disks(lab, 5000)
+        new = TopicPartition("new", 0)
+        await lab.create("new", replicas=1)
+        await lab.write(range(20), new)
+        await lab.write(range(30, 50))
+        await asyncio.sleep(3)
+        assert REFUSAL in (await lab.log_dir()).store_problem
+        await restart_all(lab)
+        assert REFUSAL in (await lab.log_dir()).store_problem
+        assert (lab.store.objects, lab.replica().log.log_start_offset) == (before, 30)
+        lab.store.objects = right
+        await lab.evicted()
+        await lab.evicted(new)
+        assert (await lab.read(), await lab.read(new)) == (values(range(50)), values(range(20)))
+
+    TieredCluster().run(story)
+
+
+@simulated()
+async def test_a_swap_at_any_write_of_an_upload_loses_nothing(lab):
+    await fill(lab)
+    right, put = lab.store.objects, lab.store.put
+    for step in range(6):
+        swap_at = lab.store.calls["put"] + step
+
+        def swapping_put(name, content, swap_at=swap_at):
+            if lab.store.calls["put"] == swap_at:
+                lab.store.objects = {}
+            return put(name, content)
+
+        lab.store.put = swapping_put
+        await lab.write(range(30 + 10 * step, 40 + 10 * step))
+        await asyncio.sleep(4)
+        assert lab.store.objects is not right
+        lab.store.objects = right
+        await lab.evicted()
+    await lab.fail_over()
+    assert await lab.read() == values(range(90))
+
+
+@pytest.mark.parametrize("has_new_leader", [False, True])
+def test_an_emptied_store_is_filled_again_once_accepted(has_new_leader):
+    async def story(lab):
+        await lab.create(local_retention_ms=-1)
+        await lab.write(range(30))
+        await asyncio.sleep(3)
+        lab.store.objects.clear()
+        if has_new_leader:
+            await lab.fail_over()
+        await asyncio.sleep(17)
+        assert not lab.store.objects
+        lab.store.objects[(await lab.log_dir()).store_problem.split()[-1]] = b""
+        await asyncio.sleep(12)
+        assert lab.objects(names.METADATA)
+        assert {bool(lab.objects(each.directory)) for each in lab.segments()} == {True}
+        await lab.alter(local_retention_ms=1)
+        await lab.evicted()
+        assert (await lab.read(), await lab.problems()) == (values(range(30)), "")
+
+    TieredCluster().run(story)
+
+
+@simulated(blumfeld_remote_scan_interval_ms=3000)
+async def test_the_scan_names_a_lost_object(lab):
+    await fill(lab)
+    segment, intact = lab.segments()[1], dict(lab.store.objects)
+    part = segment.directory + "0.log"
+    for harm in (
+        lambda: lose(lab, part),
+        lambda: lose(lab, segment.directory + names.INDEX),
+        lambda: lab.store.objects.update({part: intact[part][:-1]}),
+    ):
+        harm()
+        await asyncio.sleep(4)
+        assert f"offsets {segment.base_offset} to {segment.next_offset - 1} have missing" in await lab.problems()
+        lab.store.objects |= intact
+        await asyncio.sleep(4)
+        assert not await lab.problems()
+
+
+@pytest.mark.parametrize("history", ["plain", "compacted", "restored"])
+def test_a_lost_manifest_is_rebuilt(history):
+    async def story(lab):
+        if history == "restored":
+            await restore(lab, topic_configs={"remote.log.copy.disable": "false"})
+        elif history == "compacted":
+            await lab.create(remote_storage_enable=False, cleanup_policy="compact", min_cleanable_dirty_ratio=0)
+        else:
+            await fill(lab)
+            await lab.delete_before(3)
+        await lab.write(range(30, 70))
+        await asyncio.sleep(5)
+        before = await lab.read()
+        await lab.alter(cleanup_policy="delete", remote_storage_enable=True, local_retention_ms=1)
+        await lab.evicted()
+        await restart_all(lab, lambda: lose(lab, names.MANIFESTS))
+        await lab.write(range(70, 80))
+        await lab.evicted()
+        assert (await lab.read(), await lab.problems()) == (before + values(range(70, 80)), "")
+
+    objects = lost_cluster() if history == "restored" else None
+    TieredCluster({"log.cleaner.backoff.ms": "200"}, seed=3, objects=objects).run(story)
+
+
+@pytest.mark.parametrize("harm", ["lost", "disputed"])
+def test_a_rebuild_neither_skips_nor_guesses_a_segment(harm):
+    async def story(lab):
+        await fill(lab)
+        segment, other = lab.segments()[1], TopicPartition("other", 0)
+        await lab.create("other")
+        await lab.write(range(130, 160), other)
+        await lab.evicted(other)
+        source = lab.segments(other)[1].directory
+        lab.kill(lab.state().leader)
+        lose(lab, names.MANIFESTS)
+        if harm == "lost":
+            lose(lab, segment.directory)
+        for name in lab.objects(source) if harm == "disputed" else ():
+            rival, content = name.replace(source, segment.directory[:-1] + "0/"), lab.store.objects[name]
+            lab.store.objects[rival] = frame(rival, unframe(name, content)) if name.endswith("index") else content
+        before = lab.objects(names.SEGMENTS)
+        await asyncio.sleep(5)
+        assert f"give up the records below offset {segment.next_offset} " in await lab.problems()
+        assert lab.objects(names.SEGMENTS) == before
+        await lab.delete_before(segment.next_offset)
+        assert await lab.read() == values(range(segment.next_offset, 30))
+
+    TieredCluster().run(story)
+
+
+def test_all_nodes_go_back_to_snapshots():
+    snapshots = {}
+
+    async def until_the_loss(lab):
+        def take_snapshots():
+            snapshots.update({node: copy.deepcopy(each.media) for node, each in lab.world.machines.items()})
+
+        await fill(lab)
+        await restart_all(lab, take_snapshots)
+        await lab.write(range(1000, 1020))
+        await lab.evicted()
+        await lab.until(lambda: not garbage(lab))
+
+    async def afterwards(lab):
+        await asyncio.sleep(10)
+        await lab.write(range(30, 50))
+        await asyncio.sleep(5)
+        assert await lab.read() == values(range(50))
+        assert "went back to old snapshots" in await lab.problems()
+        lose(lab, names.COMMITTED_SUFFIX)
+        await asyncio.sleep(35)
+        assert (await lab.problems(), garbage(lab)) == ("", [])
+        assert lab.objects(names.COMMITTED_SUFFIX)
+        await lab.fail_over()
+        assert await lab.read() == values(range(50))
+
+    old = TieredCluster()
+    old.run(until_the_loss)
+    new = TieredCluster(objects=old.store.objects)
+    for node, media in snapshots.items():
+        new.world.machines[node].media = media
+    new.run(afterwards)
