@@ -73,6 +73,7 @@ _ADDED_IN_RULES_9: Final = frozenset(
         "max.incremental.fetch.session.cache.slots",
         "producer.id.expiration.check.interval.ms",
         "max.decompressed.message.bytes",
+        "blumfeld.remote.scan.interval.ms",
         "remote.copy.lag.bytes",
         "remote.copy.lag.ms",
         "log.remote.copy.lag.bytes",

@@ -29,6 +29,7 @@ from client.backup.manifest import (
 )
 from client.backup.partition_copier import TOPIC_GONE, PartitionCopier
 from client.backup.progress import Progress, work_through
+from client.backup.topic_choice import ALL_TOPICS, TopicChoice
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.remote_log import is_compacted
@@ -43,7 +44,7 @@ _Copies = dict[TopicIdPartition, PartitionCopy]
 
 
 class DeletedTopics(NamedTuple):
-    """What the previous backup has and the cluster no longer has, and the folder that now holds it."""
+    """What the previous backup has and the new one lacks, and the folder that now holds it."""
 
     topics: set[str]
     path: Path
@@ -56,6 +57,8 @@ class BackupResult(NamedTuple):
     #: The size of the files that this run added.
     copied_bytes: int
     deleted: DeletedTopics | None
+    #: The topics that were not chosen.
+    left_out: set[str]
 
 
 async def back_up(
@@ -66,6 +69,7 @@ async def back_up(
     full: bool = False,
     skip_offline: bool = False,
     foreign: ForeignMetadata | None = None,
+    topics: TopicChoice = ALL_TOPICS,
 ) -> BackupResult:
     """Raises BackupError, KafkaError and OSError.
 
@@ -78,10 +82,11 @@ async def back_up(
         if foreign is None:
             raise
         fingerprint, metadata = await foreign.read()
-        next_cut = partial(take_foreign_cut, admin, foreign, skip_offline=skip_offline)
+        next_cut = partial(take_foreign_cut, admin, foreign, skip_offline=skip_offline, topics=topics)
     else:
         await admin.check_releases()
-        next_cut = partial(take_cut, admin, skip_offline=skip_offline)
+        next_cut = partial(take_cut, admin, skip_offline=skip_offline, topics=topics)
+    topics.check(metadata)
     with folder.for_writing() as previous:
         if previous is not None and previous.fingerprint != fingerprint:
             raise BackupError(
@@ -105,7 +110,7 @@ async def back_up(
             ) from None
     old = {file for copy in (previous.partitions.values() if previous else ()) for file in copy.files}
     new = (file for copy in manifest.partitions.values() for file in copy.files if file not in old)
-    return BackupResult(manifest, sum(file.size_bytes for file in new), deleted)
+    return BackupResult(manifest, sum(file.size_bytes for file in new), deleted, topics.left_out(metadata))
 
 
 def _keep_deleted(

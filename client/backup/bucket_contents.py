@@ -130,13 +130,14 @@ def _tiered_topics(metadata: MetadataImage) -> set[str]:
 
 
 async def _read_log(bucket: Bucket, cluster: str, key: TopicIdPartition) -> StoredLog | None:
-    """Return the newest manifest that is known to be committed."""
+    """Return the newest manifest that is known to be committed, or else the newest. Any has only stable records."""
     directory = names.partition_directory(cluster, key) + names.MANIFESTS
     for attempt in range(1, _ATTEMPTS + 1):
-        committed = [name for name in await bucket.children(directory) if name.endswith(names.COMMITTED_SUFFIX)]
-        if not committed:
+        listed = await bucket.children(directory)
+        committed = [name for name in listed if name.endswith(names.COMMITTED_SUFFIX)]
+        if not (found := committed or [name for name in listed if name.endswith(names.MANIFEST_SUFFIX)]):
             break
-        name = directory + committed[-1].removesuffix(names.COMMITTED_SUFFIX)
+        name = directory + found[-1].rpartition(".")[0]
         try:
             return StoredLog(name, await bucket.read_manifest(name))
         except ObjectMissing:

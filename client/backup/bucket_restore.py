@@ -29,9 +29,10 @@ class BucketRestore(ClusterRestore):
         if not is_set({ENABLE: "true", **self._options.topic_configs}, ENABLE):
             raise BackupError(f"the records stay in the object store, so the topics need {ENABLE}=true")
         surveys = {key: LogSurvey() for key, _ in user_partitions(self._source)}
-        for key, (_, manifest) in self._contents.logs.items():
+        logs = {key: each for key, each in self._contents.logs.items() if key in surveys}
+        for key, (_, manifest) in logs.items():
             surveys[key].max_timestamp = max((each.max_timestamp for each in manifest.segments), default=NO_TIMESTAMP)
-        for name, _ in list(self._contents.logs.values())[:1]:
+        for name, _ in list(logs.values())[:1]:
             await self._check_store(name)
         return surveys
 

@@ -16,6 +16,7 @@ from client.backup.foreign_metadata import ForeignMetadata
 from client.backup.group_reader import GroupReader
 from client.backup.manifest import BackupError, GroupOffsets, user_partitions
 from client.backup.share_starts import with_share_starts
+from client.backup.topic_choice import ALL_TOPICS, TopicChoice
 from client.errors import ClientError, failure
 from client.network.retry import TRANSIENT_OR_UNKNOWN_TOPIC
 from client.offsets import EARLIEST, LATEST, OffsetAndTimestamp
@@ -49,7 +50,7 @@ class Cut:
     skipped: frozenset[TopicPartition] = frozenset()
 
 
-async def take_cut(admin: BackupAdmin, *, skip_offline: bool = False) -> Cut:
+async def take_cut(admin: BackupAdmin, *, skip_offline: bool = False, topics: TopicChoice = ALL_TOPICS) -> Cut:
     """Try until the client's timeout. Raises BackupError and KafkaError, for example if a partition has no leader."""
     cluster = admin.cluster
     hold_ms, pause_ms = _HOLD_MS_FIRST, 0
@@ -59,8 +60,8 @@ async def take_cut(admin: BackupAdmin, *, skip_offline: bool = False) -> Cut:
         nonlocal hold_ms, pause_ms, groups
         await cluster.clock.sleep_ms(pause_ms)
         # Wait for missing leaders, open the connections and read the groups now, while commits are not held.
-        exported = await admin.export_metadata()
-        _, metadata = exported
+        fingerprint, metadata = await admin.export_metadata()
+        metadata = topics.apply(metadata)
         skipped = await _offline_partitions(admin, metadata) if skip_offline else frozenset()
         brokers = [broker.node_id for broker in (await admin.describe_cluster()).brokers]
         _check_leaders(metadata, brokers, skipped)
@@ -72,7 +73,7 @@ async def take_cut(admin: BackupAdmin, *, skip_offline: bool = False) -> Cut:
         await groups.scan()
         began_ms = cluster.clock.now_ms()
         try:
-            return await _read_during_hold(admin, brokers, hold_ms, exported, groups, skipped)
+            return await _read_during_hold(admin, brokers, hold_ms, (fingerprint, metadata), groups, skipped, topics)
         except KafkaError as error:
             # Let producers commit for as long as they were held.
             pause_ms = min(cluster.clock.now_ms() - began_ms, hold_ms)
@@ -91,11 +92,14 @@ async def take_cut(admin: BackupAdmin, *, skip_offline: bool = False) -> Cut:
         raise
 
 
-async def take_foreign_cut(admin: BackupAdmin, source: ForeignMetadata, *, skip_offline: bool = False) -> Cut:
+async def take_foreign_cut(
+    admin: BackupAdmin, source: ForeignMetadata, *, skip_offline: bool = False, topics: TopicChoice = ALL_TOPICS
+) -> Cut:
     """Like `take_cut`, for a cluster that cannot hold commits. A transaction may be cut between its partitions."""
 
     async def attempt() -> Cut:
         fingerprint, metadata = await source.read()
+        metadata = topics.apply(metadata)
         skipped = await _offline_partitions(admin, metadata) if skip_offline else frozenset()
         _check_leaders(metadata, [broker.node_id for broker in (await admin.describe_cluster()).brokers], skipped)
         groups = await admin.all_group_offsets(skip_offline=bool(skipped), with_unstarted=True)
@@ -120,8 +124,9 @@ async def _read_during_hold(
     exported: tuple[str, MetadataImage],
     groups: GroupReader,
     skipped: frozenset[TopicPartition],
+    topics: TopicChoice,
 ) -> Cut:
-    """`exported` is the latest result of `export_metadata`."""
+    """`exported` is the latest result of `export_metadata`, with only the chosen topics."""
     hold_id, taken_ms = admin.cluster.rng.uuid(), admin.cluster.clock.wall_ms()
     fingerprint, metadata = exported
     try:
@@ -131,6 +136,7 @@ async def _read_during_hold(
             newest = max(offsets_by_broker, key=offsets_by_broker.__getitem__, default=None)
             if newest is not None and offsets_by_broker[newest] != metadata.offset:
                 fingerprint, metadata = await admin.export_metadata(newest)
+                metadata = topics.apply(metadata)
                 _check_leaders(metadata, brokers, skipped)
             offsets = await groups.finish(metadata)
             ends = await _offsets(admin, metadata, LATEST, skipped)

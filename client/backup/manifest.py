@@ -104,11 +104,10 @@ def user_partitions(metadata: MetadataImage) -> Iterator[tuple[TopicIdPartition,
             yield TopicIdPartition(topic.topic_id, number), TopicPartition(topic.name, number)
 
 
-def only_topics(manifest: Manifest, names: Collection[str]) -> Manifest:
-    """Return the manifest without the other topics, their configs and their group offsets."""
-    metadata = manifest.metadata
+def metadata_of_topics(metadata: MetadataImage, names: Collection[str]) -> MetadataImage:
+    """Return the metadata without the other topics and their configs."""
     topic_ids = {name: topic_id for name, topic_id in metadata.topic_ids.items() if name in names}
-    metadata = replace(
+    return replace(
         metadata,
         topic_ids=topic_ids,
         topics={topic_id: metadata.topics[topic_id] for topic_id in topic_ids.values()},
@@ -116,6 +115,11 @@ def only_topics(manifest: Manifest, names: Collection[str]) -> Manifest:
             key: each for key, each in metadata.configs.items() if key[0] is not ResourceType.TOPIC or key[1] in names
         },
     )
+
+
+def only_topics(manifest: Manifest, names: Collection[str]) -> Manifest:
+    """Return the manifest without the other topics, their configs and their group offsets."""
+    metadata = metadata_of_topics(manifest.metadata, names)
     partitions = dict(user_partitions(metadata))
     return replace(
         manifest,

@@ -2,18 +2,20 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final, TypeVar
 
 from client.admin.admin import ConfigChange, ConfigResource, ConfigSource, CreatedTopic, NewTopic, ResourceType
 from client.backup.calls import BackupAdmin
 from client.backup.folder import Folder
+from client.backup.inherited_configs import configs_to_set
 from client.backup.log_restore import restore_log
-from client.backup.manifest import BackupError, GroupOffsets, Manifest, user_partitions, user_topics
+from client.backup.manifest import BackupError, GroupOffsets, Manifest, only_topics, user_partitions, user_topics
 from client.backup.progress import Progress, work_through
 from client.backup.survey import LogSurvey, survey_backup
 from client.offsets import LATEST
 from client.wording import count
+from cluster.config.keys import TOPIC_KEYS
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata import records
@@ -51,6 +53,8 @@ class RestoreOptions:
     #: Configs that every topic gets in place of its own.
     topic_configs: Mapping[str, str] = field(default_factory=dict)
     skip_acls: bool = False
+    #: Only add the missing topics, with their groups' offsets, to a cluster that was restored from another source.
+    adds_topics: bool = False
 
 
 class ClusterRestore(ABC):
@@ -69,24 +73,30 @@ class ClusterRestore(ABC):
         #: The ways in which the restored cluster differs from the backup, as sentences.
         self.notes: list[str] = []
 
+    @property
+    def manifest(self) -> Manifest:
+        """After `prepare`, what is restored."""
+        return self._manifest
+
     async def prepare(self) -> None:
         """Check the cluster and the whole backup, without changing anything."""
-        await self._check_is_new()
+        await self._check_target()
         await self._admin.check_releases()
         await self._check_authorizer()
+        if self._options.adds_topics:
+            self._keep_what_is_missing()
         self._plan_topics(len((await self._admin.describe_cluster()).brokers))
         await self._create_topics(validate_only=True)
         await self._set_cluster_defaults(validate_only=True)
         await self._set_group_configs(validate_only=True)
         self._surveys = await self._survey()
         self._note_expired_topics()
-        await self._check_is_new()
+        await self._check_target()
 
     async def write(self) -> None:
         self._progress.begin("creating topics")
-        highest = max((survey.max_producer_id for survey in self._surveys.values()), default=-1)
-        next_producer_id = max(self._source.next_producer_id, highest + 1) + PRODUCER_ID_MARGIN
-        await self._admin.restore_metadata(next_producer_id=next_producer_id)
+        if not self._options.adds_topics:
+            await self._admin.restore_metadata(next_producer_id=self._unused_producer_id() + PRODUCER_ID_MARGIN)
         await self._set_cluster_defaults()
         await self._create_topics()
         self._admin.cluster.track(self._created)
@@ -112,14 +122,55 @@ class ClusterRestore(ABC):
     async def _restore_log(self, partition: tuple[TopicIdPartition, TopicPartition]) -> None:
         """Give a partition its records."""
 
+    def _unused_producer_id(self) -> int:
+        return max([self._source.next_producer_id, *(each.max_producer_id + 1 for each in self._surveys.values())])
+
+    def _keep_what_is_missing(self) -> None:
+        """The first restore has brought the users, ACLs, quotas and other configs. Older ones must not return."""
+        names = {topic.name for topic in user_topics(self._source)}
+        if not (missing := names - self._target.topic_ids.keys()):
+            raise BackupError("the cluster already has every topic of this source -> delete those to be replaced")
+        if missing != names:
+            self.notes.append(f"left as they are, because the cluster has them: {some_of(names - missing)}")
+        self.notes.append(
+            "users, ACLs, quotas and the cluster's configs stay as they are. The added topics are of another time than "
+            "the others: move a group that writes from newer into older topics back with `blumfeld group seek`"
+        )
+        manifest = only_topics(self._manifest, missing)
+        configs = {(records.ResourceType.TOPIC, name): self._with_former_defaults(name) for name in missing}
+        self._source = replace(
+            manifest.metadata, configs=configs, acls=frozenset(), scram_credentials={}, client_quotas={}
+        )
+        self._manifest = replace(manifest, metadata=self._source)
+
+    def _with_former_defaults(self, topic: str) -> dict[str, str]:
+        """Return a topic's config with the inherited values that protect its records, where the target has others."""
+        former, present = (
+            {name: each.get(key.broker_key or "", key.default or "") for name, key in TOPIC_KEYS.items()}
+            for each in (image.configs.get(_CLUSTER_DEFAULTS, {}) for image in (self._source, self._target))
+        )
+        differing = {name: value for name, value in former.items() if value != present[name]}
+        return {**configs_to_set(differing, present), **self._config_of(topic)}
+
     # Checks.
 
-    async def _check_is_new(self) -> None:
+    async def _check_target(self) -> None:
         _, self._target = await self._admin.export_metadata()
         topics = user_topics(self._target)
-        if topics or self._target.next_producer_id:
+        # Only a restore skips so many ids. In any other cluster, a producer could have the id of one in the records.
+        is_restored = self._target.next_producer_id >= self._unused_producer_id() + PRODUCER_ID_MARGIN // 2
+        if self._options.adds_topics:
+            if not is_restored:
+                raise BackupError(
+                    "--add needs a cluster that was restored from the same old cluster -> restore the object store or "
+                    "a backup into a new cluster first, without --add"
+                )
+        elif topics or self._target.next_producer_id:
             reason = f"it has the topic {topics[0].name}" if topics else "producer ids have already been allocated"
-            raise BackupError(f"the cluster is not new: {reason} -> restore into a cluster with empty data directories")
+            raise BackupError(
+                f"the cluster is not new: {reason} -> restore into a cluster with empty data directories"
+                + ", or add the topics that an earlier restore has not brought: --add" * is_restored
+            )
 
     async def _check_authorizer(self) -> None:
         if not self._source.acls or self._options.skip_acls:
@@ -171,6 +222,17 @@ class ClusterRestore(ABC):
 
     # Topics and configs.
 
+    def _config_of(self, topic: str) -> dict[str, str]:
+        """A tiered topic has ignored a default of compaction that came later, but cannot be created with one."""
+        config = without_local_keys(self._source.topic_config(topic))
+        default = self._source.configs.get(_CLUSTER_DEFAULTS, {}).get("log.cleanup.policy", "")
+        if "compact" in default and self._was_tiered(topic):
+            config.setdefault("cleanup.policy", "delete" if "delete" in default else "")
+        return config
+
+    def _was_tiered(self, topic: str) -> bool:
+        return any(each.is_tiered for each in self._source.topics[self._source.topic_ids[topic]].partitions)
+
     def _plan_topics(self, brokers: int) -> None:
         reduced = set()
         for topic in user_topics(self._source):
@@ -178,13 +240,12 @@ class ClusterRestore(ABC):
             replicas = self._options.replicas or min(original, brokers)
             if replicas < original and self._options.replicas is None:
                 reduced.add(topic.name)
-            configs = without_local_keys(self._source.topic_config(topic.name))
             self._topics.append(
                 NewTopic(
                     name=topic.name,
                     partitions=len(topic.partitions),
                     replication_factor=replicas,
-                    configs={**configs, **self._options.topic_configs},
+                    configs={**self._config_of(topic.name), **self._options.topic_configs},
                 )
             )
         if reduced:

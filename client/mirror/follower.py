@@ -9,6 +9,7 @@ from typing import Final
 from client.backup.calls import BackupAdmin
 from client.backup.foreign_metadata import ForeignMetadata
 from client.backup.manifest import BackupError
+from client.backup.patterns import Patterns
 from client.backup.progress import work_through
 from client.backup.restore import some_of
 from client.mirror.access import AccessCopy
@@ -17,7 +18,7 @@ from client.mirror.errors import MirrorError, SourceError, at_source, describe_f
 from client.mirror.groups import GroupCopy
 from client.mirror.ledger import Item, Kind, Ledger
 from client.mirror.live_keys import uncompared_below
-from client.mirror.options import MirrorOptions, Patterns
+from client.mirror.options import MirrorOptions
 from client.mirror.partition import Bounds, PartitionMirror
 from client.mirror.schema_ids import SCHEMAS_TOPIC, SchemaIds
 from client.mirror.switched import SwitchedTopics

@@ -12,12 +12,13 @@ from confluent_kafka import Producer
 from blumfeld.sync import Admin
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.backup.calls import BackupAdmin
+from client.backup.patterns import Patterns
 from client.cli.mirror.command import mirror as mirror_command
 from client.mirror import switch as switching
 from client.mirror.errors import MirrorError
 from client.mirror.follower import Mirror
 from client.mirror.ledger import LEDGER_TOPIC, Ledger
-from client.mirror.options import MirrorOptions, Patterns
+from client.mirror.options import MirrorOptions
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
 from node.local.free_ports import free_ports

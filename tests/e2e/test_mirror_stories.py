@@ -20,10 +20,11 @@ from confluent_kafka import admin as librdkafka
 from blumfeld.sync import Producer
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.backup.calls import BackupAdmin
+from client.backup.patterns import Patterns
 from client.mirror import switch as switching
 from client.mirror.errors import MirrorError
 from client.mirror.follower import Mirror
-from client.mirror.options import MirrorOptions, Patterns
+from client.mirror.options import MirrorOptions
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.security.acls import AclFilter, AclOperation, AclResourceType, Permission

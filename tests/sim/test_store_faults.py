@@ -186,7 +186,10 @@ def test_all_nodes_go_back_to_snapshots():
 
     async def until_the_loss(lab):
         def take_snapshots():
-            snapshots.update({node: copy.deepcopy(each.media) for node, each in lab.world.machines.items()})
+            for node, machine in lab.world.machines.items():
+                for role, medium in machine.media.items():
+                    medium.lose_power()
+                    snapshots[node, role] = copy.deepcopy(medium.root)
 
         await fill(lab)
         await restart_all(lab, take_snapshots)
@@ -209,7 +212,7 @@ def test_all_nodes_go_back_to_snapshots():
 
     old = TieredCluster()
     old.run(until_the_loss)
-    new = TieredCluster(objects=old.store.objects)
-    for node, media in snapshots.items():
-        new.world.machines[node].media = media
+    new = TieredCluster(seed=3, objects=old.store.objects)
+    for (node, role), root in snapshots.items():
+        new.world.machines[node].media[role].root = root
     new.run(afterwards)

@@ -564,3 +564,22 @@ def test_a_failed_export_is_named_and_the_store_still_counts_as_usable(monkeypat
         assert log_dir.export_problem.startswith("the newest schemas are not saved for a restore: _schemas has more")
 
     TieredCluster().run(story)
+
+
+def test_a_default_of_compaction_does_not_fail_the_restore_of_a_tiered_topic():
+    async def before(lab):
+        await lab.create()
+        await lab.write(range(20))
+        await lab.evicted()
+        await lab.admin.alter_configs(
+            ConfigResource(ResourceType.BROKER, ""), [ConfigChange("log.cleanup.policy", "compact")]
+        )
+        await asyncio.sleep(2)
+
+    async def after(lab):
+        await restore(lab)
+        assert await lab.read() == values(range(20))
+
+    old = TieredCluster()
+    old.run(before)
+    TieredCluster(seed=3, objects=old.store.objects).run(after)

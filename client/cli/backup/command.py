@@ -17,6 +17,11 @@ class _FolderOrUrl(click.Path):
 
 @click.command(context_settings=HELP_OPTIONS)
 @click.argument("folder", type=click.Path(path_type=Path, file_okay=False))
+@click.option("--topic", multiple=True, metavar="PATTERN", help="Topics to copy, such as 'orders-*'.  [default: all]")
+@click.option("--exclude-topic", multiple=True, metavar="PATTERN", help="Topics to leave out.")
+@click.option(
+    "--skip-tiered", is_flag=True, help="Leave out the topics that `restore URL` brings from the object store."
+)
 @click.option("--full", is_flag=True, help="Copy everything again, which replaces corrupt files.")
 @click.option(
     "--skip-offline",
@@ -25,7 +30,16 @@ class _FolderOrUrl(click.Path):
 )
 @click.option("--check", is_flag=True, help="Only read and verify the backup in FOLDER; no cluster is needed.")
 @target_options
-def backup(folder: Path, full: bool, check: bool, target: Target, skip_offline: bool = False) -> None:
+def backup(
+    folder: Path,
+    full: bool,
+    check: bool,
+    target: Target,
+    skip_offline: bool = False,
+    topic: tuple[str, ...] = (),
+    exclude_topic: tuple[str, ...] = (),
+    skip_tiered: bool = False,
+) -> None:
     """Copy a running cluster into FOLDER: topics, records, configs, group offsets, users, ACLs and quotas.
 
     Another run copies only what is new. It drops deleted records, and keeps deleted topics and truncated logs in
@@ -37,12 +51,19 @@ def backup(folder: Path, full: bool, check: bool, target: Target, skip_offline: 
       blumfeld backup /mnt/backups/prod -b kafka-1:9092
       blumfeld backup /mnt/backups/prod --check
     """
+    from client.backup.patterns import Patterns
+    from client.backup.topic_choice import ALL_TOPICS, TopicChoice
     from client.cli import failures
     from client.cli.backup import run
 
     if full and check:
         raise click.UsageError("--full and --check cannot be combined")
-    failures.run(run.check(folder) if check else run.backup(target, folder, full=full, skip_offline=skip_offline))
+    topics = TopicChoice(Patterns(topic, exclude_topic), skip_tiered)
+    if check and topics != ALL_TOPICS:
+        raise click.UsageError("--check verifies the whole backup, and cannot choose topics")
+    failures.run(
+        run.check(folder) if check else run.backup(target, folder, full=full, skip_offline=skip_offline, topics=topics)
+    )
 
 
 @click.command(context_settings=HELP_OPTIONS)
@@ -68,6 +89,10 @@ def backup(folder: Path, full: bool, check: bool, target: Target, skip_offline: 
     help="A config for every topic, in place of its own; may be repeated.",
 )
 @click.option("--skip-acls", is_flag=True, help="Leave out the ACLs, for a cluster without an authorizer.")
+@click.option("--add", is_flag=True, help="After another restore: add the missing topics, with their groups' offsets.")
+@click.option(
+    "--allow-missing", is_flag=True, help="With a URL, restore although objects are missing.  [default: fail]"
+)
 @click.option("--dry-run", is_flag=True, help="Check the backup and the cluster without changing anything.")
 @target_options
 def restore(
@@ -78,6 +103,8 @@ def restore(
     dry_run: bool,
     target: Target,
     cluster_name: str | None = None,
+    add: bool = False,
+    allow_missing: bool = False,
 ) -> None:
     """Restore the backup in FOLDER, or the tiered topics at URL, into a new, running cluster of any size.
 
@@ -92,15 +119,41 @@ def restore(
       blumfeld restore /mnt/backups/prod -b new-1:9092
       blumfeld restore /mnt/backups/prod --dir lab -r 3 --set retention.ms=-1
       blumfeld restore s3://logs/prod -b new-1:9092
+      blumfeld restore /mnt/backups/prod --add -b new-1:9092
     """
     from client.backup.restore import RestoreOptions
     from client.cli import failures
     from client.cli.backup import run
 
-    options = RestoreOptions(replicas=replicas, topic_configs=dict(configs), skip_acls=skip_acls)
+    options = RestoreOptions(replicas=replicas, topic_configs=dict(configs), skip_acls=skip_acls, adds_topics=add)
     if isinstance(folder, str):
-        failures.run(run.restore_from_store(target, folder, cluster_name, options, dry_run=dry_run))
-    elif cluster_name is not None:
-        raise click.UsageError("--cluster needs the URL of an object store, such as file:///mnt/tiered")
+        failures.run(
+            run.restore_from_store(target, folder, cluster_name, options, dry_run=dry_run, allow_missing=allow_missing)
+        )
+    elif cluster_name is not None or allow_missing:
+        option = "--allow-missing" if allow_missing else "--cluster"
+        raise click.UsageError(f"{option} needs the URL of an object store, such as file:///mnt/tiered")
     else:
         failures.run(run.restore(target, folder, options, dry_run=dry_run))
+
+
+@click.command(context_settings=HELP_OPTIONS)
+@click.argument("url")
+@click.option(
+    "--cluster", "cluster_name", metavar="NAME", help="The beginning of the cluster's name, if the store has several."
+)
+@click.option("--needed", is_flag=True, help="Only print the needed directories of other clusters, one on each line.")
+def store(url: str, cluster_name: str | None, needed: bool) -> None:
+    """Check that the object store at URL has a cluster's records, and show what it needs of earlier clusters.
+
+    Compares the names and sizes of the objects with the manifests, and fails if records are missing. It changes
+    nothing, and needs no running node. The keys for S3 are taken from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+
+    \b
+      blumfeld store s3://logs/prod
+      blumfeld store file:///mnt/tiered --cluster S1tD --needed
+    """
+    from client.cli import failures
+    from client.cli.backup import run
+
+    failures.run(run.check_store(url, cluster_name, lists_needed=needed))

@@ -2,8 +2,8 @@
 
 import asyncio
 import sys
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -14,6 +14,7 @@ from rich.console import Console
 
 from client.admin.health import use_current_broker
 from client.backup.backup import back_up
+from client.backup.bucket_check import find_losses, segments_by_owner
 from client.backup.bucket_contents import find_cluster, read_contents
 from client.backup.bucket_restore import BucketRestore
 from client.backup.calls import BackupAdmin
@@ -23,10 +24,13 @@ from client.backup.manifest import BackupError, Manifest, user_partitions, user_
 from client.backup.progress import Progress
 from client.backup.restore import ClusterRestore, Restore, RestoreOptions, some_of
 from client.backup.survey import survey_backup
+from client.backup.topic_choice import ALL_TOPICS, TopicChoice
 from client.cli.failures import CommandFailed
 from client.cli.options import Target
-from client.cli.output import count, format_size
+from client.cli.output import count, format_size, table
 from client.cli.terminal import echo
+from cluster.bucket import names
+from cluster.bucket.bucket import Bucket
 from cluster.config.store import parse_store_url
 from cluster.host.stores import open_bucket
 from cluster.seams import StoreError
@@ -45,13 +49,15 @@ _WITHOUT_COORDINATORS: Final = {
 }
 
 
-async def backup(target: Target, path: Path, *, full: bool, skip_offline: bool = False) -> None:
+async def backup(
+    target: Target, path: Path, *, full: bool, skip_offline: bool = False, topics: TopicChoice = ALL_TOPICS
+) -> None:
     folder = Folder(path)
     async with _connected(target) as admin, _reporting() as progress:
         await use_current_broker(admin, target.timeout_ms)
-        foreign = ForeignMetadata(admin)
-        manifest, copied_bytes, deleted = await back_up(
-            admin, folder, progress, full=full, skip_offline=skip_offline, foreign=foreign
+        foreign = ForeignMetadata(admin, topics.patterns.matches)
+        manifest, copied_bytes, deleted, left_out = await back_up(
+            admin, folder, progress, full=full, skip_offline=skip_offline, foreign=foreign, topics=topics
         )
     echo(f"backed up {_describe(manifest)}")
     echo(f"copied {format_size(copied_bytes)} into {path}; it holds credentials and records, so keep it private")
@@ -61,8 +67,12 @@ async def backup(target: Target, path: Path, *, full: bool, skip_offline: bool =
     for note in sorted(foreign.notes):
         echo(note)
     _echo_skipped(manifest)
-    if deleted is not None and deleted.topics:
-        echo(f"the cluster has deleted {some_of(deleted.topics)}; the last copy is now the backup in {deleted.path}")
+    if left_out:
+        echo(f"left out: {some_of(left_out)}")
+    if deleted is not None and (gone := deleted.topics - left_out):
+        echo(f"the cluster has deleted {some_of(gone)}; the last copy is now the backup in {deleted.path}")
+    if deleted is not None and (dropped := deleted.topics & left_out):
+        echo(f"an earlier run has copied {some_of(dropped)}; that copy is now the backup in {deleted.path}")
     if deleted is not None and deleted.truncated:
         logs = some_of({f"{key.topic}/{key.partition} from offset {at}" for key, at in deleted.truncated.items()})
         echo(f"the cluster has lost the records of {logs}; their last copy is now the backup in {deleted.path}")
@@ -96,56 +106,99 @@ async def restore(target: Target, path: Path, options: RestoreOptions, *, dry_ru
     async with _connected(target) as admin, _reporting() as progress:
         with folder.for_reading() as manifest:
             work = Restore(admin, folder, manifest, options, progress)
-            await _carry_out(work, dry_run=dry_run)
-    echo(f"{'would restore' if dry_run else 'restored'} {_describe(manifest)}")
-    _echo_skipped(manifest)
+            await _carry_out(work, options, dry_run=dry_run)
+    echo(f"{'would restore' if dry_run else 'restored'} {_describe(work.manifest)}")
+    _echo_skipped(work.manifest)
     for note in work.notes:
         echo(note)
 
 
-async def restore_from_store(
-    target: Target, url: str, cluster_name: str | None, options: RestoreOptions, *, dry_run: bool
-) -> None:
+@contextmanager
+def _opened(url: str) -> Iterator[Bucket]:
     try:
         settings = parse_store_url(url)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
-    async with _connected(target) as admin, _reporting() as progress:
-        try:
-            bucket = open_bucket(settings, _STEP_TIMEOUT_MS)
+    try:
+        yield open_bucket(settings, _STEP_TIMEOUT_MS)
+    except StoreError as error:
+        raise CommandFailed(f"{url} cannot be read: {error}") from None
+
+
+async def check_store(url: str, cluster_name: str | None, *, lists_needed: bool) -> None:
+    with _opened(url) as bucket:
+        async with _reporting() as progress:
             contents = await read_contents(bucket, await find_cluster(bucket, cluster_name), progress)
-        except StoreError as error:
-            raise CommandFailed(f"{url} cannot be read: {error}") from None
-        work = BucketRestore(admin, contents, options, progress)
-        await _carry_out(work, dry_run=dry_run)
-    manifest = contents.manifest
-    size_bytes = sum(each.size for _, stored in contents.logs.values() for each in stored.segments)
+            losses = await find_losses(bucket, contents, progress)
+            clusters = [name[:-1] for name in await bucket.children("") if names.is_cluster_directory(name)]
+    # Without a manifest, needed objects would look unneeded.
+    if losses:
+        raise CommandFailed("\n".join([f"{url} lacks records -> put the objects back:", *losses.values()]))
+    own, owners = contents.manifest.fingerprint, segments_by_owner(contents)
+    if lists_needed:
+        for directory in (each.directory for owner in owners if owner != own for each in owners[owner]):
+            echo(directory)
+        return
+    rows = []
+    for name in clusters:
+        segments = owners.get(name, [])
+        need = "all: its own" if name == own else "these segments: see --needed" if segments else "nothing"
+        rows.append((name, f"{len(segments):,}", format_size(sum(each.size for each in segments)), need))
+    echo(f"no segment of cluster {own} is missing or truncated, in {count(len(contents.logs), 'partition')}")
+    echo(table(("DIRECTORY", "SEGMENTS", "SIZE", "THE CLUSTER NEEDS"), rows))
+
+
+async def restore_from_store(
+    target: Target, url: str, cluster_name: str | None, options: RestoreOptions, *, dry_run: bool, allow_missing: bool
+) -> None:
+    with _opened(url) as bucket:
+        async with _connected(target) as admin, _reporting() as progress:
+            contents = await read_contents(bucket, await find_cluster(bucket, cluster_name), progress)
+            losses = await find_losses(bucket, contents, progress)
+            if losses and not allow_missing:
+                cure = "put the objects back, or restore the rest with --allow-missing"
+                raise BackupError("\n".join([f"{url} lacks records -> {cure}:", *losses.values()]))
+            work = BucketRestore(admin, contents, options, progress)
+            await _carry_out(work, options, dry_run=dry_run)
+    manifest = work.manifest
+    logs = {key: each for key, each in contents.logs.items() if key in manifest.partitions}
+    owners = segments_by_owner(contents._replace(logs=logs))
+    size_bytes = sum(each.size for segments in owners.values() for each in segments)
     echo(
         f"{'would restore' if dry_run else 'restored'} cluster {manifest.fingerprint}: {_counts(manifest, size_bytes)}"
     )
     for key, name in user_partitions(manifest.metadata):
         end = f"{name.topic}/{name.partition} ends at offset {manifest.partitions[key].end_offset}"
-        if key in contents.logs:
+        if name in losses:
+            echo(f"{end}; incomplete: {losses[name]}")
+        elif key in contents.logs:
             # An open transaction holds back the upload of all later records.
             complete = utc_text(contents.logs[key].manifest.complete_ms)
             echo(f"{end}; it has all that a read_committed consumer could read at {complete}")
         else:
             echo(end if manifest.partitions[key].end_offset else f"{end}: nothing of it was uploaded")
+    if losses:
+        echo("consumers wait at missing offsets, until you give them up with `blumfeld topic delete-records`")
     if contents.omitted:
-        echo(f"left out, because they were not tiered: {some_of(contents.omitted)}")
+        echo(f"left out, because they were not tiered: {some_of(contents.omitted)} -> blumfeld restore FOLDER --add")
     for note in work.notes:
         echo(note)
-    echo(f"the records stay in the directory {manifest.fingerprint} of the object store: do not delete it")
-    echo("if that cluster still runs, the records that it deletes from now on become unreadable here too")
+    for owner, segments in owners.items():
+        size = format_size(sum(each.size for each in segments))
+        echo(f"{size} of the records stay in the directory {owner} of the object store: do not delete it")
+    echo("if the old cluster still runs, the records that it deletes from now on become unreadable here too")
 
 
-async def _carry_out(work: ClusterRestore, *, dry_run: bool) -> None:
+async def _carry_out(work: ClusterRestore, options: RestoreOptions, *, dry_run: bool) -> None:
     await work.prepare()
     try:
         if not dry_run:
             await work.write()
     except BaseException:
-        echo("the restore is incomplete: discard this cluster, and restore into a new one", err=True)
+        cure = "discard this cluster, and restore into a new one"
+        if options.adds_topics:
+            cure = f"delete the topics {', '.join(work.manifest.metadata.topic_ids)}, and add them again"
+        echo(f"the restore is incomplete: {cure}", err=True)
         raise
 
 

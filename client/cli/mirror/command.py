@@ -107,9 +107,10 @@ def mirror(
       blumfeld mirror --from kafka-1:9092 -b new-1:9092
       blumfeld mirror --from kafka-1:9092 -b new-1:9092 --switch
     """
+    from client.backup.patterns import Patterns
     from client.cli import failures
     from client.cli.mirror import run
-    from client.mirror.options import MirrorOptions, Patterns
+    from client.mirror.options import MirrorOptions
 
     if force and not switch:
         raise click.UsageError("--force needs --switch")

@@ -2,8 +2,9 @@
 
 import pytest
 
+from client.backup.patterns import Patterns
 from client.mirror.configs import SourceConfig
-from client.mirror.options import MirrorOptions, Patterns
+from client.mirror.options import MirrorOptions
 from client.mirror.topics import plan_topics
 from cluster.config.keys import TOPIC_KEYS
 from cluster.ids import format_uuid

@@ -1,0 +1,80 @@
+"""One cluster is restored from an object store and a backup, and the commands check what they vouch for."""
+
+import shutil
+from pathlib import Path
+
+from tests.e2e.harness import blumfeld, running_cluster, wait_for
+from tests.e2e.stored import append, read, run_command, stored_cluster
+from tests.e2e.test_format5 import IN_STORE, ON_DISK
+
+STORE = Path(__file__).parent / "format5/lab/store"
+
+
+def refusal(cluster, *words):
+    done = blumfeld(*words, "-b", cluster.bootstrap, check=False)
+    assert done.returncode == 1, done.stdout
+    return done.stderr
+
+
+def new_cluster(directory, store):
+    return running_cluster(directory, nodes=1, settings={"blumfeld.remote.storage.url": store.as_uri()})
+
+
+def test_a_backup_of_chosen_topics_is_added_to_a_restored_store(tmp_path):
+    saved = str(tmp_path / "saved")
+    with stored_cluster("format5", tmp_path) as old:
+        run_command(old, "consume", "users", "--group", "billing", "--from", "beginning", "-n", "1")
+        assert "no topic matches --topic user " in refusal(old, "backup", saved, "--topic=user")
+        run_command(old, "backup", saved, "--topic=ord*")
+        said = run_command(old, "backup", saved, "--skip-tiered", "--exclude-topic=e*")
+        assert "left out: events, orders, tiered\nan earlier run has copied orders;" in said
+    store = old.local.directory / "store"
+    with new_cluster(tmp_path / "new", store) as new:
+        assert "without --add" in refusal(new, "restore", saved, "--add")
+        run_command(new, "restore", store.as_uri())
+        assert "--add" in refusal(new, "restore", saved)
+        assert "because the cluster has them: _schemas" in run_command(new, "restore", saved, "--add")
+        assert (read(new, "tiered"), read(new, "users")) == (IN_STORE["tiered"], ON_DISK["users"])
+        for topic, offset in (("tiered", "7"), ("users", "4")):
+            assert run_command(new, "consume", topic, "--group", "billing", "-n", "1", "-f", "%o") == offset
+        assert append(new, "trimmed", "9") == 9
+        assert "already has every topic" in refusal(new, "restore", saved, "--add")
+
+
+def test_a_restore_names_missing_records(tmp_path):
+    store = shutil.copytree(STORE, tmp_path / "store")
+    next(store.glob("*/topics/40*/0/segments/*03-*/0.log")).write_bytes(b"")
+    shutil.rmtree(next(store.glob("*/topics/d8*/0/manifests")))
+    with new_cluster(tmp_path / "new", store) as new:
+        for said in (
+            blumfeld("store", store.as_uri(), check=False).stderr,
+            refusal(new, "restore", store.as_uri(), "--dry-run"),
+            run_command(new, "restore", store.as_uri(), "--allow-missing"),
+        ):
+            assert "tiered/0 lacks 3 offsets from 3 to 5" in said
+            assert "its manifest is lost" in said
+            assert "has all" not in said
+
+
+def test_a_second_restore_needs_only_the_listed_objects_of_the_first_cluster(tmp_path):
+    store = shutil.copytree(STORE, tmp_path / "store")
+    (first,) = store.iterdir()
+    with new_cluster(tmp_path / "second", store) as cluster:
+        run_command(cluster, "restore", store.as_uri())
+        (second,) = set(store.iterdir()) - {first}
+        run_command(cluster, "topic", "delete", "orders", "--yes")
+
+        def needed():
+            lines = blumfeld(
+                "store", store.as_uri(), f"--cluster={second.name}", "--needed", check=False
+            ).stdout.split()
+            return lines if len(lines) == 4 else None
+
+        directories = wait_for(needed, "the saved metadata", 60)
+    shutil.rmtree(first)
+    for directory in directories:
+        shutil.copytree(STORE / directory, store / directory)
+    with new_cluster(tmp_path / "third", store) as cluster:
+        said = run_command(cluster, "restore", store.as_uri(), f"--cluster={second.name}")
+        assert f"stay in the directory {first.name} " in said
+        assert read(cluster, "tiered") == IN_STORE["tiered"]
