@@ -74,6 +74,7 @@ _ADDED_IN_RULES_9: Final = frozenset(
         "producer.id.expiration.check.interval.ms",
         "max.decompressed.message.bytes",
         "blumfeld.remote.scan.interval.ms",
+        "remote.log.manager.copy.max.bytes.per.second",
         "remote.copy.lag.bytes",
         "remote.copy.lag.ms",
         "log.remote.copy.lag.bytes",

@@ -509,6 +509,8 @@ class TieredLeader:
             await self._repair_manifest()
         referenced = {*names.manifest_copies(committed.name), *(each.directory for each in committed.manifest.segments)}
         await bucket.delete(manifests, policy.garbage(manifests, listed, committed.sequence, referenced))
+        if listed and not self._remote.is_enabled:
+            await bucket.delete(self._directory, [names.RESTORED])
         segments = self._directory + names.SEGMENTS
         listed = await bucket.children(segments)
         if garbage := policy.garbage(segments, listed, committed.sequence, referenced):

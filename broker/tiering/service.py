@@ -70,7 +70,7 @@ class Tiering:
         self._spawner = spawner
         self.bucket = bucket
         self.cache = cache
-        self.uploader = Uploader(bucket, clock)
+        self.uploader = Uploader(bucket, clock, properties)
         self._marks = marks = StoreMarks(bucket, controller, rng)
         self.watch = StoreWatch(broker_id=broker_id, bucket=bucket, marks=marks, controller=controller, clock=clock)
         self._services = TieringServices(

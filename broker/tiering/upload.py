@@ -12,10 +12,12 @@ from broker.log.remote.index import Block, SegmentIndex, parse_index, render_ind
 from broker.maintenance.pacing import Pacer
 from broker.maintenance.step_runner import LogChanged
 from broker.replication.cached_reads import when_cached
+from broker.tiering.transfers import Transfers
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.documents import ObjectCorrupt
 from cluster.bucket.manifest import RemoteSegment
+from cluster.config.properties import BrokerProperties
 from cluster.net.failures import cancel_and_wait
 from cluster.records.batch import iterate_batches
 from cluster.seams import Clock, ObjectMissing, ResultT
@@ -29,10 +31,11 @@ PARTS_MAX: Final = 4
 
 
 class Uploader:
-    def __init__(self, bucket: Bucket, clock: Clock) -> None:
+    def __init__(self, bucket: Bucket, clock: Clock, properties: BrokerProperties) -> None:
         self.bucket = bucket
         self._clock = clock
         self._parts = asyncio.Semaphore(PARTS_MAX)
+        self._transfers = Transfers(clock, properties, PART_BYTES, PARTS_MAX)
         #: The total since the process started.
         self.uploaded_bytes = 0
 
@@ -81,10 +84,12 @@ class Uploader:
         return True
 
     async def _has_blocks(self, name: str, blocks: list[Block]) -> bool:
-        content = await self.bucket.view(name)
+        async with self._transfers.turn(sum(each.size for each in blocks), is_upload=False):
+            content = await self.bucket.view(name)
         return all(crc32c(content[each.position : each.position + each.size]) == each.crc for each in blocks)
 
     async def _start_part(self, source: "_Source", directory: str, puts: list[asyncio.Task[None]]) -> None:
+        await self._transfers.wait_for_quota()
         await self._parts.acquire()
         number, content = len(puts), b""
         try:
@@ -93,8 +98,16 @@ class Uploader:
             if not content:
                 self._parts.release()
         if content:
-            puts.append(asyncio.create_task(self.bucket.put(names.part_name(directory, number), content)))
+            self._transfers.use_quota(len(content))
+            puts.append(asyncio.create_task(self._put(names.part_name(directory, number), content)))
             puts[-1].add_done_callback(lambda _: self._parts.release())
+
+    async def _put(self, name: str, content: bytes) -> None:
+        async with self._transfers.turn(len(content), is_upload=True):
+            put = self.bucket.put(name, content)
+            # The part leaves the memory before it is read back.
+            del content
+            await put
 
 
 class _Source:

@@ -105,6 +105,8 @@ class LogDir:
     damage: tuple[DamagedOffsets, ...] = ()
     #: The logs of partitions without a leader. Only clusters whose unclean elections compare logs report these.
     leaderless: Mapping[TopicPartition, LogEnd] = field(default_factory=dict)
+    #: For those partitions, the offset at which the records in the object store end, or 0.
+    remote_end_offsets: Mapping[TopicPartition, int] = field(default_factory=dict)
     #: Whether an operation on the disk has run for blumfeld.disk.timeout.ms, and still runs. Only Blumfeld reports it.
     is_hung: bool = False
     #: The broker's object store, and why it cannot use it. Empty if there is none, and from Apache Kafka.
@@ -356,6 +358,9 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int, sent_ms: int, rec
                     last_epoch=each.last_epoch, end_offset=each.end_offset
                 )
                 for each in result.leaderless
+            },
+            remote_end_offsets={
+                TopicPartition(each.topic, each.partition_index): each.remote_end_offset for each in result.leaderless
             },
             store_url=result.store_url,
             store_problem=result.store_problem,

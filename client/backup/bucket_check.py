@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from client.backup.bucket_contents import BucketContents
-from client.backup.manifest import user_partitions
+from client.backup.manifest import BackupError, user_partitions
 from client.backup.progress import Progress, work_through
 from client.wording import count
 from cluster.bucket import names
@@ -48,6 +48,17 @@ def _gaps(manifest: RemoteManifest, incomplete: set[RemoteSegment]) -> Iterator[
         if gap := range(offset, each.next_offset if each in incomplete else each.base_offset):
             yield gap
         offset = each.next_offset
+
+
+async def check_topics_are_known(bucket: Bucket, contents: BucketContents) -> None:
+    """What a topic needs is unknown until the saved metadata has it. Raises BackupError and StoreError."""
+    directory = f"{contents.manifest.fingerprint}/{names.TOPICS}"
+    known = set(map(names.topic_directory, contents.manifest.metadata.topics))
+    if unknown := [name for name in await bucket.children(directory) if name.endswith("/") and name not in known]:
+        raise BackupError(
+            f"the saved metadata has no tiered topic for {directory}{unknown[0]}, which is new or is being deleted -> "
+            "try again in a minute, while the cluster runs"
+        )
 
 
 def segments_by_owner(contents: BucketContents) -> dict[str, list[RemoteSegment]]:

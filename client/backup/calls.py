@@ -125,6 +125,16 @@ class BackupAdmin(Admin):
             found[key] = result
         return found
 
+    async def has_store(self) -> bool:
+        """Return whether the brokers have an object store. Raises KafkaError if none responds."""
+        reports = (
+            await self.describe_log_dirs([each.node_id for each in (await self.describe_cluster()).brokers])
+        ).values()
+        errors = [each for each in reports if isinstance(each, KafkaError)]
+        if errors and len(errors) == len(reports):
+            raise errors[0]
+        return any(each.store_url for dirs in reports if not isinstance(dirs, KafkaError) for each in dirs)
+
     async def damage_of(self, key: TopicPartition) -> DamagedOffsets | None:
         """Return a range of offsets that the partition's leader cannot serve, or None if it reports none."""
         topic = await self._cluster.topic(key.topic, self._cluster.deadline())

@@ -1,7 +1,7 @@
 """Describes a cluster that lacks ExportMetadata, such as Apache Kafka, by Kafka's own APIs."""
 
 import hashlib
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, TypeVar
 
@@ -15,12 +15,15 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID
 from cluster.metadata import records
 from cluster.metadata.image import ConfigKey, MetadataImage, PartitionImage, TopicImage
+from cluster.metadata.remote_log import ENABLE, is_compacted, is_set
 from cluster.security.quotas import QuotaEntity, QuotaPart
 
 T = TypeVar("T")
 
 _DEFAULTS: Final = {name: key.default or "" for name, key in TOPIC_KEYS.items()}
 _TIERED_STORAGE_PREFIXES: Final = ("remote.", "local.retention.")
+#: The other keys would stop the uploads of a copy, or let it delete records that the source still has.
+_TIERING_KEYS: Final = (ENABLE, "local.retention.bytes", "local.retention.ms")
 
 
 class ForeignMetadata:
@@ -29,6 +32,8 @@ class ForeignMetadata:
     def __init__(self, admin: Admin, is_selected: Callable[[str], bool] = lambda _: True) -> None:
         self._admin = admin
         self._is_selected = is_selected
+        #: Whether the copies have an object store, so that tiered topics stay tiered.
+        self.keeps_tiering = False
         #: What the last `read` had to leave out.
         self.omitted: set[str] = set()
         #: What a copy assumes about the cluster, as sentences.
@@ -73,12 +78,16 @@ class ForeignMetadata:
         }
         return replace(image, configs=configs)
 
-    def _portable(self, entries: Iterable[ConfigEntry]) -> tuple[dict[str, str], dict[str, str]]:
+    def _portable(self, entries: Sequence[ConfigEntry]) -> tuple[dict[str, str], dict[str, str]]:
         """Return the configs that a topic sets, and those that it inherits, as far as Blumfeld has them."""
         own, inherited = dict[str, str](), dict[str, str]()
+        values = {entry.name: entry.value or "" for entry in entries}
+        is_tiered = self.keeps_tiering and is_set(values, ENABLE) and not is_compacted(values)
         for entry in entries:
             is_known = entry.name in TOPIC_KEYS and not entry.name.startswith(_TIERED_STORAGE_PREFIXES)
-            if is_known and entry.value is not None:
+            if is_tiered and entry.name in _TIERING_KEYS and entry.value is not None:
+                own[entry.name] = entry.value
+            elif is_known and entry.value is not None:
                 (own if entry.source is ConfigSource.TOPIC else inherited)[entry.name] = entry.value
             elif entry.source is ConfigSource.TOPIC:
                 self.omitted.add(f"the topic config {entry.name}")

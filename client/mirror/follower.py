@@ -122,6 +122,7 @@ class Mirror:
     async def prepare(self) -> None:
         """Check both clusters, without changing anything."""
         _, destination = await self.destination.export_metadata()
+        self._metadata.keeps_tiering = await self.destination.has_store()
         with at_source():
             _, self.image = await self._metadata.read()
         # Cluster ids can be equal in different clusters, but topic ids are random.

@@ -13,8 +13,9 @@ URL_KEY: Final = "blumfeld.remote.storage.url"
 _KEY_ID: Final = "blumfeld.remote.storage.access.key.id"
 _SECRET: Final = "blumfeld.remote.storage.secret.access.key"
 _FORMS: Final = "s3://BUCKET/PREFIX?endpoint=URL&region=NAME, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///DIR"
+_CHOICES: Final = {"checksum_algorithm": ("sha256",), "virtual_hosted_style_request": ("true", "false")}
 #: The parameters that a URL of each scheme may have. None of them is a secret.
-_PARAMETERS: Final = {"file": (), "s3": ("endpoint", "region"), "gs": (), "az": ("account_name",)}
+_PARAMETERS: Final = {"file": (), "s3": ("endpoint", "region", *_CHOICES), "gs": (), "az": ("account_name",)}
 _ENDPOINT: Final = re.compile(r"https?://[^/?#\s]+(/[^?#\s]*)?")
 
 
@@ -56,7 +57,7 @@ def parse_store_url(url: str, keys: tuple[str, str] | None = None) -> StoreSetti
     has_login = parts.scheme != "file" and ("@" in url or ":" in parts.netloc)
     if has_login or parts.fragment or any(name not in allowed for name, _ in parameters):
         raise ValueError(
-            f"a URL with {parts.scheme}:// has no login or port, and {' and '.join(allowed) or 'nothing'} after the "
+            f"a URL with {parts.scheme}:// has no login or port, and {', '.join(allowed) or 'nothing'} after the "
             f"question mark: use {_FORMS}. Keys go into {_KEY_ID} and {_SECRET}, or into the environment"
         )
     if parts.scheme == "file":
@@ -67,6 +68,9 @@ def parse_store_url(url: str, keys: tuple[str, str] | None = None) -> StoreSetti
         raise ValueError(f"the URL names no bucket: use {_FORMS}")
     if not _ENDPOINT.fullmatch(dict(parameters).get("endpoint", "https://default")):
         raise ValueError("the endpoint must begin with https:// or http://")
+    for name, value in parameters:
+        if name in _CHOICES and value not in _CHOICES[name]:
+            raise ValueError(f"{name} must be {' or '.join(_CHOICES[name])}")
     if keys is not None and parts.scheme != "s3":
         raise ValueError(f"{_KEY_ID} is for s3:// only: give the credentials in the environment")
     location = f"{parts.scheme}://{parts.netloc}{parts.path.rstrip('/')}"

@@ -5,6 +5,7 @@ may make a request.
 """
 
 import atexit
+import os
 import re
 import sys
 import threading
@@ -12,6 +13,7 @@ import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import timedelta
+from pathlib import Path
 from typing import Any, Final
 
 from obstore import exceptions, store
@@ -22,6 +24,8 @@ from cluster.seams import ObjectMissing, StoreError
 _PAGE_OBJECTS: Final = 1000
 _MESSAGE_CHARS_MAX: Final = 300
 _ERROR_CODE: Final = re.compile(r"<Code>(\w+)</Code>")
+_ERROR_MESSAGE: Final = re.compile(r"<Message>([^<]+)</Message>")
+_KEY_VARIABLES: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 #: The request and its duration, which would make the same failure look different in each report.
 _REQUEST: Final = re.compile(r"Error performing \w+ request[^:]*: |Error performing [A-Z]+ \S+ in .*? - ")
 _OS_ERROR: Final = re.compile(r'Os {[^}]*message: "([^"]*)"')
@@ -50,8 +54,14 @@ class CloudStore:
         self._settings = settings
         timeout = timedelta(milliseconds=timeout_ms)
         options: dict[str, Any] = {"timeout": timeout}
-        if config.get("endpoint", "").startswith("http://"):
+        # With any client option, obstore ignores those of the environment.
+        if config.get("endpoint", "").startswith("http://") or os.environ.get("AWS_ALLOW_HTTP", "").lower() == "true":
             options["allow_http"] = True
+        if settings.scheme == "s3" and (bundle := os.environ.get("AWS_CA_BUNDLE")):
+            try:
+                options["root_certificate"] = Path(bundle).read_bytes()
+            except OSError as error:
+                raise StoreError(f"the file in AWS_CA_BUNDLE cannot be read: {error}") from None
         # The callers retry, so these attempts only hide a single closed connection or a request to slow down.
         retries = {"max_retries": 2, "retry_timeout": timeout}
         from_url: Any = store.from_url
@@ -112,4 +122,11 @@ class CloudStore:
             summary = _REQUEST.sub("", " ".join(text.partition("<")[0].split()))[:_MESSAGE_CHARS_MAX]
             if not code and (match := _OS_ERROR.search(source)):
                 code = f"({match[1]})"
+            elif match := _ERROR_MESSAGE.search(text):
+                code += f": {self._without_keys(' '.join(match[1].split()))[:_MESSAGE_CHARS_MAX]}"
             raise StoreError(f"the object store has failed: {summary} {code}".rstrip()) from None
+
+    def _without_keys(self, text: str) -> str:
+        for key in filter(None, (*(self._settings.keys or ()), *map(os.environ.get, _KEY_VARIABLES))):
+            text = text.replace(key, "[hidden]")
+        return text

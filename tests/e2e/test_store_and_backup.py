@@ -1,5 +1,6 @@
-"""One cluster is restored from an object store and a backup, and the commands check what they vouch for."""
+"""A cluster with an object store is restored beside a backup, checked, and mirrored."""
 
+import re
 import shutil
 from pathlib import Path
 
@@ -71,6 +72,8 @@ def test_a_second_restore_needs_only_the_listed_objects_of_the_first_cluster(tmp
             return lines if len(lines) == 4 else None
 
         directories = wait_for(needed, "the saved metadata", 60)
+    (second / "topics" / ("1" * 32)).mkdir()
+    assert needed() is None, "a topic that the metadata lacks may need more"
     shutil.rmtree(first)
     for directory in directories:
         shutil.copytree(STORE / directory, store / directory)
@@ -78,3 +81,13 @@ def test_a_second_restore_needs_only_the_listed_objects_of_the_first_cluster(tmp
         said = run_command(cluster, "restore", store.as_uri(), f"--cluster={second.name}")
         assert f"stay in the directory {first.name} " in said
         assert read(cluster, "tiered") == IN_STORE["tiered"]
+
+
+def test_a_mirror_counts_the_evicted_records_and_keeps_the_topic_tiered(tmp_path):
+    (store := tmp_path / "store").mkdir()
+    with stored_cluster("format5", tmp_path) as old, new_cluster(tmp_path / "new", store) as new:
+        words = ("mirror", "--from", old.bootstrap, "--topic=tiered", "--skip-schemas")
+        assert re.search(r"tiered +1 +12 +[1-9]", run_command(new, *words, "--dry-run"))
+        run_command(new, *words, "--switch")
+        wait_for(lambda: next(store.glob("*/topics/*/0/segments/*/index"), None), "an upload", 60)
+        assert read(new, "tiered") == IN_STORE["tiered"]

@@ -1,15 +1,18 @@
-"""A store that is swapped, emptied or damaged: the rows of "The object store" in docs/guarantees.md."""
+"""A store that is swapped, emptied, damaged or slow. See "The object store" in docs/guarantees.md."""
 
 import asyncio
 import copy
 
 import pytest
 
+from client.admin.admin import ConfigChange, ConfigResource, ResourceType
+from client.cli.topic.unclean import format_outlook, read_outlooks
 from cluster.bucket import names
 from cluster.bucket.documents import frame, unframe
 from cluster.ids import TopicPartition
+from cluster.seams import StoreError
 from tests.sim.test_tiered_changes import garbage, limit_disks, lost_cluster, restore
-from tests.sim.tiered_cluster import TieredCluster, simulated, values
+from tests.sim.tiered_cluster import T0, TieredCluster, simulated, values
 
 REFUSAL = "not the store that has the cluster's records"
 
@@ -94,8 +97,13 @@ async def test_a_swap_at_any_write_of_an_upload_loses_nothing(lab):
 @pytest.mark.parametrize("has_new_leader", [False, True])
 def test_an_emptied_store_is_filled_again_once_accepted(has_new_leader):
     async def story(lab):
-        await lab.create(local_retention_ms=-1)
+        await lab.create(remote_storage_enable=False, cleanup_policy="compact", min_cleanable_dirty_ratio=0)
+        # Compaction leaves gaps at the ends of segments.
+        await lab.write([*range(1, 7), *range(0, 280, 7)], batch=1)
+        await asyncio.sleep(5)
+        await lab.alter(cleanup_policy="delete", remote_storage_enable=True, local_retention_ms=-1)
         await lab.write(range(30))
+        before = await lab.read()
         await asyncio.sleep(3)
         lab.store.objects.clear()
         if has_new_leader:
@@ -108,9 +116,9 @@ def test_an_emptied_store_is_filled_again_once_accepted(has_new_leader):
         assert {bool(lab.objects(each.directory)) for each in lab.segments()} == {True}
         await lab.alter(local_retention_ms=1)
         await lab.evicted()
-        assert (await lab.read(), await lab.problems()) == (values(range(30)), "")
+        assert (await lab.read(), await lab.problems()) == (before, "")
 
-    TieredCluster().run(story)
+    TieredCluster({"log.cleaner.backoff.ms": "200"}).run(story)
 
 
 @simulated(blumfeld_remote_scan_interval_ms=3000)
@@ -199,6 +207,7 @@ def test_all_nodes_go_back_to_snapshots():
 
     async def afterwards(lab):
         await asyncio.sleep(10)
+        await lab.admin.list_topics()
         await lab.write(range(30, 50))
         await asyncio.sleep(5)
         assert await lab.read() == values(range(50))
@@ -216,3 +225,65 @@ def test_all_nodes_go_back_to_snapshots():
     for (node, role), root in snapshots.items():
         new.world.machines[node].media[role].root = root
     new.run(afterwards)
+
+
+@simulated()
+async def test_keys_that_may_not_delete_still_upload_after_a_restart(lab):
+    async def refuse(_):
+        raise StoreError("no right to delete")
+
+    lab.store.delete = refuse
+    await restart_all(lab)
+    await fill(lab)
+
+
+@simulated()
+async def test_uploads_finish_on_a_link_that_is_too_slow_for_several_parts_at_once(lab):
+    put, sending = lab.store.put, set()
+
+    async def slow_put(name, content):
+        sending.add(name)
+        try:
+            for _ in range(0, len(content), 20):
+                await asyncio.sleep(0.02 * len(sending))
+        finally:
+            sending.remove(name)
+        await put(name, content)
+
+    lab.store.put = lambda name, content: (slow_put if name.endswith(".log") else put)(name, content)
+    await fill(lab, segment_bytes=1 << 20)
+    assert await lab.read() == values(range(30))
+
+
+@simulated(remote_log_manager_copy_max_bytes_per_second=200)
+async def test_uploads_keep_to_their_rate_until_it_is_raised(lab):
+    await lab.create()
+    await lab.write(range(100))
+    await asyncio.sleep(10)
+    assert 1500 < sum(len(lab.store.objects[name]) for name in lab.objects(".log")) < 3000
+    change = ConfigChange("remote.log.manager.copy.max.bytes.per.second", "1000000")
+    await lab.admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [change])
+    await lab.until(lambda: lab.state().remote.end_offset == 100, 5)
+
+
+@simulated()
+async def test_the_outlook_of_an_unclean_election_does_not_count_uploaded_records_as_lost(lab):
+    await fill(lab, replicas=2, min_insync_replicas=1)
+    leader, follower = lab.state().replicas
+    lab.kill(follower)
+    await lab.write(range(30, 40))
+    await lab.evicted()
+    lab.kill(leader)
+    lab.start(follower)
+    await asyncio.sleep(5)
+    (outlook,) = await read_outlooks(lab.admin, (await lab.admin.list_topics())[0], [T0])
+    assert "all from offset 40 on" in format_outlook(outlook)
+
+
+def test_switching_a_restored_topic_off_leaves_no_object_of_its_own():
+    async def story(lab):
+        await restore(lab)
+        await lab.alter(remote_storage_enable=False, remote_log_delete_on_disable=True)
+        await lab.until(lambda: not lab.objects(names.cluster_directory(lab.image) + names.TOPICS))
+
+    TieredCluster(seed=3, objects=lost_cluster()).run(story)

@@ -27,7 +27,7 @@ from broker.tiering.service import Tiering
 from broker.tiering.status import TierStatus, tier_status
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
-from cluster.metadata.image import MetadataImage
+from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.net.identity import CertificateExpiry
 from cluster.seams import Clock
 from cluster.steps import Budget, Steps, collect
@@ -194,9 +194,14 @@ class LogDirsApi:
                 partition_index=key.partition,
                 last_epoch=end.last_epoch,
                 end_offset=end.end_offset,
+                remote_end_offset=_remote_end_offset(image.partition(*key)),
             )
             for key, end in self._replicas.leaderless.ends().items()
         ]
+
+
+def _remote_end_offset(state: PartitionImage | None) -> int:
+    return 0 if state is None or state.remote is None else state.remote.end_offset
 
 
 def _describe_partition(partition: Partition) -> DescribeLogDirsPartition:

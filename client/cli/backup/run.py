@@ -14,7 +14,7 @@ from rich.console import Console
 
 from client.admin.health import use_current_broker
 from client.backup.backup import back_up
-from client.backup.bucket_check import find_losses, segments_by_owner
+from client.backup.bucket_check import check_topics_are_known, find_losses, segments_by_owner
 from client.backup.bucket_contents import find_cluster, read_contents
 from client.backup.bucket_restore import BucketRestore
 from client.backup.calls import BackupAdmin
@@ -130,6 +130,8 @@ async def check_store(url: str, cluster_name: str | None, *, lists_needed: bool)
         async with _reporting() as progress:
             contents = await read_contents(bucket, await find_cluster(bucket, cluster_name), progress)
             losses = await find_losses(bucket, contents, progress)
+            if not losses:
+                await check_topics_are_known(bucket, contents)
             clusters = [name[:-1] for name in await bucket.children("") if names.is_cluster_directory(name)]
     # Without a manifest, needed objects would look unneeded.
     if losses:

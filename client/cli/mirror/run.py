@@ -111,13 +111,15 @@ def _partitions(topic: TopicImage) -> list[TopicPartition]:
 
 
 async def _sizes(admin: BackupAdmin) -> dict[TopicPartition, int]:
-    """Return the size of each partition's largest replica, as far as this user may know it."""
+    """Return the size of each partition's largest replica, or of both its tiers, as far as this user may know it."""
     sizes: dict[TopicPartition, int] = {}
     brokers = (await admin.describe_cluster()).brokers
     for log_dirs in (await admin.describe_log_dirs([broker.node_id for broker in brokers])).values():
         for log_dir in () if isinstance(log_dirs, KafkaError) else log_dirs:
             for key, replica in log_dir.replicas.items():
                 sizes[key] = max(sizes.get(key, 0), replica.size_bytes)
+            for key, tiered in log_dir.tiered.items():
+                sizes[key] = max(sizes.get(key, 0), tiered.remote_bytes + tiered.pending_bytes)
     return sizes
 
 

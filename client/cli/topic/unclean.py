@@ -36,6 +36,8 @@ class Outlook:
     end_offsets: Mapping[int, int] = field(default_factory=dict)
     #: The committed offset of each group.
     commits: Mapping[str, int] = field(default_factory=dict)
+    #: Any new leader serves the offsets below this one from the object store.
+    remote_end_offset: int = 0
 
     @property
     def winner(self) -> int | None:
@@ -72,6 +74,9 @@ async def read_outlooks(admin: Admin, topic: TopicMetadata, selected: Sequence[T
         broker: found | {key: end.end_offset for key, end in logs.get(broker, {}).items()}
         for broker, found in zip(brokers, offsets, strict=True)
     }
+    remote_ends = [
+        each.remote_end_offsets for found in dirs.values() if not isinstance(found, KafkaError) for each in found
+    ]
     return [
         Outlook(
             partition=key,
@@ -80,6 +85,7 @@ async def read_outlooks(admin: Admin, topic: TopicMetadata, selected: Sequence[T
             logs={broker: found[key] for broker, found in logs.items() if key in found},
             end_offsets={broker: found[key] for broker, found in ends.items() if key in found},
             commits={group: found[key] for group, found in commits.items() if key in found},
+            remote_end_offset=max((found.get(key, 0) for found in remote_ends), default=0),
         )
         for key, assigned in replicas.items()
     ]
@@ -154,7 +160,7 @@ def _losses(outlook: Outlook) -> list[str]:
     candidates = outlook.up if outlook.winner is None else (outlook.winner,)
     if not all(outlook.end_offsets.get(broker, -1) >= 0 for broker in candidates):
         return [f"an unknown number of records: {unknown}"]
-    kept = max(outlook.end_offsets[broker] for broker in candidates)
+    kept = max(outlook.remote_end_offset, *(outlook.end_offsets[broker] for broker in candidates))
     losses = [f"an unknown number of records, among them all from offset {kept} on: {unknown}"]
     group, committed = max(outlook.commits.items(), key=lambda item: (item[1], item[0]), default=("", 0))
     if committed > kept:

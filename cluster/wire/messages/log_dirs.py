@@ -108,6 +108,8 @@ class DescribeLogDirsLeaderless(Struct):
     #: The fields of `LogEnd`.
     last_epoch: int32 = field("2+")
     end_offset: int64 = field("2+")
+    #: The offset at which the records in the object store end, or 0.
+    remote_end_offset: int64 = field("2+", tag=PRIVATE_TAG)
 
 
 class DescribeLogDirsDamage(Struct):
