@@ -6,6 +6,7 @@ only after a committed manifest has ceased to list them, and the log start offse
 
 import logging
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final, NamedTuple
 
 from broker.log.retention import NO_TIME, SegmentInfo
@@ -225,7 +226,6 @@ class TieredLeader:
         await self._services.marks.check()
         self._search = self._search or SegmentSearch(self._services.bucket, self._directory, self._check)
         found = await self._search.find(remote, self._clock.wall_ms())
-        local = await when_cached(self._log.files, lambda: self._local_segments(self._log.log_start_offset))
         offset = remote.start_offset
         if (lost_end := policy.missing_end(found, offset, min(self._log.log_start_offset, remote.end_offset))) > offset:
             raise _Blocked(
@@ -237,29 +237,47 @@ class TieredLeader:
             if segment.base_offset == offset:
                 segments.append(segment)
                 offset = segment.next_offset
-        # The rest is listed without objects, so that the scan has it uploaded again.
-        for each in local:
-            if each.size and offset < (end := min(each.next_offset, remote.end_offset)):
-                directory, wall_ms = self._new_segment(remote.sequence + 1), self._clock.wall_ms()
-                size = policy.bytes_between(self._log, offset, end)
-                segments.append(RemoteSegment(offset, end, size, 1, each.max_timestamp, wall_ms, directory))
-                offset = end
+        segments += await self._without_objects(offset, remote)
         self._scan.make_due()
         uploaded = remote.uploaded
         manifest = RemoteManifest(remote.start_offset, uploaded.complete_ms, uploaded.epochs, tuple(segments))
         await self._publish(remote.sequence + 1, manifest)
         log.warning("%s: %s; the manifest is rebuilt from %d segments", self._log.partition, reason, len(segments))
 
+    async def _without_objects(self, offset: int, remote: RemoteLog) -> list[RemoteSegment]:
+        """Describe the local offsets up to the uploaded end as lost segments, which the scan then has uploaded."""
+
+        def batch_end(next_offset: int) -> int:
+            # A local segment that was once compacted may end in a gap, and a remote one cannot.
+            self._check()
+            found = self._log.read(next_offset - 1, 1, remote.end_offset)
+            return found.next_offset if found.data else remote.end_offset
+
+        segments, files = [], self._log.files
+        for each in await when_cached(files, partial(self._local_segments, offset)):
+            if offset < (end := min(each.next_offset, remote.end_offset)):
+                end = await when_cached(files, partial(batch_end, end))
+                size, directory = policy.bytes_between(self._log, offset, end), self._new_segment(remote.sequence + 1)
+                # The present time keeps retention away until the upload brings the records' own.
+                wall_ms = self._clock.wall_ms()
+                segments.append(RemoteSegment(offset, end, size, 1, wall_ms, wall_ms, directory))
+                offset = end
+        return segments
+
     async def _repair_manifest(self) -> None:
         """Write those copies of the committed manifest again that are missing or corrupt."""
         bucket, committed = self._services.bucket, self._committed
         await self._services.marks.check()
-        for name in names.manifest_copies(committed.name):
+        documents = dict.fromkeys(names.manifest_copies(committed.name), committed.manifest)
+        # A rebuild would not find the segments of other clusters in any listing.
+        if foreign := [each for each in committed.manifest.segments if not each.directory.startswith(self._directory)]:
+            documents[self._directory + names.RESTORED] = RemoteManifest(segments=tuple(foreign))
+        for name, manifest in documents.items():
             try:
                 await bucket.read(name)
             except (ObjectMissing, ObjectCorrupt) as error:
                 self._check()
-                await bucket.write(name, render_manifest(committed.manifest))
+                await bucket.write(name, render_manifest(manifest))
                 log.warning("%s: %s, and is written again", self._log.partition, error)
 
     def _adopt(self, committed: _Committed) -> None:

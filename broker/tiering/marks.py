@@ -1,6 +1,6 @@
 """Tells the store that has the cluster's records from any other, such as an empty mount point.
 
-Before the first upload, a leader gives the store a mark: an object with a random name. The name of each manifest ends
+Before the first commit, a leader gives the store a mark: an object with a random name. The name of each manifest ends
 with that mark, so the controllers record which store has the records. Leaders that begin at once write a mark each.
 """
 

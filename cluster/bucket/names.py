@@ -4,7 +4,7 @@
     CLUSTER/topics/TOPIC_ID/PARTITION/segments/STEM/index      its blocks and aborted transactions
     CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.manifest  the list of segments, written before the commit
     CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.committed its copy, written after the commit
-    CLUSTER/topics/TOPIC_ID/PARTITION/restored                 the manifest that a restore began with
+    CLUSTER/topics/TOPIC_ID/PARTITION/restored                 a manifest of the segments of earlier clusters
     CLUSTER/state/metadata/VERSION, schemas/VERSION, groups/PARTITION/VERSION
     CLUSTER/brokers/ID-EPOCH                                   shows that a broker uses this store
     CLUSTER/marks/MARK                                         identifies the store

@@ -163,6 +163,17 @@ def test_a_lost_manifest_is_rebuilt(history):
     TieredCluster({"log.cleaner.backoff.ms": "200"}, seed=3, objects=objects).run(story)
 
 
+def test_a_leader_writes_its_lost_manifests_again_when_a_reader_misses_them():
+    async def story(lab):
+        await restore(lab)
+        await asyncio.sleep(3)
+        lost = lose(lab, names.cluster_directory(lab.image) + names.TOPICS)
+        assert await lab.read() == values(range(3, 30))
+        await lab.until(lambda: lost.keys() <= lab.store.objects.keys(), 1)
+
+    TieredCluster(seed=3, objects=lost_cluster()).run(story)
+
+
 @pytest.mark.parametrize("harm", ["lost", "disputed"])
 def test_a_rebuild_neither_skips_nor_guesses_a_segment(harm):
     async def story(lab):
@@ -207,7 +218,7 @@ def test_all_nodes_go_back_to_snapshots():
 
     async def afterwards(lab):
         await asyncio.sleep(10)
-        await lab.admin.list_topics()
+        await lab.admin.cluster.refresh(lab.admin.cluster.deadline())
         await lab.write(range(30, 50))
         await asyncio.sleep(5)
         assert await lab.read() == values(range(50))
