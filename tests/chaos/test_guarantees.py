@@ -47,6 +47,16 @@ class Site:
         for other in set(rows.NODES) - {node}:
             self._lab.network.cut_pair(node, other)
 
+    def shift_clock(self, node, skew_ms):
+        self._lab.intercepts[node].jump_clock(skew_ms)
+
+    def put_file(self, node, folder, name):
+        (directory := self._lab.disks[node].folder / folder).mkdir()
+        (directory / name).write_text("content")
+
+    def has_file(self, node, path):
+        return (self._lab.disks[node].folder / path).exists()
+
     def sync(self, node):
         run("sync", "-f", str(self._lab.disks[node].folder))
 
@@ -55,6 +65,6 @@ class Site:
     "row", [pytest.param(row, marks=[pytest.mark.smoke] if row in SMOKE else []) for row in rows.ROWS]
 )
 def test_the_guarantee_holds(tmp_path, row):
-    with Lab(tmp_path, settings=DEFAULTS) as lab:
+    with Lab(tmp_path, settings=DEFAULTS, intercepted=row is rows.one_clock_is_days_ahead) as lab:
         asyncio.run(row(Site(lab)))
         lab.check_logs()

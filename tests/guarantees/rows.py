@@ -14,6 +14,8 @@ NODES = (1, 2, 3)
 FLUSHED = {"flush.messages": "1"}
 #: Longer than the controllers need for an election and for fencing.
 SLOW_START_S = 5
+#: The default of log.retention.check.interval.ms.
+RETENTION_CHECK_S = 300
 
 
 async def started(site, configs=None):
@@ -104,6 +106,26 @@ async def the_last_two_nodes_are_killed(site):
     await application.check()
 
 
+async def one_clock_is_days_ahead(site):
+    application = await started(site)
+    await application.check()
+    site.shift_clock(1, 8 * 86_400_000)
+    await asyncio.sleep(RETENTION_CHECK_S + SLOW_START_S)
+    site.shift_clock(1, 0)
+    await site.down({2: "stop"})
+    await application.check()
+
+
+async def a_disk_has_a_foreign_folder(site):
+    application = await started(site)
+    await site.down({1: "stop"})
+    site.put_file(1, "backup-20261229", "archive.tar")
+    site.up(1)
+    await in_sync(application)
+    await application.check()
+    assert site.has_file(1, "backup-20261229/archive.tar")
+
+
 ROWS = (
     one_node_fails,
     one_node_is_cut_off,
@@ -112,4 +134,6 @@ ROWS = (
     the_last_two_nodes_are_killed,
     all_nodes_lose_power_with_flushing,
     all_nodes_lose_power,
+    one_clock_is_days_ahead,
+    a_disk_has_a_foreign_folder,
 )

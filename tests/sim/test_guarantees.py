@@ -13,9 +13,10 @@ from itertools import permutations, product
 import pytest
 
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
+from cluster.storage import replace_file
 from tests.guarantees.rows import FLUSHED, NODES, ROWS, SLOW_START_S, in_sync, started
 from tests.sim import disk
-from tests.sim.disk import Folder, Medium
+from tests.sim.disk import Folder, Medium, SimDisk
 from tests.sim.story_cluster import StoryCluster
 
 WAYS = [ways for ways in product(("stop", "kill", "power", "disk"), repeat=3) if ways.count("disk") < 2]
@@ -60,6 +61,18 @@ class Site(StoryCluster):
         for pair in permutations(NODES, 2):
             if node in pair:
                 self.world.network.cut(*(f"node-{each}" for each in pair))
+
+    def shift_clock(self, node, skew_ms):
+        for running in self.world.machines[node].running.values():
+            running.clock.wall_skew_ms = skew_ms
+
+    def put_file(self, node, folder, name):
+        files = SimDisk(self.world.machines[node].media["broker"], self.world.loop.new_process("operator", "clients"))
+        files.mkdir(folder)
+        replace_file(files, f"{folder}/{name}", b"content")
+
+    def has_file(self, node, path):
+        return path in self.world.machines[node].media["broker"].files()
 
     def sync(self, node):
         sync(self.world.machines[node].media["broker"].root)
