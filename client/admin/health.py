@@ -275,7 +275,8 @@ class Health:
                     return (
                         f": {topic.name}/{each.partition} waits, because {'brokers' if len(absent) > 1 else 'broker'} "
                         f"{join_ids(absent)} may have more acknowledged records than the live replicas. To accept a "
-                        f"possible loss instead: blumfeld topic elect {topic.name} --unclean"
+                        f"possible loss instead: blumfeld topic elect {topic.name} --unclean, and the same for each "
+                        "topic without a leader in blumfeld topic list --internal"
                     )
         return ""
 
