@@ -125,3 +125,28 @@ async def test_a_follower_that_is_short_of_space_evicts_up_to_the_first_corrupt_
     lab.world.machines[follower].running["broker"].disk.free_bytes = lambda: 2**20
     await asyncio.sleep(4)
     assert lab.replica(follower).log.log_start_offset == corrupt.base_offset
+
+
+@pytest.mark.parametrize("absence", ["killed", "paused"])
+def test_a_move_after_an_unclean_election_does_not_delete_the_only_copy(absence):
+    async def story(lab):
+        await lab.create(
+            replicas=2, remote_storage_enable=False, min_insync_replicas=1, unclean_leader_election_enable=True
+        )
+        former, successor = lab.state().replicas
+        await lab.write(range(4))
+        await asyncio.sleep(6)
+        lab.kill(successor)
+        await lab.write([77])
+        machine = lab.world.machines[former]
+        process = machine.running["broker"].process
+        lab.kill(former) if absence == "killed" else lab.world.loop.pause(process)
+        lab.start(successor)
+        await lab.until(lambda: lab.state().leader == successor)
+        await lab.admin.alter_partition_reassignments({T0: [successor]})
+        lab.start(former) if absence == "killed" else lab.world.loop.resume(process)
+        await lab.until(lambda: "t-0" not in machine.media["broker"].root.entries)
+        paths = [path for path, file in machine.media["broker"].files().items() if values([77])[0] in file.content]
+        assert any("-stray/" in path or path.startswith("deleted-records/") for path in paths)
+
+    TieredCluster().run(story)

@@ -136,6 +136,13 @@ def leftover_files(log: PartitionLog, base_offset: int, suffixes: Sequence[str])
     log.remove_files(removal_of(log.directory, base_offset, suffixes))
 
 
+def prepare_removal(log: PartitionLog) -> None:
+    """Set aside the records above the high watermark of a moved log, which its leader lacks. Raises WouldBlock."""
+    offsets = range(log.high_watermark, log.log_end_offset)
+    cause = "its partition has moved to a leader without them"
+    _report(log, offsets, cause, _set_aside(log, offsets, may_block=False))
+
+
 def whole_log(logs: _LogDirectory, log: PartitionLog, reason: reasons.NoLongerReplica) -> None:
     assert reason.allows(log), f"{log} must not be deleted"
     logs.delete_partition(log.partition)

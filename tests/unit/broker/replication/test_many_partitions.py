@@ -204,7 +204,7 @@ def test_a_replica_whose_directory_is_that_of_another_topic_stays_offline_and_ha
         image = image.apply((TopicRecord(topic_id=other, name="T"), topic(1, other)[1]), 2, 1)
         replicas.on_image(image)
         replicas.retry_unopened()
-        with pytest.raises(KafkaError, match="ignores case"):
+        with pytest.raises(KafkaError, match="only in case"):
             replicas.partition("T", 0)
         assert replicas.offline_count == 1
         replicas.on_image(image.apply((RemoveTopicRecord(topic_id=other),), 3, 1))
