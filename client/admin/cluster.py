@@ -101,6 +101,8 @@ class LogDir:
     replicas: Mapping[TopicPartition, ReplicaSize]
     #: Directories of logs that the broker keeps although they are not in the metadata. Only Blumfeld reports these.
     strays: tuple[str, ...] = ()
+    #: Why the broker has no log for some of its replicas. Empty if it has all, and from Apache Kafka.
+    offline_problem: str = ""
     #: Only Blumfeld reports damage.
     damage: tuple[DamagedOffsets, ...] = ()
     #: The logs of partitions without a leader. Only clusters whose unclean elections compare logs report these.
@@ -343,6 +345,7 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int, sent_ms: int, rec
             clock_offset_ms=None if (at_ms := result.wall_ms) < 0 else at_ms - min(max(at_ms, sent_ms), received_ms),
             certificate=result.certificate,
             certificate_expiry_ms=result.certificate_expiry_ms if result.certificate else None,
+            offline_problem=result.offline_problem,
             strays=tuple(result.strays),
             damage=tuple(
                 DamagedOffsets(

@@ -361,6 +361,7 @@ class Health:
                 if dirs.code not in _UNCHECKED_REASONS and node_id not in self.unresponsive:
                     yield f"broker {node_id} does not respond: {dirs.message}"
                 continue
+            yield from (f"broker {node_id} {each.offline_problem}" for each in dirs if each.offline_problem)
             strays = sum(len(each.strays) for each in dirs)
             if strays:
                 message = f"broker {node_id} has {count(strays, 'stray log')}, unknown to the metadata"

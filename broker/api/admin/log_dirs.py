@@ -62,6 +62,8 @@ class ReplicaInventory(ReplicaLookup, Protocol):
 
     def strays(self) -> list[str]: ...
 
+    def offline_problem(self) -> str: ...
+
 
 class DiskSpace(Protocol):
     def free_bytes(self) -> int:
@@ -158,6 +160,7 @@ class LogDirsApi:
             if expiries := self._certificate_expiries():
                 result.certificate_expiry_ms, result.certificate = min(expiries)
             result.strays = [] if is_hung else self._replicas.strays()
+            result.offline_problem = self._replicas.offline_problem()
             result.damage = [
                 DescribeLogDirsDamage(
                     topic=each.partition.topic,

@@ -87,6 +87,8 @@ class DescribeLogDirsResult(Struct):
     wall_ms: int64 = field("2+", tag=PRIVATE_TAG + 8, default=-1)
     certificate_expiry_ms: int64 = field("2+", tag=PRIVATE_TAG + 9)
     certificate: str = field("2+", tag=PRIVATE_TAG + 10)
+    #: Why the broker has no log for some of its replicas, or empty.
+    offline_problem: str = field("2+", tag=PRIVATE_TAG + 11)
 
 
 class DescribeLogDirsTiered(Struct):

@@ -153,6 +153,9 @@ class Replicas:
     ) -> LogSlice:
         return partition.log.read(offset, max_bytes, limit_offset, min_one_batch=min_one_batch)
 
+    def offline_problem(self) -> str:
+        return ""
+
     def partitions(self) -> Iterator[Partition]:
         yield from self.found.values()
 

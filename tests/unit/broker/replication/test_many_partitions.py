@@ -207,6 +207,7 @@ def test_a_replica_whose_directory_is_that_of_another_topic_stays_offline_and_ha
         with pytest.raises(KafkaError, match="only in case"):
             replicas.partition("T", 0)
         assert replicas.offline_count == 1
+        assert replicas.offline_problem().startswith("cannot create the log of T/0: a file or directory")
         replicas.on_image(image.apply((RemoveTopicRecord(topic_id=other),), 3, 1))
         assert (replicas.offline_count, ends) == (0, [])
         assert b"kept" in next((tmp_path / "t-0").glob("*.log")).read_bytes()

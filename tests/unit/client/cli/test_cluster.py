@@ -22,7 +22,7 @@ from tests.unit.client.fake_cluster import FakeCluster, answer_describe_quorum, 
 
 
 def health(
-    leader: int = 1, isr: tuple[int, ...] = (1, 2), needed: int = 1, free_bytes: int = 10**9, strays=()
+    leader: int = 1, isr: tuple[int, ...] = (1, 2), needed: int = 1, free_bytes: int = 10**9, **log_dir
 ) -> Health:
     partition = PartitionMetadata(
         partition=0, leader_id=leader, leader_epoch=0, replicas=(1, 2), isr=isr, offline_replicas=(), error_code=0
@@ -32,9 +32,7 @@ def health(
         cluster=ClusterDescription(cluster_id="c", controller_id=1, brokers=brokers),
         quorum=QuorumDescription(leader_id=1, voters=(Voter(node_id=1, silent_ms=0, behind_ms=0),)),
         topics=[TopicMetadata(name="t", topic_id=ZERO_UUID, is_internal=False, partitions={0: partition})],
-        log_dirs={
-            1: [LogDir(path="/d", error=None, total_bytes=-1, usable_bytes=free_bytes, replicas={}, strays=strays)]
-        },
+        log_dirs={1: [LogDir(path="/d", error=None, total_bytes=-1, usable_bytes=free_bytes, replicas={}, **log_dir)]},
         min_insync={"t": needed},
     )
 
@@ -46,6 +44,7 @@ def health(
         (health(isr=(1,), needed=2), "1 partition under min.insync.replicas: acks=all is refused"),
         (health(isr=(1,)), "1 partition under-replicated"),
         (health(free_bytes=1000), "the disk of broker 1 is full"),
+        (health(offline_problem="cannot create the log of t/0"), "broker 1 cannot create the log of t/0"),
         (health(strays=("a-0.0-stray",)), "broker 1 has 1 stray log, unknown to the metadata"),
     ],
 )
@@ -201,6 +200,13 @@ def test_waiting_is_not_the_advice_for_a_partition_without_a_leader_while_all_br
     assert "blumfeld explain t/0" in health(leader=-1, isr=()).advice()
     assert "blumfeld topic elect t --unclean" in health(leader=-1, isr=()).advice()
     assert health(isr=(1,), needed=2).advice().startswith("wait until")
+
+
+def test_a_partition_that_waits_names_the_broker_and_the_way_to_end_the_wait():
+    found = health(leader=-1, isr=())
+    advice = replace(found, cluster=replace(found.cluster, brokers=found.cluster.brokers[:1])).advice()
+    assert advice.startswith("start or reconnect node 2: t/0 waits, because broker 2 may have more")
+    assert "blumfeld topic elect t --unclean" in advice
 
 
 def test_status_uses_a_broker_that_reaches_the_active_controller(fake, run):
