@@ -130,6 +130,8 @@ class OffsetsApi:
             return _upload_progress(partition, timestamp)
         if timestamp == LATEST and is_debugging:
             return TimestampOffset(log.log_end_offset, leader_epoch=role.leader_epoch)
+        if timestamp == LATEST and read_committed and log.awaits_producers:
+            raise KafkaError(ErrorCode.OFFSET_NOT_AVAILABLE, "the last stable offset is unknown during a repair")
         if timestamp == LATEST:
             latest = partition.latest_offset(item.current_leader_epoch)
             limit = log.last_stable_offset(latest) if read_committed else latest

@@ -61,6 +61,16 @@ def test_latest_is_the_high_watermark(tmp_path: Path) -> None:
     assert (response.error_code, response.offset, response.timestamp, response.leader_epoch) == (0, 6, -1, 5)
 
 
+def test_the_last_stable_offset_is_not_guessed_while_the_producers_wait_for_a_repair(tmp_path):
+    broker = broker_with(tmp_path)
+    log = broker.replicas.partition("t", 0).log
+    log._producer_state = type(log._producer_state).UNDER_REPAIR
+    assert found(broker, asked(LATEST, isolation_level=1)).error_code == ErrorCode.OFFSET_NOT_AVAILABLE
+    assert found(broker, asked(LATEST)).offset == 6
+    log.accept_incomplete_producers()
+    assert found(broker, asked(LATEST, isolation_level=1)).offset == 6
+
+
 def test_the_debugging_replica_id_gets_the_log_end_also_from_a_follower(tmp_path):
     broker = broker_with(tmp_path)
     partition = broker.replicas.partition("t", 0)
