@@ -18,6 +18,7 @@ from client.cli.records.consume import consume
 from client.cli.records.produce import produce
 from client.schemas.records.wire import id_prefix, write_path
 from client.schemas.registry import SchemaReference, SchemaText
+from tests.e2e.harness import wait_for
 
 
 @pytest.fixture(scope="module")
@@ -88,12 +89,24 @@ def test_markers_and_aborted_records_need_not_be_consumed(cluster, config):
 def test_a_member_is_awaited_and_evicted(cluster, config, protocol):
     cluster.send("joined", "a")
     consumer = confluent_kafka.Consumer(config | {"group.id": protocol, "group.protocol": protocol, "client.id": "app"})
+    assignments = []
+
+    def poll_until_assigned(count):
+        def is_assigned():
+            consumer.poll(0.1)
+            return sum(map(bool, assignments)) >= count or None
+
+        wait_for(is_assigned, f"assignment {count}")
+
     try:
-        consumer.subscribe(["joined"])
+        consumer.subscribe(["joined"], on_assign=lambda _, partitions: assignments.append(partitions))
         cluster.wait_for_group(protocol, 1)
+        poll_until_assigned(1)
         with pytest.raises(ClusterError, match="no member other"):
             cluster.evict(protocol, "other")
         assert len(cluster.evict(protocol, "app")) == 1
+        poll_until_assigned(2)
+        cluster.wait_for_group(protocol, 1)
     finally:
         consumer.close()
     cluster.wait_for_group(protocol, 0)

@@ -30,8 +30,13 @@ _KAFKA_PYTHON_MODULES = ("admin", "consumer", "metadata", "producer", "sasl")
 
 #: API keys that kafka-python has no messages for.
 _UNKNOWN_TO_KAFKA_PYTHON = {38, 39, 40, 41, 64, 68, 69, *range(76, 82), *range(83, 93)}
+#: By API key, the first version that is newer than both codecs. `tests/interop` uses Apache Kafka 4.4 for these.
+_FIRST_NEWER_VERSION = {18: 5, 28: 6, 42: 3, 94: 0}
 _TABLES: list[type[Request[Any]] | type[Response]] = [
-    message for api in APIS.values() if api.key < EXPORT_METADATA.key for message in (api.request, api.response)
+    message
+    for api in APIS.values()
+    if api.key < EXPORT_METADATA.key and _FIRST_NEWER_VERSION.get(api.key) != 0
+    for message in (api.request, api.response)
 ]
 
 
@@ -75,6 +80,7 @@ def _their_field(theirs: object, name: str) -> Any:
     spellings = (
         name,
         name.removesuffix("_ms"),
+        name.removesuffix("_legacy"),
         name.removeprefix("cluster_").removeprefix("topic_"),
         name.replace("enable_2pc", "enable2_pc"),
     )
@@ -140,6 +146,8 @@ def test_kafka_python_reads_and_writes_the_same_bytes(cls: type[Request[Any]] | 
     modules = [importlib.import_module(f"kafka.protocol.{name}") for name in _KAFKA_PYTHON_MODULES]
     (their_cls,) = {getattr(module, cls.__name__) for module in modules if hasattr(module, cls.__name__)}
     for version in cls.versions:
+        if version == _FIRST_NEWER_VERSION.get(cls.api.key):
+            break
         for message in map(_public, random_messages(cls, version, 3)):
             if isinstance(message, ApiVersionsResponse):
                 # kafka-python decodes this response as version 0 if it has any error code (KIP-511).
