@@ -68,14 +68,14 @@ class Story(Cluster):
         await self.end()
 
 
-def listing(count):
+def listing(count, *, is_clean):
     paths = []
 
     async def main():
         story = Story(1)
         await story.start()
         await story.commit(2 * count)
-        await story.halt(is_clean=True)
+        await story.halt(is_clean=is_clean)
         paths.extend(story.files(1))
 
     run(main)
@@ -111,8 +111,8 @@ async def damaged_quorum(size, victims, count, path, damage, moment):
 def each_damage(test):
     """Run `test` on the files of a voter that has no snapshot yet, and of one that has replaced its snapshot."""
     cases = [
-        *product([3], listing(3), DAMAGES, ["killed"]),
-        *product([12], listing(12), DAMAGES, ["stopped", "killed", "running"]),
+        *product([3], listing(3, is_clean=False), DAMAGES, ["killed"]),
+        *product([12], listing(12, is_clean=True), DAMAGES, ["stopped", "killed", "running"]),
     ]
     return pytest.mark.long(pytest.mark.parametrize("case", cases, ids=str)(test))
 
@@ -214,3 +214,7 @@ def test_histories_that_an_old_disk_snapshot_has_split_are_named_and_the_cure_wo
         await story.assert_whole()
 
     run(main)
+
+
+def test_a_clean_stop_writes_a_snapshot():
+    assert set(listing(3, is_clean=True)) - set(listing(3, is_clean=False)) == {"raft/snapshot"}
