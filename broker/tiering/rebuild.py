@@ -46,7 +46,7 @@ class SegmentSearch:
                     if epochs.epoch_of(segment.next_offset - 1) in (epoch, -1):
                         found.append(segment)
         found = [each for each in found if remote.start_offset < each.next_offset <= remote.end_offset]
-        # Of two uploads of the same offsets, the later one has replaced a damaged one.
+        # If two uploads have the same offsets, the later upload has replaced a damaged object.
         found.sort(key=lambda each: (-each.base_offset, each.next_offset, each.directory), reverse=True)
         return _without_overlap(await self._undisputed(found), remote)
 
