@@ -177,7 +177,7 @@ interop: $(VENV)/development   ## test with clients in other languages, Kafka's 
 	tests/interop/install.sh
 	$(BIN)/pytest -n 3 --dist loadfile --durations 10 $(if $(PICK),-m '$(PICK)') tests/interop
 
-compose: $(VENV)/development   ## docker-compose: three containers, one killed under load; COMPILED=1
+compose: $(VENV)/development   ## docker-compose: three containers, one killed under load; Testcontainers; PICK=java COMPILED=1
 	PYTHON=$(BIN)/python BLUMFELD_COMPILE=$(if $(COMPILED),1,0) deploy/test-compose.sh
 
 chart: $(VENV)/development $(HELM)/ready ## lint and render the Helm chart (needs helm or micromamba)

@@ -5,7 +5,7 @@
 #
 # The image accepts the variables, files and volumes of the Apache Kafka, Confluent and Bitnami images: see
 # docs/deployment.md. Without any, it runs a single-node cluster for clients on this machine. With arguments, it runs
-# that `blumfeld` command. docker-compose.yml in this directory runs three nodes.
+# that `blumfeld` command, or a shell. docker-compose.yml in this directory runs three nodes.
 #
 # BASE is a Debian image with Python and its headers in /usr/local. BLUMFELD_COMPILE=0 builds faster and needs no
 # compiler, but the node then uses more CPU (docs/adr/0005-compiled.md).
@@ -33,6 +33,10 @@ RUN mkdir -m 775 -p /etc/blumfeld /var/lib/blumfeld /var/lib/kafka /var/lib/kafk
 COPY --from=build /installed/usr/local /usr/local
 COPY deploy/server.properties /etc/blumfeld/server.properties
 COPY deploy/health.py /usr/local/bin/blumfeld-health
+# Testcontainers starts a node through the scripts of Kafka's images, and edits them first.
+COPY --chown=1000:0 deploy/kafka-scripts /etc/confluent/docker
+RUN mkdir -p /etc/kafka/docker && ln -s /etc/confluent/docker/run /etc/kafka/docker/ \
+    && ln -s /etc/confluent/docker/kafka-storage /etc/confluent/docker/zookeeper-server-start /usr/local/bin/
 
 ENV LANG=C.UTF-8 HOME=/tmp PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1
 USER 1000:1000

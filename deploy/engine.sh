@@ -21,7 +21,7 @@ engine_start() {
   fi
   ENGINE_FORWARD=$(iptables -S FORWARD 2>/dev/null | head -n 1)
   export DOCKER_HOST=unix://$folder/docker.sock DOCKER_BUILDKIT=0 COMPOSE_DOCKER_CLI_BUILD=0
-  dockerd --host "$DOCKER_HOST" --data-root "$folder/data" --exec-root "$folder/exec" \
+  dockerd --ip 127.0.0.1 --host "$DOCKER_HOST" --data-root "$folder/data" --exec-root "$folder/exec" \
     --pidfile "$folder/docker.pid" >"$folder/dockerd.log" 2>&1 &
   ENGINE_PID=$!
   for _ in $(seq 300); do

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs three containers under load, kills and restarts one, and checks that no acknowledged record is lost. Then tests
-# compose files that were written for other Kafka images.
+# compose files that were written for other Kafka images, and the Testcontainers modules that PICK selects (default all).
 #
 # Uses this machine's Docker engine, or starts a private one. Uses the image python:3.11-slim, or builds a substitute
 # if no registry is reachable. PYTHON is an interpreter with confluent-kafka (default .venv/bin/python).
@@ -121,3 +121,5 @@ quietly down.log $COMPOSE down -v
   tail -n 60 "$WORK/others.log" >&2
   exit 1
 }
+
+"$PYTHON" -m pytest tests/containers -k "${PICK:-}"

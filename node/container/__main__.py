@@ -1,7 +1,7 @@
 """The container's entry point: `python -P -m blumfeld.node.container [COMMAND...]`
 
 Without arguments it runs a node configured by `read_container`, or a schema registry if the variables of Confluent's
-image name its cluster. With arguments it acts as the `blumfeld` command.
+image name its cluster. With arguments it acts as the `blumfeld` command, unless they name a shell or a program's path.
 """
 
 import os
@@ -16,11 +16,14 @@ HEALTH_FILE = "/dev/shm/blumfeld-node"
 _REGISTRY_VARIABLE = "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"
 #: The commands whose normal end is a signal.
 _SERVERS = ("serve", "console", "registry")
+_SHELLS = ("sh", "bash")
 _READINESS_KEY = "blumfeld.readiness.file"
 
 
 def main(arguments: Sequence[str]) -> int:
     """Run a node or a command and return the exit code."""
+    if arguments and (arguments[0] in _SHELLS or os.path.isabs(arguments[0])):
+        return run_program(arguments)
     is_server = not arguments or arguments[0] in _SERVERS
     # Do this first: PID 1 ignores these signals until it installs a handler.
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -34,6 +37,17 @@ def main(arguments: Sequence[str]) -> int:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     command(list(arguments), prog_name="blumfeld")
     return 0
+
+
+def run_program(arguments: Sequence[str]) -> int:
+    """Replace this process with another program. Return an exit code if that fails."""
+    # Python ignores this signal, and the program would inherit that.
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    try:
+        os.execvp(arguments[0], list(arguments))
+    except OSError as error:
+        print(f"Error: cannot run {arguments[0]}: {error.strerror}. `--help` lists the image's commands", file=sys.stderr)
+        return 127
 
 
 def run_registry() -> int:

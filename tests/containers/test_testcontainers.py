@@ -1,0 +1,100 @@
+"""The Kafka modules of Testcontainers start the image. `make compose` builds the image, and runs these tests."""
+
+import os
+import subprocess
+import sys
+from functools import cache
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Consumer, Producer
+
+SOURCES = Path(__file__).parent
+TOOLS = SOURCES.parents[1] / ".tools" / "testcontainers"
+#: The modules for Node.js and Python read the tag as a version of Confluent's image, and choose ZooKeeper or KRaft by it.
+BEFORE_KRAFT, WITH_KRAFT = "blumfeld-test:0.7.0", "blumfeld-test:8.0.0"
+ENVIRONMENT = {
+    # The reaper and the checks would pull images.
+    "TESTCONTAINERS_RYUK_DISABLED": "true",
+    "TESTCONTAINERS_CHECKS_DISABLE": "true",
+    "TESTCONTAINERS_HOST_OVERRIDE": "127.0.0.1",
+    "PYTHONPATH": str(TOOLS / "python"),
+    "NODE_PATH": str(TOOLS / "js" / "node_modules"),
+}
+
+
+def run(*command, cwd=None):
+    subprocess.run(command, cwd=cwd, check=True, timeout=900)
+
+
+@cache
+def python():
+    run(sys.executable, "-m", "pip", "install", "-qU", "--target", TOOLS / "python", "testcontainers==4.15.0")
+    return [sys.executable, SOURCES / "start.py"]
+
+
+@cache
+def java():
+    run("mvn", "-q", "-B", "dependency:copy-dependencies", f"-DoutputDirectory={TOOLS}/java", cwd=SOURCES / "java")
+    return ["java", "-cp", f"{TOOLS}/java/*", SOURCES / "java" / "Start.java"]
+
+
+@cache
+def golang():
+    run("go", "build", "-o", TOOLS / "go", ".", cwd=SOURCES / "go")
+    return [TOOLS / "go"]
+
+
+@cache
+def nodejs():
+    run("npm", "install", "--ignore-scripts", "--no-audit", "--prefix", TOOLS / "js", "@testcontainers/kafka@12.2.0")
+    return ["node", SOURCES / "js" / "start.js"]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def tagged_images():
+    for image in (BEFORE_KRAFT, WITH_KRAFT):
+        run("docker", "tag", "blumfeld", image)
+    yield
+    run("docker", "rmi", BEFORE_KRAFT, WITH_KRAFT)
+
+
+@pytest.mark.parametrize(
+    ("install", "image", "variant"),
+    [
+        (python, "blumfeld", "zookeeper"),
+        (python, WITH_KRAFT, "kraft"),
+        (java, "blumfeld", "apache"),
+        (java, "blumfeld", "confluent"),
+        (java, "blumfeld", "zookeeper"),
+        (golang, "blumfeld", "kraft"),
+        (nodejs, BEFORE_KRAFT, "zookeeper"),
+        (nodejs, WITH_KRAFT, "kraft"),
+    ],
+)
+def test_a_module_starts_a_node_with_transactions_and_groups(install, image, variant):
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    with subprocess.Popen([*install(), image, variant], env=os.environ | ENVIRONMENT, **pipes) as module:
+        address = module.stdout.readline().strip()
+        assert address, "the module has not started the container"
+        producer = Producer({"bootstrap.servers": address, "transactional.id": "writer"})
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        producer.produce("orders", b"first")
+        producer.commit_transaction(60)
+        consumer = Consumer({"bootstrap.servers": address, "group.id": "readers", "auto.offset.reset": "earliest"})
+        consumer.subscribe(["orders"])
+        record = consumer.poll(60)
+        consumer.close()
+        assert record.value() == b"first"
+    assert module.returncode == 0
+
+
+def test_kafka_storage_passes_on_the_first_cluster_id_and_users_unchanged():
+    user = "SCRAM-SHA-256=[name=a b,password=$x'*]"
+    script = """
+        kafka-storage format -t first --add-scram "$0" && kafka-storage format -t second && ! kafka-storage info &&
+        . /etc/confluent/docker/formatted && echo "$CLUSTER_ID $KAFKA_BLUMFELD_FIRST_USERS"
+    """
+    command = ["docker", "run", "--rm", "--network", "none", "blumfeld", "bash", "-c", script, user]
+    assert subprocess.check_output(command, text=True, timeout=60) == f"first {user};\n"
