@@ -17,6 +17,7 @@ from client.cli.output import as_json
 from client.cli.terminal import echo
 from client.config import ClientConfig, client_config
 from client.network.metadata import ClusterDescription
+from client.wording import count
 from cluster.errors import KafkaError
 
 
@@ -62,9 +63,27 @@ async def _examine_cluster(
                 skipped = Finding(Severity.SKIPPED, "topics", "they are checked once every broker is reachable")
                 return [], [*findings, skipped]
             health = await check_health(admin, target.timeout_ms)
+            # Without the leaders and the coordinators, the search would only wait for its timeout.
+            is_serving = not (health.has_no_controller or health.stops_writes or health.silent_brokers)
+            hanging = await _hanging_transactions(admin, target.timeout_ms) if is_serving else []
     except KafkaError as error:
         return [], [*findings, Finding(Severity.PROBLEM, "cluster", format_error(error))]
     times = time_findings(health.log_dirs, time.time_ns() // 1_000_000)
     if health.has_no_controller:
         return list(health_findings(health)), [*broker_findings(bootstrap, cluster, probes, may_be_dead=True), *times]
-    return [], [*findings, *times, *health_findings(health)]
+    return [], [*findings, *times, *hanging, *health_findings(health)]
+
+
+async def _hanging_transactions(admin: Admin, timeout_ms: int) -> list[Finding]:
+    try:
+        hanging = await admin.find_hanging_transactions(timeout_ms=timeout_ms)
+    except KafkaError as error:
+        return [Finding(Severity.SKIPPED, "transactions", f"not checked: {format_error(error)}")]
+    if not hanging:
+        return []
+    topic, partition = hanging[0].partition
+    text = (
+        f"{count(len(hanging), 'transaction')} that no coordinator will end: read_committed consumers wait, "
+        f"as at offset {hanging[0].producer.transaction_start} of {topic}/{partition}"
+    )
+    return [Finding(Severity.PROBLEM, "transactions", text, "see blumfeld transaction hanging")]

@@ -98,11 +98,16 @@ def test_a_hanging_transaction_is_found_and_aborted_on_its_partition(run: Run, b
     found = run("transaction", "hanging")
     assert found.exit_code == EXIT_UNHEALTHY
     assert "orders  0  6             9" in found.output
+    doctor = run("doctor")
+    assert doctor.exit_code == EXIT_UNHEALTHY
+    assert "problem  transactions: 1 transaction that no coordinator will end" in doctor.stdout
+    assert "offset 6 of orders/0" in doctor.stdout
     command = "transaction abort -t orders -p 0 --start-offset 6"
     assert f"blumfeld {command}" in found.output
     assert run("transaction", "abort", "-t", "orders", "-p", "0", "--start-offset", "4").exit_code == EXIT_FAILED
     assert run(*command.split()).output == "aborted in orders/0\n"
     assert run("transaction", "hanging", "orders").exit_code == 0
+    assert "transactions:" not in run("doctor").stdout
     assert busy.transactions.producers[ORDERS][0].current_txn_start_offset == 5
 
 
