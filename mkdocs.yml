@@ -30,13 +30,19 @@ nav:
       - docs/security.md
       - docs/monitoring.md
       - docs/operations.md
-      - docs/deleted-records.md
       - docs/backup.md
       - docs/tiered-storage.md
       - docs/migrating.md
       - docs/upgrading.md
       - docs/performance.md
       - docs/limits.md
+  - Troubleshooting:
+      - docs/troubleshooting.md
+      - docs/no-leader.md
+      - docs/disk-problems.md
+      - docs/corrupt-logs.md
+      - docs/lost-disks.md
+      - docs/deleted-records.md
   - Reference:
       - docs/cli.md
       - docs/settings.md

@@ -46,7 +46,9 @@ def run_program(arguments: Sequence[str]) -> int:
     try:
         os.execvp(arguments[0], list(arguments))
     except OSError as error:
-        print(f"Error: cannot run {arguments[0]}: {error.strerror}. `--help` lists the image's commands", file=sys.stderr)
+        print(
+            f"Error: cannot run {arguments[0]}: {error.strerror}. `--help` lists the image's commands", file=sys.stderr
+        )
         return 127
 
 

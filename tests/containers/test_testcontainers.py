@@ -11,7 +11,7 @@ from confluent_kafka import Consumer, Producer
 
 SOURCES = Path(__file__).parent
 TOOLS = SOURCES.parents[1] / ".tools" / "testcontainers"
-#: The modules for Node.js and Python read the tag as a version of Confluent's image, and choose ZooKeeper or KRaft by it.
+#: The modules for Node.js and Python read the tag as a version of Confluent's image, which decides about KRaft.
 BEFORE_KRAFT, WITH_KRAFT = "blumfeld-test:0.7.0", "blumfeld-test:8.0.0"
 ENVIRONMENT = {
     # The reaper and the checks would pull images.

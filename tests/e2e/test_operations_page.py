@@ -9,7 +9,8 @@ from node.local.free_ports import free_ports
 from tests.e2e.test_testing_page import run
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGES = "".join((DOCS / name).read_text() for name in ("operations.md", "backup.md", "deleted-records.md"))
+NAMES = ("operations", "no-leader", "disk-problems", "corrupt-logs", "lost-disks", "backup", "deleted-records")
+PAGES = "".join((DOCS / f"{name}.md").read_text() for name in NAMES)
 
 
 def run_section(directory, heading):
@@ -30,12 +31,12 @@ def run_section(directory, heading):
         ("Adding and removing brokers", "unregistered broker 4"),
         ("Adding and removing controllers", "node 1 removed"),
         ("Automatic balancing", "broker 4 has been out of service for 5 s"),
-        ("A partition without a leader", "all from offset 2 on: broker 4 is down"),
+        ("Rehearse an unclean election", "all from offset 2 on: broker 4 is down"),
         ("Records that are set aside", "one\ntwo\n"),
         ("A full disk", "clicks/0 now has the log start offset 0"),
-        ("Damage", "no corrupt records are known"),
+        ("Rehearse a corrupt log", "one\nthree\n"),
         ("A backup and its restore", "order 1\norder 2\n"),
-        ("Lost disks", "first\n"),
+        ("The disks of most controllers", "first\n"),
     ],
 )
 def test_the_commands_of_a_section_work(tmp_path, heading, expected):
