@@ -13,7 +13,7 @@ from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, Proto
 from blumfeld import Avro, JsonSchema, Protobuf, SchemaRegistry, SerializationContext
 from blumfeld.testing import local_cluster
 from client.schemas.records.as_json import JsonDecoder, json_encoder
-from client.schemas.records.codec import codec_of
+from client.schemas.records.codec_factory import codec_of
 from client.schemas.registry import SchemaText
 from tests.interop.jvm import KAFKA, shared_jvm
 from tests.interop.programs import missing_folder, missing_program

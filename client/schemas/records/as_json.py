@@ -6,7 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
-from client.schemas.records.codec import Codec, codec_of, log_warning
+from client.schemas.records.codec import Codec, log_warning
+from client.schemas.records.codec_factory import codec_of
 from client.schemas.records.wire import id_prefix, split_id
 from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaVersion, context_of
 from cluster.records.record import Headers

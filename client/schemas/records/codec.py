@@ -1,18 +1,15 @@
-"""What the codecs of the three formats have in common. A format's library is imported when its first codec is made."""
+"""What the codecs of the three formats have in common."""
 
 import json
 import logging
 import math
 import struct
 from collections import Counter
-from collections.abc import Callable, Mapping
 from contextlib import suppress
 from decimal import Decimal
 from typing import Any, Final, NoReturn, Protocol
 
-from client.schemas.format import InvalidSchema
 from client.schemas.json_text import shown
-from client.schemas.registry import SchemaText
 
 log_warning: Final = logging.getLogger("blumfeld.client").warning
 
@@ -62,30 +59,6 @@ class Misfit(ValueError):
 
     def __str__(self) -> str:
         return f"${self.path}: {self.cause}"
-
-
-def codec_of(
-    schema: SchemaText,
-    imports: Mapping[str, str],
-    message: str | None = None,
-    warn: Callable[[str], None] = log_warning,
-) -> Codec:
-    """`message` names the Protobuf message that `encode_json` writes; by default the first. Raises ValueError."""
-    if schema.schema_type == "PROTOBUF":
-        from client.schemas.records.protobuf_codec import ProtobufCodec
-
-        return ProtobufCodec(schema.text, imports, message)
-    if message is not None:
-        raise ValueError(f"only a Protobuf schema has messages, but this schema's type is {schema.schema_type}")
-    if schema.schema_type == "AVRO":
-        from client.schemas.records.avro_codec import AvroCodec
-
-        return AvroCodec(schema.text, imports, warn)
-    if schema.schema_type == "JSON":
-        from client.schemas.records.json_codec import JsonCodec
-
-        return JsonCodec(schema.text, imports)
-    raise InvalidSchema(f"the schema type {schema.schema_type[:40]!r} is unknown")
 
 
 def load_json(text: bytes, **hooks: Any) -> Any:

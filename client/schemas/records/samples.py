@@ -8,7 +8,7 @@ from client.schemas.avro.types import Type
 from client.schemas.format import parse
 from client.schemas.json_schema.constraints import Constraint, Loader
 from client.schemas.json_text import read_json, write_json
-from client.schemas.records.codec import codec_of
+from client.schemas.records.codec_factory import codec_of
 from client.schemas.registry import SchemaText
 
 _VALUES_MAX: Final = 10_000

@@ -8,7 +8,8 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast, overload
 
-from client.schemas.records.codec import Codec, codec_of
+from client.schemas.records.codec import Codec
+from client.schemas.records.codec_factory import codec_of
 from client.schemas.records.wire import id_prefix, split_id
 from client.schemas.registry import SchemaReference, SchemaRegistry, SchemaText, context_of
 from client.serializers import SerializationContext

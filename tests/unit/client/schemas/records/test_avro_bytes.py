@@ -7,7 +7,7 @@ from io import BytesIO
 import fastavro
 import pytest
 
-from client.schemas.records.codec import codec_of
+from client.schemas.records.codec_factory import codec_of
 from client.schemas.registry import SchemaText
 
 PRICE = {"type": "bytes", "logicalType": "decimal", "precision": 200, "scale": 2}

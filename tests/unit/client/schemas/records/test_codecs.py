@@ -10,7 +10,7 @@ import pytest
 
 from client import Protobuf, SerializationContext
 from client.schemas.records.as_json import JsonDecoder
-from client.schemas.records.codec import codec_of
+from client.schemas.records.codec_factory import codec_of
 from client.schemas.records.samples import sample
 from client.schemas.records.wire import id_prefix, split_path, write_path
 from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaText, SchemaVersion

@@ -10,7 +10,7 @@ import pytest
 from google.protobuf.json_format import MessageToDict, MessageToJson
 
 from client.schemas.format import parse
-from client.schemas.records.codec import codec_of
+from client.schemas.records.codec_factory import codec_of
 from client.schemas.records.wire import split_path, write_path
 from client.schemas.registry import SchemaText
 from tests.unit.client.schemas.records.generated import avro_case, json_case, protobuf_case

@@ -1,0 +1,31 @@
+"""Makes the codec for a schema. A format's library is imported when its first codec is made."""
+
+from collections.abc import Callable, Mapping
+
+from client.schemas.format import InvalidSchema
+from client.schemas.records.codec import Codec, log_warning
+from client.schemas.registry import SchemaText
+
+
+def codec_of(
+    schema: SchemaText,
+    imports: Mapping[str, str],
+    message: str | None = None,
+    warn: Callable[[str], None] = log_warning,
+) -> Codec:
+    """`message` names the Protobuf message that `encode_json` writes; by default the first. Raises ValueError."""
+    if schema.schema_type == "PROTOBUF":
+        from client.schemas.records.protobuf_codec import ProtobufCodec
+
+        return ProtobufCodec(schema.text, imports, message)
+    if message is not None:
+        raise ValueError(f"only a Protobuf schema has messages, but this schema's type is {schema.schema_type}")
+    if schema.schema_type == "AVRO":
+        from client.schemas.records.avro_codec import AvroCodec
+
+        return AvroCodec(schema.text, imports, warn)
+    if schema.schema_type == "JSON":
+        from client.schemas.records.json_codec import JsonCodec
+
+        return JsonCodec(schema.text, imports)
+    raise InvalidSchema(f"the schema type {schema.schema_type[:40]!r} is unknown")
