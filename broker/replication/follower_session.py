@@ -81,7 +81,7 @@ class FollowerSession:
         self._hello: Hello | None = Hello(
             broker_id=broker_id, broker_epoch=broker_epoch, echoes=True, reads_short_frames=True
         )
-        #: Set once the leader has sent a short frame. A leader of release 66422b8 never does.
+        #: Set once the leader has sent a short frame. A leader of the first 0.1.0 never does.
         self._leader_reads_short_frames = False
         #: The subscriptions that have not been sent yet, by handle.
         self._subscribe: dict[int, Subscribe] = {}

@@ -117,7 +117,7 @@ class Subscription:
     def request_echo(self) -> int:
         """Send an echo request, which asks the follower to confirm that it still follows this leader.
 
-        Returns the number that `LeaderRole.on_echo` will be called with, or 0 for a follower of release 66422b8,
+        Returns the number that `LeaderRole.on_echo` will be called with, or 0 for a follower of the first 0.1.0,
         which cannot confirm.
         """
         return self.session.request_echo(self)
@@ -175,7 +175,7 @@ class LeaderSession:
         self._wake_after = wake_after
         self._throttles = throttles
         self._subscriptions: dict[int, Subscription] = {}
-        #: The capabilities from the follower's Hello. A follower of release 66422b8 has neither.
+        #: The capabilities from the follower's Hello. A follower of the first 0.1.0 has neither.
         self._supports_echo = False
         self._reads_short_frames = False
         #: The latest echo number, and whether it still has to be sent.

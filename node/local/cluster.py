@@ -272,7 +272,7 @@ def write_properties(node: LocalNode, values: Mapping[str, str]) -> None:
 
 
 def _migrate_absolute_paths(node: LocalNode, directory: Path) -> None:
-    """Convert the absolute paths that release 66422b8 wrote. `directory` is the node's directory as recorded then."""
+    """Convert the absolute paths that the first 0.1.0 wrote. `directory` is the node's directory as recorded then."""
     if not directory.is_absolute():
         return
     values = parse_properties(node.properties_file.read_bytes(), str(node.properties_file))
