@@ -20,6 +20,8 @@ nav:
       - docs/schema-records.md
       - docs/records.md
       - docs/testing.md
+      - docs/lost-records.md
+      - docs/request-faults.md
       - docs/console.md
   - Operating:
       - docs/configuration.md

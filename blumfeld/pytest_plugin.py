@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
 _NODES = 3
 _MARKER = """\
-blumfeld(nodes=3, settings={}, partitions=1): the node count and server.properties settings of blumfeld_cluster, and \
-the partition count of blumfeld_topic and blumfeld_queue"""
+blumfeld(nodes=3, settings={}, partitions=1, faults=False): the node count, server.properties settings and fault \
+proxy of blumfeld_cluster, and the partition count of blumfeld_topic and blumfeld_queue"""
 #: Kafka's maximum topic name length, minus the random suffix that makes the name unique.
 _NAME_LENGTH_MAX = 249 - 9
 #: Maximum number of controller decisions shown in a test's failure report.
@@ -31,12 +31,14 @@ _test_start_time = pytest.StashKey[float]()
 class _ClusterSpec:
     """The node count and settings that a marker requests."""
 
-    def __init__(self, nodes: int, settings: dict[str, str]) -> None:
+    def __init__(self, nodes: int, settings: dict[str, str], faults: bool = False) -> None:
         self.nodes = nodes
         self.settings = settings
+        self.faults = faults
 
     def __repr__(self) -> str:
-        return " ".join([f"nodes={self.nodes}", *(f"{key}={value}" for key, value in self.settings.items())])
+        words = [f"nodes={self.nodes}", *(f"{key}={value}" for key, value in self.settings.items())]
+        return " ".join([*words, "faults"] if self.faults else words)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -61,8 +63,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "blumfeld_cluster" not in metafunc.fixturenames:
         return
     options = _marker_options(metafunc.definition)
-    if "nodes" in options or "settings" in options:
-        spec = _ClusterSpec(options.get("nodes", _NODES), options.get("settings", {}))
+    if "nodes" in options or "settings" in options or options.get("faults"):
+        spec = _ClusterSpec(options.get("nodes", _NODES), options.get("settings", {}), options.get("faults", False))
         # pytest reuses a fixture only if the parameter is the same object.
         spec = metafunc.config.stash[_specs].setdefault(repr(spec), spec)
         metafunc.parametrize("blumfeld_cluster", [spec], ids=[repr(spec)], indirect=True, scope="session")
@@ -72,7 +74,7 @@ def _marker_options(test: pytest.Item) -> dict[str, Any]:
     """Merge the marker arguments of a test, its class and its module. The closest marker wins."""
     options: dict[str, Any] = {}
     for marker in reversed(list(test.iter_markers("blumfeld"))):
-        if marker.args or not marker.kwargs.keys() <= {"nodes", "settings", "partitions"}:
+        if marker.args or not marker.kwargs.keys() <= {"nodes", "settings", "partitions", "faults"}:
             raise pytest.UsageError(f"{test.nodeid}: the marker is {_MARKER}")
         options |= marker.kwargs
     return options
@@ -81,7 +83,7 @@ def _marker_options(test: pytest.Item) -> dict[str, Any]:
 def _run_cluster(config: pytest.Config, spec: _ClusterSpec) -> Iterator["Cluster"]:
     from blumfeld.testing import local_cluster
 
-    with local_cluster(spec.nodes, settings=spec.settings) as cluster:
+    with local_cluster(spec.nodes, settings=spec.settings, faults=spec.faults) as cluster:
         config.stash[_clusters].append(cluster)
         yield cluster
         config.stash[_clusters].remove(cluster)

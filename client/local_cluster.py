@@ -37,6 +37,15 @@ def restart_advice(folder: Path) -> str | None:
     )
 
 
+def addresses_of(folder: Path) -> tuple[str | None, ...]:
+    """Return the bootstrap servers of the cluster in `folder`, and those of its fault proxy."""
+    try:
+        content = json.loads(decode_text((folder / CLUSTER_FILE).read_bytes(), CLUSTER_FILE))
+        return content["bootstrap_servers"], content.get("proxy_servers")
+    except (OSError, ValueError, KeyError, TypeError):
+        return ()
+
+
 def with_live_authorities(settings: dict[str, str], folder: Path) -> dict[str, str]:
     """Replace the copy of `folder`'s certificate authorities in `settings` by their file, which `node add` extends."""
     key, file = "ssl.truststore.certificates", folder.absolute() / "ca.pem"

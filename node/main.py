@@ -10,9 +10,10 @@ COMMANDS = {
     "demo": "Show a leader failover on three nodes in ten seconds.",
     "up": "Start a cluster on this machine.",
     "down": "Stop a local cluster.",
-    "run": "Run a command with a temporary cluster.",
+    "run": "Run a command with a temporary cluster; test it for lost records.",
     "node": "Add, remove, kill, stop, pause, cut off nodes of a local cluster.",
     "chaos": "Inject faults into a local cluster on a random schedule.",
+    "fault": "Delay, hold, refuse requests to a local cluster; lose responses.",
     "console": "Serve a live web page for any cluster.",
     "registry": "Serve a schema registry for any cluster.",
     "watch": "Show nodes, leaders and decisions live in the terminal.",
@@ -66,6 +67,8 @@ _MODULES = {
     **dict.fromkeys(("backup", "restore", "store"), "client.cli.backup.command"),
     "salvage": "node.salvage.commands",
     "chaos": "node.cli.chaos",
+    "run": "node.cli.run",
+    **dict.fromkeys(("fault", "fault-proxy"), "node.cli.fault"),
     "console": "node.cli.console",
     "registry": "node.cli.registry",
 }
@@ -75,7 +78,7 @@ _PREFIX = (__package__ or "").removesuffix("node")
 
 def load_command(name: str) -> click.Command:
     """Import and return one subcommand of `COMMANDS`."""
-    command = getattr(import_module(_PREFIX + _MODULES.get(name, "node.cli.commands")), name)
+    command = getattr(import_module(_PREFIX + _MODULES.get(name, "node.cli.commands")), name.replace("-", "_"))
     assert isinstance(command, click.Command), f"{name} is a command"
     return command
 
@@ -93,7 +96,7 @@ class LazyGroup(click.Group):
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        return load_command(cmd_name) if cmd_name in COMMANDS else None
+        return load_command(cmd_name) if cmd_name in COMMANDS or cmd_name in _MODULES else None
 
     def invoke(self, ctx: click.Context) -> Any:
         try:

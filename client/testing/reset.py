@@ -11,9 +11,12 @@ from cluster.errors import ErrorCode
 
 
 async def reset(
-    admin: TopicAdmin, registry: Callable[[], SchemaRegistry], timeout_ms: int, *, keep_topics: bool
+    admin: TopicAdmin, registry: Callable[[], SchemaRegistry] | None, timeout_ms: int, *, keep_topics: bool
 ) -> None:
-    """With `keep_topics`, empty topics and all subjects stay. Raises KafkaError, SchemaRegistryError, TimeoutError."""
+    """With `keep_topics`, empty topics and all subjects stay. The subjects also stay without a `registry`.
+
+    Raises KafkaError, SchemaRegistryError, TimeoutError.
+    """
 
     async def delete_groups() -> str | None:
         groups = await admin.list_groups()
@@ -43,7 +46,7 @@ async def reset(
             if error is not None and error.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                 raise error
         await wait_until(still_known, timeout_ms)
-    if SCHEMAS_TOPIC in known.values():
+    if registry is not None and SCHEMAS_TOPIC in known.values():
         _delete_subjects(registry())
 
 

@@ -1,7 +1,6 @@
 """The commands that run nodes: `serve`, `up`, `down` and `node ...`."""
 
 import os
-import shutil
 import sys
 import time
 from collections.abc import Callable
@@ -17,6 +16,7 @@ from node.cli.errors import reporting_errors
 F = TypeVar("F", bound=Callable[..., Any])
 
 SET_HELP = "A key of server.properties, as key=value; may be repeated. Not for secrets: `ps` shows it."
+FAULTS_HELP = "Start a proxy for clients, whose faults `blumfeld fault` controls."
 PATH = click.Path(path_type=Path)
 
 
@@ -151,6 +151,7 @@ def keys(words: tuple[str, ...]) -> None:
     help="Like --tls, and clients log in over TLS. Creates a user and client config files.",
 )
 @click.option("--tiered", is_flag=True, help="Use DIR/store as the object store of tiered topics, from now on.")
+@click.option("--faults", is_flag=True, help=FAULTS_HELP)
 @click.option("--detach", is_flag=True, help="Return when the cluster is up, and leave it running.")
 @click.option(
     "--console-port", type=click.IntRange(0, 65535), help="Port of the console.  [default: 19080, or a free one]"
@@ -175,6 +176,7 @@ def up(
     tls: bool,
     secure: bool,
     tiered: bool,
+    faults: bool,
     detach: bool,
     console_port: int | None,
     metrics_port: int | None,
@@ -209,44 +211,11 @@ def up(
                 with_console=not no_console,
                 metrics_port=metrics_port,
                 tiered=tiered,
+                faults=faults,
                 registry_port=registry_port,
                 with_registry=not no_registry,
             )
         )
-
-
-class _ClusterStartFailed(click.ClickException):
-    """A cluster startup failure. As in `docker run`, exit code 125 distinguishes it from a failure of the command."""
-
-    exit_code = 125
-
-
-@click.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
-@click.option("-n", "--nodes", type=click.IntRange(1, 99), default=3, show_default=True, help="Number of nodes.")
-@click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
-@click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
-def run(nodes: int, assignments: tuple[str, ...], command: tuple[str, ...]) -> None:
-    """Run COMMAND with its own temporary cluster.
-
-    The cluster's address is in KAFKA_BOOTSTRAP_SERVERS and BOOTSTRAP_SERVERS, that of its schema registry in
-    SCHEMA_REGISTRY_URL. Signals are forwarded to COMMAND, and its exit code is returned; 127 means that there is no
-    such command, 125 that the cluster cannot start.
-
-    \b
-      blumfeld run -- npm test
-      blumfeld run -n 1 --set num.partitions=6 -- go test ./...
-    """
-    from cluster.config.properties import parse_assignments
-    from node.cli.run_with_cluster import run_with_cluster
-
-    if shutil.which(command[0]) is None:
-        click.echo(f"blumfeld run: there is no command {command[0]}", err=True)
-        sys.exit(127)
-    try:
-        with reporting_errors("the cluster cannot start"):
-            sys.exit(run_with_cluster(command, nodes, parse_assignments(assignments)))
-    except click.ClickException as error:
-        raise _ClusterStartFailed(error.message) from None
 
 
 @click.command()
@@ -272,12 +241,14 @@ def down(directory: Path) -> None:
     """Stop every node of a local cluster and keep its data."""
     from node.local.cluster import load, stop_all
     from node.local.console_process import stop_console
+    from node.local.proxy_process import stop_proxy
     from node.local.registry_process import stop_registry
 
     with reporting_errors("the cluster cannot be stopped"):
         cluster = load(directory)
         stop_console(cluster)
         stop_registry(cluster)
+        stop_proxy(cluster)
         running = [node.node_id for node in cluster.nodes if node.pid is not None]
         killed = stop_all(cluster)
         cluster.save()
@@ -293,7 +264,7 @@ def node() -> None:
 
 
 _NODE_ID = click.argument("node_id", metavar="N", type=int)
-_DIR = click.option(
+directory_option = click.option(
     "--dir",
     "directory",
     type=PATH,
@@ -306,7 +277,7 @@ _DIR = click.option(
 
 @node.command()
 @click.argument("node_id", metavar="[N]", type=int, required=False)
-@_DIR
+@directory_option
 def add(node_id: int | None, directory: Path) -> None:
     """Add a node to the running cluster, as a broker and a voter. By default it gets the next id.
 
@@ -322,7 +293,7 @@ def add(node_id: int | None, directory: Path) -> None:
 
 @node.command()
 @_NODE_ID
-@_DIR
+@directory_option
 @throttle_option
 @reduce_replicas_option
 def remove(node_id: int, directory: Path, throttle: int, reduce_replicas: bool) -> None:
@@ -340,7 +311,7 @@ def remove(node_id: int, directory: Path, throttle: int, reduce_replicas: bool) 
 
 @node.command()
 @_NODE_ID
-@_DIR
+@directory_option
 def kill(node_id: int, directory: Path) -> None:
     """Kill all processes of node N with SIGKILL, to simulate a crash."""
     _apply("kill", node_id, directory)
@@ -348,7 +319,7 @@ def kill(node_id: int, directory: Path) -> None:
 
 @node.command()
 @_NODE_ID
-@_DIR
+@directory_option
 def stop(node_id: int, directory: Path) -> None:
     """Stop node N gracefully, moving its partition leaderships first."""
     _apply("stop", node_id, directory)
@@ -356,7 +327,7 @@ def stop(node_id: int, directory: Path) -> None:
 
 @node.command()
 @_NODE_ID
-@_DIR
+@directory_option
 def pause(node_id: int, directory: Path) -> None:
     """Freeze node N with SIGSTOP: its connections stay open, but it does not respond."""
     _apply("pause", node_id, directory)
@@ -364,7 +335,7 @@ def pause(node_id: int, directory: Path) -> None:
 
 @node.command()
 @_NODE_ID
-@_DIR
+@directory_option
 def resume(node_id: int, directory: Path) -> None:
     """Resume the paused node N."""
     _apply("resume", node_id, directory)
@@ -372,7 +343,7 @@ def resume(node_id: int, directory: Path) -> None:
 
 @node.command()
 @_NODE_ID
-@_DIR
+@directory_option
 def cut(node_id: int, directory: Path) -> None:
     """Cut node N off from the other nodes, as in a network partition. Clients can still reach it."""
     _apply("cut", node_id, directory)
@@ -380,7 +351,7 @@ def cut(node_id: int, directory: Path) -> None:
 
 @node.command()
 @_NODE_ID
-@_DIR
+@directory_option
 def rejoin(node_id: int, directory: Path) -> None:
     """Reconnect node N after `cut`."""
     _apply("rejoin", node_id, directory)
@@ -388,7 +359,7 @@ def rejoin(node_id: int, directory: Path) -> None:
 
 @node.command()
 @_NODE_ID
-@_DIR
+@directory_option
 def start(node_id: int, directory: Path) -> None:
     """Restart node N with its existing data."""
     from node.local import faults

@@ -17,17 +17,15 @@ _TERMINAL_SIGNALS: Final = (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP)
 _HANDLED_SIGNALS: Final = (*_TERMINAL_SIGNALS, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
 
 
-def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, str]) -> int:
+def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, str], *, faults: bool = False) -> int:
     """Run `command` and return its exit code, using the shell's convention for signals. Raises ClusterError,
     OSError.
     """
     signals = _Signals()
     try:
-        with helper_cluster(nodes, settings) as cluster:
+        with helper_cluster(nodes, settings, faults=faults) as cluster:
             signals.defer()
-            process = subprocess.Popen(
-                command, env={**os.environ, **variables_for(cluster.local.bootstrap_servers, cluster)}
-            )
+            process = subprocess.Popen(command, env={**os.environ, **variables_for(cluster.client_servers, cluster)})
             signals.forward_to(process)
             code = process.wait()
             # The command has exited. Keep signals from interrupting the cluster's cleanup.

@@ -83,10 +83,10 @@ def create_app(session: Session, policy: AccessPolicy) -> ASGIApp:
         ),
         Mount("/", StaticFiles(directory=Path(__file__).with_name("static"), html=True)),
     ]
-    return partial(_guard, Starlette(routes=routes), policy)
+    return partial(guard, Starlette(routes=routes), policy)
 
 
-async def _guard(app: ASGIApp, policy: AccessPolicy, scope: Scope, receive: Receive, send: Send) -> None:
+async def guard(app: ASGIApp, policy: AccessPolicy, scope: Scope, receive: Receive, send: Send) -> None:
     """Apply the access policy to a request, and add the security headers to its response."""
 
     async def send_with_headers(message: Message) -> None:
@@ -102,7 +102,7 @@ async def _guard(app: ASGIApp, policy: AccessPolicy, scope: Scope, receive: Rece
 async def _serve(session: Session, handler: Handler, request: Request) -> Response:
     try:
         async with asyncio.timeout(_REQUEST_TIMEOUT_S):
-            values = await _read_json(request) if request.method == "POST" else request.query_params
+            values = await read_json(request) if request.method == "POST" else request.query_params
             return JSONResponse(await handler(session, Arguments(values)))
     except (BadRequest, ConfigError, EncodeError, ClientDisconnect) as error:
         return _error(400, str(error))
@@ -115,7 +115,7 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
         return _error(504, f"the request took more than {_REQUEST_TIMEOUT_S:.0f} s; check the cluster's status")
 
 
-async def _read_json(request: Request) -> Any:
+async def read_json(request: Request) -> Any:
     """Raises BadRequest."""
     body = bytearray()
     async for chunk in request.stream():

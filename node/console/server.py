@@ -5,6 +5,7 @@ import socket
 from typing import Final
 
 import uvicorn
+from starlette.types import ASGIApp
 
 from client.registry_target import RegistryTarget
 from node.console.access import AccessPolicy
@@ -16,11 +17,9 @@ from node.monitoring.http_protocol import EvictingHttpProtocol
 _CONNECTIONS_MAX: Final = 200
 
 
-async def serve(registry: RegistryTarget, listener: socket.socket, policy: AccessPolicy) -> None:
-    """Serve until SIGINT or SIGTERM. Raises ConfigError, and any unexpected error of the monitor."""
-    session = Session(registry, read_only=policy.read_only)
-    config = uvicorn.Config(
-        create_app(session, policy),
+def server_config(app: ASGIApp) -> uvicorn.Config:
+    return uvicorn.Config(
+        app,
         interface="asgi3",
         lifespan="off",
         http=EvictingHttpProtocol,
@@ -31,7 +30,12 @@ async def serve(registry: RegistryTarget, listener: socket.socket, policy: Acces
         limit_concurrency=_CONNECTIONS_MAX,
         timeout_graceful_shutdown=1,
     )
-    server = uvicorn.Server(config)
+
+
+async def serve(registry: RegistryTarget, listener: socket.socket, policy: AccessPolicy) -> None:
+    """Serve until SIGINT or SIGTERM. Raises ConfigError, and any unexpected error of the monitor."""
+    session = Session(registry, read_only=policy.read_only)
+    server = uvicorn.Server(server_config(create_app(session, policy)))
 
     def stop(_: "asyncio.Task[None]") -> None:
         server.should_exit = True

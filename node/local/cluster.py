@@ -3,6 +3,7 @@
     DIR/cluster.json    cluster_id, bootstrap_servers, schema_registry_url, nodes
     DIR/console/        the lock and the log of the console process
     DIR/registry/       the same for the schema registry
+    DIR/fault-proxy/    the same for the fault proxy, with --faults
     DIR/ca.pem          the CA certificate, with --tls or --secure
     DIR/store/          the object store, with --tiered
     DIR/node-N/         server.properties, node.log, data/, and with TLS node.pem (key and certificate)
@@ -100,6 +101,9 @@ class LocalCluster:
     cluster_id: str
     nodes: tuple[LocalNode, ...]
     schema_registry_url: str | None = None
+    #: With a fault proxy: its HTTP API, and the bootstrap servers that lead through it.
+    faults_url: str | None = None
+    proxy_servers: str | None = None
 
     @property
     def bootstrap_servers(self) -> str:
@@ -136,6 +140,8 @@ class LocalCluster:
                 for node in self.nodes
             ],
         }
+        if self.faults_url:
+            content |= {"faults_url": self.faults_url, "proxy_servers": self.proxy_servers}
         temporary = self.directory / f".{CLUSTER_FILE}.{os.getpid()}"
         temporary.write_text(json.dumps(content, indent=2) + "\n")
         temporary.replace(self.directory / CLUSTER_FILE)
@@ -182,7 +188,8 @@ def load(directory: Path) -> LocalCluster:
         )
         for node, entry in zip(nodes, content["nodes"], strict=True):
             _migrate_absolute_paths(node, Path(entry["dir"]))
-        return LocalCluster(directory, content["cluster_id"], nodes, content.get("schema_registry_url"))
+        addresses = map(content.get, ("schema_registry_url", "faults_url", "proxy_servers"))
+        return LocalCluster(directory, content["cluster_id"], nodes, *addresses)
     except FileNotFoundError:
         advice = f"check --dir, or create one with: blumfeld up --dir {directory}"
         raise ClusterError(f"{directory.absolute()} holds no cluster; {advice}") from None

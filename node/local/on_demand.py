@@ -1,4 +1,4 @@
-"""A server of a local cluster that starts at its first connection: the console, or the schema registry.
+"""A server of a local cluster that starts at its first connection: the console, the registry or the fault proxy.
 
 A forked process holds the listening socket, which costs no startup time and almost no memory. It starts the server when
 a connection is waiting and no server runs, so clients also outlast a server that was killed.
@@ -42,7 +42,7 @@ def start(
     cluster: LocalCluster,
     command: str,
     listener: socket.socket,
-    *,
+    *other_listeners: socket.socket,
     detach: bool,
     arguments: Sequence[str] = (),
     variables: Mapping[str, str] | None = None,
@@ -52,7 +52,7 @@ def start(
     directory = cluster.directory / command
     directory.mkdir(exist_ok=True)
     with listener:
-        main = partial(_serve_on_demand, cluster, command, listener, arguments, variables or {})
+        main = partial(_serve_on_demand, cluster, command, [listener, *other_listeners], arguments, variables or {})
         pid = fork(command, main, parent_death_signal=None if detach else signal.SIGTERM, new_group=True)
         # Wait for the lock, so that `stop` finds the process from now on.
         while node_lock.owner(directory) != pid and os.waitpid(pid, os.WNOHANG)[0] == 0:
@@ -73,7 +73,11 @@ def stop(cluster: LocalCluster, command: str) -> None:
 
 
 def _serve_on_demand(
-    cluster: LocalCluster, command: str, listener: socket.socket, arguments: Sequence[str], variables: Mapping[str, str]
+    cluster: LocalCluster,
+    command: str,
+    listeners: Sequence[socket.socket],
+    arguments: Sequence[str],
+    variables: Mapping[str, str],
 ) -> int:
     directory = cluster.directory / command
     lock = node_lock.take(directory)
@@ -82,12 +86,13 @@ def _serve_on_demand(
         os.dup2(source, target)
     # The server shares the lock, so that `stop` waits for both processes.
     os.set_inheritable(lock, True)
-    listener.set_inheritable(True)
-    options = ["--dir", str(cluster.directory), "--socket", str(listener.fileno()), *arguments]
+    for listener in listeners:
+        listener.set_inheritable(True)
+    options = ["--dir", str(cluster.directory), "--socket", str(listeners[0].fileno()), *arguments]
     line = [sys.executable, "-P", "-m", "blumfeld", command, *options]
     failed_starts = 0
     while (cluster.directory / CLUSTER_FILE).exists():
-        if not select.select([listener], [], [], _CHECK_INTERVAL_S)[0]:
+        if not select.select(listeners, [], [], _CHECK_INTERVAL_S)[0]:
             continue
         started_s = time.monotonic()
         execute = partial(os.execve, sys.executable, line, {**os.environ, **variables})

@@ -39,6 +39,7 @@ from node.local.cluster import (
 )
 from node.local.console_process import listen, start_console, stop_console
 from node.local.network_faults import partitionable
+from node.local.proxy_process import start_proxy, stop_proxy, wait_for_proxy
 from node.local.readiness import brokers_seen_by, brokers_seen_with_login, latest_problem_in_log
 from node.local.registry_process import start_registry, stop_registry
 from node.local.secure_clients import (
@@ -78,6 +79,7 @@ def run_up(
     registry_port: int | None = None,
     with_registry: bool = False,
     tiered: bool = False,
+    faults: bool = False,
 ) -> int:
     """Run `blumfeld up` and return its exit code. Raises ClusterError and ConfigError."""
     started_at = time.monotonic()
@@ -88,6 +90,8 @@ def run_up(
             directory = Path(tempfile.mkdtemp(prefix="blumfeld-"))
             stack.callback(shutil.rmtree, directory, ignore_errors=True)
         settings, is_new = parse_assignments(assignments), not (directory / CLUSTER_FILE).exists()
+        if faults and (with_sasl or has_secure_clients(directory)):
+            raise ClusterError("the fault proxy cannot read TLS; use --faults with a cluster without --secure")
         if with_sasl:
             check_secure_allowed(directory, settings)
         cluster = _find_or_create(directory.absolute(), nodes, port, settings)
@@ -100,6 +104,7 @@ def run_up(
             # These outlive nodes that were killed, and still hold their ports.
             stop_console(cluster)
             stop_registry(cluster)
+            stop_proxy(cluster)
             _check_server_ports(
                 cluster, console_port if with_console else None, registry_port if with_registry else None
             )
@@ -122,7 +127,9 @@ def run_up(
         except ClusterError:
             stop_all(cluster, 5.0)
             raise
-        cluster = replace(cluster, schema_registry_url=None)
+        cluster = replace(cluster, schema_registry_url=None, faults_url=None, proxy_servers=None)
+        if faults:
+            cluster = start_proxy(cluster, detach=detach)
         if with_registry:
             cluster = start_registry(cluster, registry_port, detach=detach)
         cluster.save()
@@ -134,6 +141,9 @@ def run_up(
             _print_client_settings(directory, rewrite_client_files(cluster))
         else:
             click.echo(f"bootstrap servers: {cluster.bootstrap_servers}")
+        if faults:
+            wait_for_proxy(cluster)
+            click.echo(f"bootstrap servers with faults: {cluster.proxy_servers}\nfaults API: {cluster.faults_url}")
         if cluster.schema_registry_url:
             click.echo(f"schema registry: {cluster.schema_registry_url}")
         if (store := cluster.nodes[0].config().store) is not None:
@@ -304,6 +314,7 @@ def _monitor(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQ
             click.echo("stopping")
             stop_console(cluster)
             stop_registry(cluster)
+            stop_proxy(cluster)
             for node_id in stop_all(cluster.reloaded()):
                 click.echo(f"node {node_id} did not stop in time and was killed")
             return

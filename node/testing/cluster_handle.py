@@ -15,6 +15,7 @@ from typing import IO, Any
 
 from client.local_cluster import DIRECTORY_VARIABLE, TEST_DIRECTORY_PREFIX
 from node.local.cluster import ClusterError, LocalCluster, load, print_ignored_settings
+from node.local.proxy_process import wait_for_proxy
 
 #: Timeout for the helper process to kill its nodes and exit.
 _EXIT_TIMEOUT_S = 40.0
@@ -32,6 +33,17 @@ class ClusterHandle:
     def start(self, node_id: int) -> float:
         """Start a stopped node, wait until it is in service and return the elapsed seconds. Raises ClusterError."""
         return float(self._call({"start": node_id})["seconds"])
+
+    def start_proxy(self) -> None:
+        """Raises ClusterError."""
+        self._call({"start_proxy": True})
+        self.local = self.local.reloaded()
+        wait_for_proxy(self.local)
+
+    @property
+    def client_servers(self) -> str:
+        """The bootstrap servers for the program under test: those of the fault proxy, if there is one."""
+        return self.local.proxy_servers or self.local.bootstrap_servers
 
     def decisions(self, since_ms: int) -> list[str]:
         """Return the controllers' topic changes since the wall-clock time `since_ms`. Raises ClusterError."""
@@ -54,11 +66,13 @@ def variables_for(bootstrap_servers: str, handle: ClusterHandle | None) -> dict[
     if handle is not None:
         variables["SCHEMA_REGISTRY_URL"] = handle.local.schema_registry_url or ""
         variables[DIRECTORY_VARIABLE] = str(handle.local.directory)
+        if handle.local.faults_url:
+            variables["BLUMFELD_FAULTS_URL"] = handle.local.faults_url
     return variables
 
 
 @contextmanager
-def helper_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[ClusterHandle]:
+def helper_cluster(nodes: int, settings: Mapping[str, str], *, faults: bool = False) -> Iterator[ClusterHandle]:
     """Run a cluster of `nodes` nodes, with `settings` added to server.properties, for a `with` block.
 
     Raises ClusterError.
@@ -81,7 +95,10 @@ def helper_cluster(nodes: int, settings: Mapping[str, str]) -> Iterator[ClusterH
             _read_response(helper, stderr_file)
             cluster = load(Path(directory))
             print_ignored_settings(cluster)
-            yield ClusterHandle(cluster, helper, stderr_file)
+            handle = ClusterHandle(cluster, helper, stderr_file)
+            if faults:
+                handle.start_proxy()
+            yield handle
         finally:
             _stop_helper(helper)
 

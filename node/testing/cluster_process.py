@@ -28,6 +28,7 @@ from cluster.host.rng import SystemRng
 from cluster.ids import format_uuid
 from node.local.cluster import ClusterError, LocalCluster, LocalNode, create, kill_all, load
 from node.local.free_ports import free_ports
+from node.local.proxy_process import start_proxy, stop_proxy
 from node.local.registry_process import start_registry, stop_registry
 from node.local.up import fork_node, wait_until_in_service
 from node.runtime.processes import describe_exit, fork, prepare_to_fork, reap
@@ -74,6 +75,7 @@ def _run_cluster(directory: Path, nodes: int, assignments: Sequence[str], respon
         return 0
     finally:
         stop_registry(cluster)
+        stop_proxy(cluster)
         # A test may have added nodes.
         with suppress(ClusterError, OSError):
             cluster = load(directory)
@@ -90,6 +92,8 @@ class _CommandHandler:
         match command:
             case {"start": int(node_id)}:
                 self.respond(lambda: self.start([self._cluster.node(node_id)], time.monotonic()))
+            case {"start_proxy": True}:
+                self.respond(self._start_proxy)
             case {"decisions_since_ms": int(since_ms)}:
                 self.respond(lambda: self._report_decisions(since_ms))
             case _:
@@ -116,6 +120,10 @@ class _CommandHandler:
         pids = {node: fork_node(node, parent_death_signal=signal.SIGKILL) for node in nodes}
         wait_until_in_service(self._cluster, nodes, lambda node: os.waitpid(pids[node], os.WNOHANG)[0] != 0)
         return {"seconds": round(time.monotonic() - started_at, 3)}
+
+    def _start_proxy(self) -> dict[str, Any]:
+        start_proxy(self._cluster.reloaded(), detach=False).save()
+        return {}
 
     def _report_decisions(self, since_ms: int) -> None:
         """Query the controllers from a child process, because a process that has used gRPC cannot fork safely."""

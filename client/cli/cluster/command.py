@@ -11,12 +11,11 @@ from client.cli.options import (
     Target,
     format_option,
     parse_assignments,
-    read_bootstrap_servers,
     reduce_replicas_option,
     target_options,
     throttle_option,
 )
-from client.local_cluster import DIRECTORY_VARIABLE, LOCAL_DIRECTORY_KEY, TEST_DIRECTORY_PREFIX
+from client.local_cluster import DIRECTORY_VARIABLE, LOCAL_DIRECTORY_KEY, TEST_DIRECTORY_PREFIX, addresses_of
 
 _BROKER = click.argument("broker", type=click.IntRange(0, 2**31 - 1))
 _DRY_RUN = click.option("--dry-run", is_flag=True, help="Only show the plan.")
@@ -168,7 +167,7 @@ def reset(keep_topics: bool, yes: bool, target: Target) -> None:
 
     directory = click.get_current_context().meta.get(LOCAL_DIRECTORY_KEY)
     of_run = Path(os.environ.get(DIRECTORY_VARIABLE, ""))
-    if of_run.name.startswith(TEST_DIRECTORY_PREFIX) and read_bootstrap_servers(of_run) == target.bootstrap_servers:
+    if of_run.name.startswith(TEST_DIRECTORY_PREFIX) and target.bootstrap_servers in addresses_of(of_run):
         directory = of_run
     elif directory is None:
         raise click.UsageError("only a local cluster can be reset -> pass its --dir")

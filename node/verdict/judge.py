@@ -1,0 +1,241 @@
+"""Compares the output of a scenario with that of two runs without faults. No I/O, and no time."""
+
+import json
+import math
+import re
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any, Final, NamedTuple
+
+from client.wording import count
+
+#: The fields for a record's whole key and value. The other fields are JSON paths, or `@1`, `@2` for words.
+KEY: Final = "@key"
+VALUE: Final = "@value"
+_WORD: Final = re.compile(rb"[^\s,;|:=@]+")
+
+
+class Undecided(Exception):
+    """There can be no verdict. The message gives the cause and a fix."""
+
+
+class Verdict(StrEnum):
+    RIGHT = "right"
+    LOST = "lost"
+    DOUBLED = "doubled"
+    UNDECIDED = "undecided"
+    #: The scenario is about something that the program does not use.
+    SKIPPED = "skipped"
+
+
+class Output(NamedTuple):
+    """A committed record, or a line of the check command."""
+
+    topic: str
+    key: bytes | None
+    value: bytes | None
+
+
+class Finding(NamedTuple):
+    verdict: Verdict
+    reason: str = ""
+    records: Sequence[Output] = ()
+
+
+class Difference(NamedTuple):
+    missing: list[Output]
+    doubled: list[Output]
+    #: Records that the reference does not have.
+    unknown: list[Output]
+
+
+@dataclass(frozen=True)
+class Reference:
+    records: Sequence[Output]
+    #: For each topic, the fields by which its records are compared. Empty for totals.
+    fields: Mapping[str, tuple[str, ...]]
+    input_count: int
+    is_totals: bool = False
+
+    @property
+    def is_distinct(self) -> bool:
+        """Otherwise a doubled record can stand in for a lost one."""
+        return not self.is_totals and len({_identity(each, self.fields) for each in self.records}) == len(self.records)
+
+
+def make_reference(
+    first: Sequence[Output],
+    second: Sequence[Output],
+    input_count: int,
+    id_fields: Collection[str] = (),
+    *,
+    totals: bool = False,
+) -> Reference:
+    """Find the fields in which two runs agree, which leaves out clocks and random ids. Raises Undecided."""
+    if totals:
+        if not _totals(first) or _total_difference(first, second) != ([], [], []):
+            raise Undecided("two runs without faults did not end with the same numbers -> use --check, or --reset")
+        return Reference(first, {}, input_count, is_totals=True)
+    chosen = {}
+    for topic in sorted({each.topic for each in (*first, *second)}):
+        ours, theirs = ([fields_of(each) for each in run if each.topic == topic] for run in (first, second))
+        if len(ours) != len(theirs):
+            raise Undecided(
+                f"two runs without faults gave {len(ours)} and {len(theirs)} records in {topic} -> clear the program's "
+                "state with --reset, compare aggregates with --totals, or name the topics that count with --output"
+            )
+        chosen[topic] = _identifying_fields(topic, ours, theirs, id_fields)
+    if absent := set(id_fields).difference(*chosen.values()):
+        raise Undecided(f"no output has the field {min(absent)} -> check --id-field")
+    return Reference(first, chosen, input_count)
+
+
+def _identifying_fields(
+    topic: str, ours: list[dict[str, Any]], theirs: list[dict[str, Any]], id_fields: Collection[str]
+) -> tuple[str, ...]:
+    def counted(run: list[dict[str, Any]], *names: str) -> Counter[Any]:
+        return Counter(tuple(map(each.get, names)) for each in run)
+
+    present = sorted({name for each in ours for name in each})
+    given = [name for name in present if name in id_fields]
+    names = given or [name for name in present if counted(ours, name) == counted(theirs, name)]
+    found = counted(ours, *names)
+    if found != counted(theirs, *names) or not (given or VALUE in names or len(found) == len(ours)):
+        raise Undecided(
+            f"two runs without faults gave different records in {topic} -> name a field that identifies a record with "
+            f"--id-field ({', '.join(present[:12])}), or use --totals or --check"
+        )
+    return tuple(names)
+
+
+def fields_of(record: Output) -> dict[str, Any]:
+    fields: dict[str, Any] = {KEY: record.key, VALUE: record.value}
+    try:
+        if isinstance(content := json.loads(record.value or b""), dict | list):
+            return dict(_leaves(content, "")) | fields
+    except (ValueError, RecursionError):
+        pass
+    return fields | {f"@{number}": word for number, word in enumerate(_WORD.findall(record.value or b""), 1)}
+
+
+def _leaves(content: Any, path: str) -> Iterator[tuple[str, Any]]:
+    if isinstance(content, dict | list):
+        for name, each in content.items() if isinstance(content, dict) else enumerate(content):
+            yield from _leaves(each, f"{path}.{name}" if path else str(name))
+    else:
+        yield path, content
+
+
+def _identity(record: Output, fields: Mapping[str, tuple[str, ...]]) -> tuple[Any, ...]:
+    return record.topic, *map(fields_of(record).get, fields.get(record.topic, ()))
+
+
+def _difference(
+    expected: Sequence[Output], found: Sequence[Output], fields: Mapping[str, tuple[str, ...]]
+) -> Difference:
+    waiting = defaultdict(list)
+    for record in expected:
+        waiting[_identity(record, fields)].append(record)
+    doubled, unknown = [], []
+    for record in found:
+        if (same := waiting.get(_identity(record, fields))) is None:
+            unknown.append(record)
+        elif same:
+            same.pop()
+        else:
+            doubled.append(record)
+    return Difference([record for same in waiting.values() for record in same], doubled, unknown)
+
+
+def _totals(records: Sequence[Output]) -> dict[tuple[str, bytes | None, str], tuple[float, Output]]:
+    """Return the numbers in the last record of each key."""
+    totals: dict[tuple[str, bytes | None, str], tuple[float, Output]] = {}
+    for record in {each[:2]: each for each in records}.values():
+        value = record.value or b""
+        try:
+            numbers = {
+                name: each for name, each in _leaves(json.loads(value.decode()), "") if type(each) in (int, float)
+            }
+        except (ValueError, RecursionError):
+            # Java's serializers of Integer and Long.
+            numbers = {"": int.from_bytes(value)} if len(value) in (4, 8) and value[0] == 0 else {}
+        totals |= {(record.topic, record.key, name): (number, record) for name, number in numbers.items()}
+    return totals
+
+
+def _total_difference(expected: Sequence[Output], found: Sequence[Output]) -> Difference:
+    totals, low, high = _totals(found), dict[Output, None](), dict[Output, None]()
+    for name, (number, record) in _totals(expected).items():
+        reached = totals.pop(name, (0, record))[0]
+        # The sum of floats depends on their order.
+        if not math.isclose(reached, number, rel_tol=1e-13):
+            (low if reached < number else high)[record] = None
+    topics = {each.topic for each in expected}
+    new_keys = [record for _, record in totals.values() if record.topic in topics]
+    return Difference(list(low), list(high), [*new_keys, *(each for each in found if each.topic not in topics)])
+
+
+def compare(reference: Reference, found: Sequence[Output]) -> Finding:
+    """Judge the records alone. LOST holds only if the program will write no more: see `conclude`."""
+    expected, topics = reference.records, {each.topic for each in reference.records}
+    missing, doubled, unknown = (
+        _total_difference(expected, found) if reference.is_totals else _difference(expected, found, reference.fields)
+    )
+    changed = [each for each in unknown if each.topic in topics]
+    remark = ""
+    if missing and unknown:
+        # Where one output stands for many inputs, one unknown record may replace several.
+        if len(missing) > len(unknown) and 2 * len(expected) > reference.input_count and not reference.is_totals:
+            return Finding(Verdict.LOST, f"at least {len(missing) - len(unknown)} of {len(expected)} missing", missing)
+        narrow = _unique_fields(reference)
+        missing, doubled, unknown = (
+            (missing, doubled, unknown) if reference.is_totals else _difference(expected, found, narrow)
+        )
+        if not all(_is_mentioned(each, narrow, unknown) for each in missing):
+            reason = f"{len(missing)} missing, but {count(len(unknown), 'other record')} may replace them"
+            return Finding(Verdict.UNDECIDED, f"{reason} -> use --id-field, --totals or --check", unknown)
+        remark = f"{len(missing)} in other records, such as dead letters" if missing else "some fields differ"
+    elif missing:
+        reason = (
+            f"{count(len(missing), 'total')} too low"
+            if reference.is_totals
+            else f"{len(missing)} of {len(expected)} missing"
+        )
+        return Finding(Verdict.LOST, reason, missing)
+    elif changed and not doubled:
+        reason = (
+            f"nothing is missing, but the reference lacks {count(len(changed), 'record')} -> use --totals or --check"
+        )
+        return Finding(Verdict.UNDECIDED, reason, changed)
+    if doubled:
+        reason = f"{count(len(doubled), 'total')} too high" if reference.is_totals else f"{len(doubled)} written again"
+        return Finding(Verdict.DOUBLED, reason, doubled)
+    return Finding(Verdict.RIGHT, remark)
+
+
+def _unique_fields(reference: Reference) -> dict[str, tuple[str, ...]]:
+    """Narrow each topic's fields to those that identify a record alone. A date or an offset may change later."""
+    narrow = {}
+    for topic, names in reference.fields.items():
+        rows = [fields_of(each) for each in reference.records if each.topic == topic]
+        unique = tuple(name for name in names if name != VALUE and len({row.get(name) for row in rows}) == len(rows))
+        narrow[topic] = unique or names
+    return narrow
+
+
+def _is_mentioned(record: Output, fields: Mapping[str, tuple[str, ...]], others: Sequence[Output]) -> bool:
+    """Return whether a record of another topic has one of the record's identifying values."""
+    names = fields.get(record.topic, (VALUE,))
+    values = {fields_of(record).get(name) for name in ((VALUE,) if VALUE in names else names)} - {None}
+    return any(each.topic != record.topic and not values.isdisjoint(fields_of(each).values()) for each in others)
+
+
+def conclude(finding: Finding, *, unfinished: str = "", unfired: str = "") -> Finding:
+    """`unfinished` says why the program may write more, and `unfired` which fault did not happen."""
+    if unfinished and finding.verdict is not Verdict.DOUBLED:
+        return Finding(Verdict.UNDECIDED, ", but ".join(filter(None, (finding.reason, unfinished))))
+    if unfired and finding.verdict in (Verdict.RIGHT, Verdict.DOUBLED):
+        return Finding(Verdict.UNDECIDED, f"the fault did not fire: {unfired}")
+    return finding

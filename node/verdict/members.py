@@ -1,0 +1,97 @@
+"""Changes the members of the program's groups, so that evictions and rebalances really happen."""
+
+import asyncio
+import copy
+import uuid
+from collections.abc import Collection
+from typing import Any, Final
+
+from client.group.coordinator import Coordinator
+from client.testing.groups import EVICTABLE, evict
+from client.testing.topics import TopicAdmin
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.codec import decode_versioned, encode_versioned
+from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
+from cluster.wire.messages.groups import JoinGroupRequest, JoinGroupRequestProtocol, SyncGroupRequest
+from cluster.wire.messages.streams_groups import StreamsGroupHeartbeatRequest
+
+_LEAVING_EPOCH: Final = -1
+_HEARTBEAT_S: Final = 0.2
+
+
+class GroupAdmin(TopicAdmin):
+    """Its methods raise KafkaError."""
+
+    async def evict_all(self, groups: Collection[str]) -> int:
+        """Remove every member, as the end of its session would. Return their number."""
+        evicted = 0
+        for group, found in (await self.describe_groups(list(groups))).items():
+            if isinstance(found, KafkaError) or not found.members:
+                continue
+            if found.type in EVICTABLE:
+                evicted += len(await evict(self, group))
+            elif found.type == "streams":
+                for member in found.members:
+                    leave = StreamsGroupHeartbeatRequest(
+                        group_id=group, member_id=member.member_id, member_epoch=_LEAVING_EPOCH
+                    )
+                    evicted += not (await self._ask(leave)).error_code
+        return evicted
+
+    async def visit(self, program_join: Any) -> None:
+        """Join a group as the program did, stay until the program has rebalanced, and leave without reading."""
+        join = copy.copy(program_join)
+        await (self._visit_classic(join) if isinstance(join, JoinGroupRequest) else self._visit_with_heartbeats(join))
+
+    async def _visit_classic(self, join: JoinGroupRequest) -> None:
+        join.member_id, join.group_instance_id = "", None
+        join.protocols = [_without_partitions(each) for each in join.protocols]
+        response = await self._ask(join)
+        join.member_id = response.member_id
+        try:
+            if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
+                response = await self._ask(join)
+            if response.error_code:
+                raise KafkaError(ErrorCode(response.error_code), "a second member could not join")
+            if response.leader != join.member_id:
+                await self._ask(
+                    SyncGroupRequest(
+                        group_id=join.group_id, generation_id=response.generation_id, member_id=join.member_id
+                    )
+                )
+        finally:
+            await self.remove_members(join.group_id, [join.member_id])
+
+    async def _visit_with_heartbeats(self, join: Any) -> None:
+        join.member_id, join.instance_id = str(uuid.uuid4()), None
+        if isinstance(join, StreamsGroupHeartbeatRequest):
+            join.process_id = str(uuid.uuid4())
+        heartbeat = type(join)(group_id=join.group_id, member_id=join.member_id)
+        try:
+            response = await self._ask(join)
+            while not (
+                getattr(response, "active_tasks", None)
+                or getattr(getattr(response, "assignment", None), "topic_partitions", None)
+            ):
+                if response.error_code:
+                    raise KafkaError(ErrorCode(response.error_code), "a second member could not join")
+                await asyncio.sleep(_HEARTBEAT_S)
+                heartbeat.member_epoch = response.member_epoch
+                response = await self._ask(heartbeat)
+        finally:
+            heartbeat.member_epoch = _LEAVING_EPOCH
+            await self._ask(heartbeat)
+
+    async def _ask(self, request: Any) -> Any:
+        return await self._call_coordinator(
+            Coordinator(self._cluster, request.group_id), request, self._cluster.deadline()
+        )
+
+
+def _without_partitions(protocol: JoinGroupRequestProtocol) -> JoinGroupRequestProtocol:
+    """Return the subscription of a member that owns nothing. Sticky assignors also list partitions in user data."""
+    given = decode_versioned(ConsumerProtocolSubscription, protocol.metadata, newer=True)
+    fresh = ConsumerProtocolSubscription(
+        topics=given.topics, user_data=b"" if "sticky" in protocol.name else given.user_data
+    )
+    return JoinGroupRequestProtocol(name=protocol.name, metadata=encode_versioned(fresh, 0))
