@@ -74,13 +74,18 @@ def stale_epoch_error(
     return KafkaError(code, f"member {member_id} of {group_id} is at epoch {current}, not at {epoch}")
 
 
-def must_delay_assignment(size: int, elapsed_ms: int, interval_ms: int) -> bool:
-    """Return whether a group of `size` members and partitions, last assigned `elapsed_ms` ago, must wait.
+def assignment_delay_ms(
+    size: int, elapsed_ms: int, interval_ms: int, is_urgent: Callable[[], bool] = lambda: True
+) -> int:
+    """Return how long a group of `size` members and partitions, last assigned `elapsed_ms` ago, must still wait.
 
-    The interval keeps a large group from being assigned again for each member that joins. Differs from Kafka: a small
-    group never waits. `elapsed_ms` is negative if it comes from a wall clock that was set back.
+    The interval keeps a group from being assigned again for each member that joins. Differs from Kafka: a small group
+    does not wait if its assignment `is_urgent`. `elapsed_ms` is negative if it comes from a wall clock that was set
+    back.
     """
-    return size >= _LARGE_GROUP_SIZE and 0 <= elapsed_ms < interval_ms
+    if 0 <= elapsed_ms < interval_ms and (size >= _LARGE_GROUP_SIZE or not is_urgent()):
+        return interval_ms - elapsed_ms
+    return 0
 
 
 class Expiry(NamedTuple):

@@ -237,6 +237,8 @@ class OffsetRequests:
                 (self._name_of(topic.topic_id) if by_id else topic.name, topic.topic_id, topic.partition_indexes)
                 for topic in request.topics
             ]
+            # As in Kafka, topics with an error come last.
+            requested.sort(key=lambda topic: topic[0] is None)
         else:
             ids = self._context.image.topic_ids
             requested = [

@@ -123,7 +123,7 @@ class ClassicMembers:
                 raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"the member joined with {ours}, not {theirs}")
         ownership = self._state.ownership(member_id)
         # A member with partitions to revoke has already rejoined, and rejoins again after revoking them.
-        if self._state.epoch > ownership.epoch and ownership.state is not MemberState.UNREVOKED_PARTITIONS:
+        if self._is_behind(now, ownership.epoch) and ownership.state is not MemberState.UNREVOKED_PARTITIONS:
             self._expect_join(now, member_id, member)
             raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "there is a new assignment: rejoin")
         self._rebalance.syncs.cancel(member_id)
@@ -144,7 +144,7 @@ class ClassicMembers:
         member = self._get_member(member_id, request.group_instance_id, request.generation_id)
         self._rebalance.restart_session(now, member_id)
         code = ErrorCode.NONE
-        if self._should_join(member_id):
+        if self._should_join(now, member_id):
             code = ErrorCode.REBALANCE_IN_PROGRESS
             self._expect_join(now, member_id, member)
         return Effects(replies=[Reply(waiter, HeartbeatResponse(error_code=code))])
@@ -254,9 +254,13 @@ class ClassicMembers:
 
     # When a member must rejoin.
 
-    def _should_join(self, member_id: str) -> bool:
+    def _is_behind(self, now: Now, member_epoch: int) -> bool:
+        """Return whether rejoining now would give a member a newer epoch."""
+        return member_epoch < (self._state.target_epoch if self._rebalance.delay_ms(now) else self._state.epoch)
+
+    def _should_join(self, now: Now, member_id: str) -> bool:
         ownership = self._state.ownership(member_id)
-        if ownership.epoch < self._state.epoch or ownership.state is MemberState.UNREVOKED_PARTITIONS:
+        if self._is_behind(now, ownership.epoch) or ownership.state is MemberState.UNREVOKED_PARTITIONS:
             return True
         return ownership.state is MemberState.UNRELEASED_PARTITIONS and self._all_released(member_id)
 

@@ -9,7 +9,7 @@ from cluster.config.properties import BrokerProperties
 class ConsumerConfig(NamedTuple):
     session_timeout_ms: GroupSetting = GroupSetting("consumer.session.timeout.ms", 45_000, 45_000, 60_000)
     heartbeat_interval_ms: GroupSetting = GroupSetting("consumer.heartbeat.interval.ms", 5000, 5000, 15_000)
-    #: The minimum time between two assignments of a large group.
+    #: The minimum time between two assignments. See `member_epochs.assignment_delay_ms`.
     assignment_interval_ms: GroupSetting = GroupSetting("consumer.assignment.interval.ms", 1000)
     #: The maximum number of members in a group.
     size_max: int = 2**31 - 1

@@ -31,7 +31,7 @@ from broker.coordinator.groups.consumer.subscriptions import (
     topics_of,
 )
 from broker.coordinator.groups.group import RAISE_BATCH_LIMIT, GroupContext
-from broker.coordinator.groups.member_epochs import LEFT_EPOCH, MemberTimeouts, must_delay_assignment
+from broker.coordinator.groups.member_epochs import LEFT_EPOCH, MemberTimeouts, assignment_delay_ms
 from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory, format_log_line
 from cluster.errors import KafkaError
 from cluster.ids import Uuid
@@ -148,6 +148,12 @@ class Rebalance:
         if before is None or changed:
             reason = "joined" if before is None else "changed its subscription"
             causes.append(self.record_cause(now, reason, member_id))
+        if changed:
+            # A pattern counts by the topics that it matches.
+            topics_before = self._topic_names(before)
+            self._resolve_patterns(now, effects)
+            self._hashed_from = None
+            changed = self._topic_names(member) != topics_before
         self._update_group_epoch(now, effects, causes, subscription_changed=changed)
         self._update_target(now, effects)
         return self._reconcile(now, effects, member_id, owned)
@@ -220,6 +226,10 @@ class Rebalance:
             key = ConsumerGroupMetadataKey(group_id=self.group_id)
             self.write(effects, key, ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=digest))
 
+    def _topic_names(self, member: ConsumerGroupMemberMetadataValue | None) -> set[str]:
+        names, pattern = _subscription(member)
+        return {*names, *self.state.patterns.get(pattern, ())}
+
     def _resolve_patterns(self, now: Now, effects: Effects) -> None:
         state, image = self.state, self.context.image
         in_use = set(state.patterns_in_use())
@@ -272,10 +282,10 @@ class Rebalance:
     def _update_target(self, now: Now, effects: Effects) -> None:
         """Compute the target for the group epoch, if it is missing and the assignment interval allows it."""
         state = self.state
-        if state.target_epoch >= state.epoch or not self._may_assign(now):
+        if state.target_epoch >= state.epoch or self.delay_ms(now):
             return
         specs = self._member_specs()
-        counts = partition_counts(frozenset().union(*(spec.topics for spec in specs.values())), self.context.image)
+        counts = self._partition_counts(specs)
         self._assigned_ms = now.monotonic_ms
         self._partition_count = sum(counts.values())
         targets = ASSIGNORS[self.assignor()](specs, counts)
@@ -308,18 +318,34 @@ class Rebalance:
             subscription = _subscription(member)
             found = topics.get(subscription)
             if found is None:
-                names, pattern = subscription
-                found = topics_of({*names, *state.patterns.get(pattern, ())}, image)
+                found = topics_of(self._topic_names(member), image)
                 topics[subscription] = found
             specs[member_id] = MemberSpec(found, state.target(member_id), member.instance_id)
         return specs
 
-    def _may_assign(self, now: Now) -> bool:
-        return self._assigned_ms is None or not must_delay_assignment(
+    def delay_ms(self, now: Now) -> int:
+        """Return how long the assignment interval still delays a new target, or 0."""
+        if self._assigned_ms is None or self.state.target_epoch >= self.state.epoch:
+            return 0
+        return assignment_delay_ms(
             len(self.state.members) + self._partition_count,
             now.monotonic_ms - self._assigned_ms,
             self.context.consumer.assignment_interval_ms.of(self.context.image, self.group_id),
+            self._is_target_wrong,
         )
+
+    def _is_target_wrong(self) -> bool:
+        """Return whether the target omits a subscribed partition, or gives one to a member that does not subscribe.
+
+        Otherwise a new target only moves partitions between members, and all are read until then.
+        """
+        specs, target = self._member_specs(), self.state.target
+        if not all(spec.topics.issuperset(target(member_id)) for member_id, spec in specs.items()):
+            return True
+        return sum(size(target(member_id)) for member_id in specs) != sum(self._partition_counts(specs).values())
+
+    def _partition_counts(self, specs: Mapping[str, MemberSpec]) -> dict[Uuid, int]:
+        return partition_counts(frozenset().union(*(spec.topics for spec in specs.values())), self.context.image)
 
     def _bytes_of(self, targets: Mapping[str, Assignment]) -> int:
         """Estimate the size of the records for `targets`."""

@@ -102,7 +102,7 @@ class ShareGroup:
             return ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=LEAVE_EPOCH)
         member = self._member_for(request)
         self._update_subscription(effects, member_id, member, _updated_metadata(member.metadata, caller, request))
-        self._update_targets(now)
+        self._update_targets(now, effects)
         is_changed = self._move_to_target(effects, member_id, member, request.member_epoch)
         self._restart_session(now, member_id)
         response = ShareGroupHeartbeatResponse(
@@ -147,7 +147,7 @@ class ShareGroup:
                 names.update(other.metadata.subscribed_topic_names)
         image = self._context.image
         # Differs from Kafka, where `latest` skips the first records of a topic that is created after the subscription.
-        earlier_names = {name for each in self._members.values() for name in each.metadata.subscribed_topic_names}
+        earlier_names = self._subscribed_names()
         partitions = partitions_of(topics_of(names, image), image)
         self.set_topics(effects, self.topics.begin_initializing(partitions, topics_of(earlier_names, image)))
         # Nothing below may raise.
@@ -161,22 +161,36 @@ class ShareGroup:
         if is_resubscribed or self._metadata_hash != old_hash:
             self.bump_epoch(effects)
 
-    def _update_targets(self, now: Now) -> None:
+    def _subscribed_names(self) -> set[str]:
+        return {name for member in self._members.values() for name in member.metadata.subscribed_topic_names}
+
+    def _update_targets(self, now: Now, effects: Effects) -> None:
         if self._target_epoch == self.epoch:
             return
-        image = self._context.image
-        if self._assigned_ms is not None and member_epochs.must_delay_assignment(
+        if self._assigned_ms is not None and member_epochs.assignment_delay_ms(
             len(self._members) + len(self.topics.initialized),
             now.monotonic_ms - self._assigned_ms,
-            self._context.share.assignment_interval_ms.of(image, self.group_id),
+            self._context.share.assignment_interval_ms.of(self._context.image, self.group_id),
+            is_urgent=lambda: self._new_targets() != self._targets,
         ):
             return
+        self._targets = self._new_targets()
+        if any(
+            member.epoch == self.epoch and member.assignment != self._targets[member_id]
+            for member_id, member in self._members.items()
+        ):
+            # A former coordinator computed other targets for this epoch.
+            self.bump_epoch(effects)
+        self._target_epoch, self._assigned_ms = self.epoch, now.monotonic_ms
+
+    def _new_targets(self) -> dict[str, ShareAssignment]:
+        image = self._context.image
         subscribers: dict[Uuid, list[str]] = {}
         for member_id in sorted(self._members):
             for topic_id in topics_of(self._members[member_id].metadata.subscribed_topic_names, image):
                 subscribers.setdefault(topic_id, []).append(member_id)
-        self._targets = assign(subscribers, by_topic(self.topics.initialized), self._targets)
-        self._target_epoch, self._assigned_ms = self.epoch, now.monotonic_ms
+        targets = assign(subscribers, by_topic(self.topics.initialized), self._targets)
+        return {member_id: targets.get(member_id, {}) for member_id in self._members}
 
     def _move_to_target(self, effects: Effects, member_id: str, member: _Member, known_epoch: int) -> bool:
         """Give the member its target assignment and epoch, and return whether either changed."""
@@ -231,7 +245,7 @@ class ShareGroup:
         self.topics = topics
         # A subscribed topic whose deletion has finished must be initialized again.
         self._topics_may_differ |= topics.deleting != old.deleting
-        if topics.initialized != old.initialized:
+        if topics.initialized != old.initialized and self._target_epoch == self.epoch:
             self.bump_epoch(effects)
 
     def _check_record_size(self, record: Record, what: str) -> Record:
@@ -268,9 +282,6 @@ class ShareGroup:
         for member_id, member in self._members.items():
             self._targets[member_id] = member.assignment
             self._restart_session(now, member_id)
-        if self._members:
-            # The new targets may differ from the former coordinator's, so they need their own epoch.
-            self.bump_epoch(effects)
         return effects
 
     def on_image(self, now: Now) -> Effects:
@@ -279,6 +290,11 @@ class ShareGroup:
         self._topics_may_differ = True
         deleted = {topic_id for topic_id in self.topics.topic_ids() if topic_id not in self._context.image.topics}
         if deleted:
+            self._metadata_hash = metadata_hash(self._subscribed_names(), self._context.image)
+            self._targets = {
+                member_id: {topic_id: numbers for topic_id, numbers in target.items() if topic_id not in deleted}
+                for member_id, target in self._targets.items()
+            }
             self.set_topics(effects, self.topics.without(deleted))
         return effects
 

@@ -437,7 +437,7 @@ class StreamsGroup:
         if now.monotonic_ms < self._initial_delay_end_ms:
             return "initial rebalance delay"
         # The time of the last assignment is stored with it, so it is a wall time.
-        if member_epochs.must_delay_assignment(
+        if member_epochs.assignment_delay_ms(
             len(stored.members) + sum(layout.task_counts.values()),
             now.wall_ms - stored.assigned_ms,
             self._setting(self._config.assignment_interval_ms),

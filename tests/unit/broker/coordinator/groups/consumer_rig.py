@@ -80,10 +80,13 @@ class Box:
 class Rig:
     """One shard with a manual clock. As in a broker, the shard handles every event and its records go to `log`."""
 
-    def __init__(self, topics: Mapping[str, int], consumer=None, **config: Any) -> None:
+    def __init__(self, topics: Mapping[str, int], consumer=None, interval_ms=0, **config: Any) -> None:
+        """`interval_ms` is the assignment interval of consumer groups."""
         settings = {"initial_rebalance_delay_ms": 0, "session_timeout_ms_min": 1000, **config}
         self.context = GroupContext(config=GroupConfig(**settings), rng=SimRng(0), image=image_of(topics))
-        self.context.consumer = ConsumerConfig(**(consumer or {}))
+        consumer_config = ConsumerConfig(**(consumer or {}))
+        interval = consumer_config.assignment_interval_ms._replace(default=interval_ms)
+        self.context.consumer = consumer_config._replace(assignment_interval_ms=interval)
         self.shard = GroupShard(self.context)
         self.log: list[Record] = []
         self.now_ms = 0

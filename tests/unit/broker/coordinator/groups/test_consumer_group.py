@@ -490,7 +490,7 @@ class TestOffsets:
 class TestLargeGroups:
     def test_members_that_come_one_by_one_do_not_cause_an_assignment_each(self) -> None:
         """KIP-1263: at most one assignment is computed per interval."""
-        rig = Rig({"a": 2000})
+        rig = Rig({"a": 2000}, interval_ms=1000)
         first = rig.join("m0", "a")
         for number in range(1, 20):
             assert assigned(rig.join(f"m{number}", "a")) == {}

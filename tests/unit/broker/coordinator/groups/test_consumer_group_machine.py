@@ -38,7 +38,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
     @initialize(partitions=st.integers(1, 6))
     def begin(self, partitions: int) -> None:
         self.topics = {"a": partitions, "b": 2}
-        self.rig = Rig(self.topics)
+        self.rig = Rig(self.topics, interval_ms=100)
 
     # Members.
 
@@ -145,6 +145,7 @@ class ConsumerGroupMachine(RuleBasedStateMachine):
         for client in self.clients.values():
             client.epoch, client.owned, client.assigned_by_coordinator = 0, {}, {}
         for _ in range(6):
+            self.rig.pass_ms(100)
             for client in self.clients.values():
                 client.beat()
                 client.apply_heartbeat()

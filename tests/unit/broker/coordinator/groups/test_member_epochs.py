@@ -2,7 +2,7 @@
 
 import pytest
 
-from broker.coordinator.groups.member_epochs import MemberTimeouts, check_heartbeat_epoch, must_delay_assignment
+from broker.coordinator.groups.member_epochs import MemberTimeouts, assignment_delay_ms, check_heartbeat_epoch
 from cluster.errors import ErrorCode, KafkaError
 
 
@@ -20,11 +20,12 @@ def test_any_other_epoch_is_fenced(epoch, owns_only_its_own, order):
     assert raised.value.code is ErrorCode.FENCED_MEMBER_EPOCH
 
 
-def test_only_a_large_group_waits_for_the_assignment_interval():
-    assert must_delay_assignment(1000, elapsed_ms=99, interval_ms=100)
-    assert not must_delay_assignment(999, elapsed_ms=99, interval_ms=100)
-    assert not must_delay_assignment(1000, elapsed_ms=100, interval_ms=100)
-    assert not must_delay_assignment(1000, elapsed_ms=-1, interval_ms=100)
+def test_only_a_small_group_with_an_urgent_change_skips_the_assignment_interval():
+    assert assignment_delay_ms(1000, elapsed_ms=99, interval_ms=100) == 1
+    assert assignment_delay_ms(2, elapsed_ms=30, interval_ms=100, is_urgent=lambda: False) == 70
+    assert not assignment_delay_ms(999, elapsed_ms=99, interval_ms=100)
+    assert not assignment_delay_ms(1000, elapsed_ms=100, interval_ms=100)
+    assert not assignment_delay_ms(1000, elapsed_ms=-1, interval_ms=100)
 
 
 def test_sessions_expire_first_and_a_removed_member_has_no_deadline_left():

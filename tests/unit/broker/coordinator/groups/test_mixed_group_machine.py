@@ -114,7 +114,7 @@ def deal(members: list[str]) -> dict[str, Assignment]:
 class MixedGroupMachine(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
-        self.rig = Rig(TOPICS)
+        self.rig = Rig(TOPICS, interval_ms=100)
         self.new: dict[str, Client] = {}
         self.old: dict[str, ClassicClient] = {}
 

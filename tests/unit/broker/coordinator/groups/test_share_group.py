@@ -97,9 +97,30 @@ def test_a_new_coordinator_keeps_assignments_and_expires_silent_members():
     rig.fail_over()
     rig.pass_ms(30_000)
     after = rig.share_beat("m2", before.member_epoch)
-    assert partitions(after) == partitions(before)
+    assert (after.member_epoch, after.assignment) == (before.member_epoch, None)
     rig.pass_ms(20_000)
     assert [member.member_id for member in rig.group().describe_share_group().members] == ["m2"]
+
+
+def test_a_new_topic_and_a_deleted_one_each_take_effect_at_once_and_cost_one_epoch():
+    rig = ShareRig({})
+    epoch = rig.share_join("m1").member_epoch
+    rig.set_topics({"a": 2})
+    response = rig.share_join("m1")
+    assert (partitions(response), response.member_epoch) == ([0, 1], epoch + 1)
+    rig.set_topics({})
+    assert partitions(rig.share_beat("m1", epoch + 1)) == []
+    rig.pass_ms(1000)
+    assert rig.share_beat("m1", epoch + 1).member_epoch == epoch + 2
+
+
+def test_a_new_coordinator_starts_an_epoch_if_its_targets_differ():
+    rig = ShareRig({"a": 1})
+    epoch = rig.share_beat("m1", 0, ["a"]).member_epoch
+    rig.fail_over()
+    rig.shard.share.change_topics(GROUP, lambda topics: topics.finish_initializing(topics.initializing), None)
+    response = rig.share_beat("m1", epoch)
+    assert (partitions(response), response.member_epoch) == ([0], epoch + 1)
 
 
 def test_an_empty_share_group_never_expires_and_forgets_deleted_topics():
