@@ -6,13 +6,15 @@ delivered. Source: KIP-932.
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
-from typing import NamedTuple, Protocol, TypeVar
+from operator import attrgetter
+from typing import Final, NamedTuple, Protocol, TypeVar
 
 from broker.log.storage.txn_index import AbortedTxn
 from cluster.records.batch import BatchHeader, iterate_batches
 from cluster.wire.messages.share_fetch import AcquiredRecords
 
 ResultT = TypeVar("ResultT")
+_FIRST_OFFSET: Final = attrgetter("first_offset")
 
 
 class LogAccess(Protocol):
@@ -77,3 +79,20 @@ def batches_with(batches: Iterable[LogBatch], acquired: Sequence[AcquiredRecords
         if (index := bisect_left(last_offsets, batch.first_offset)) < len(acquired)
         and acquired[index].first_offset <= batch.last_offset
     ]
+
+
+def split_ranges(acquired: Iterable[AcquiredRecords], batches: Sequence[LogBatch], size: int) -> list[AcquiredRecords]:
+    """Split the ranges at the starts of batches, into parts of which all but the last have at least `size` offsets."""
+    parts = []
+    for each in acquired:
+        first = each.first_offset
+        while True:
+            index = bisect_left(batches, first + size, key=_FIRST_OFFSET)
+            if index == len(batches) or (cut := batches[index].first_offset) > each.last_offset:
+                break
+            parts.append(AcquiredRecords(first_offset=first, last_offset=cut - 1, delivery_count=each.delivery_count))
+            first = cut
+        parts.append(
+            AcquiredRecords(first_offset=first, last_offset=each.last_offset, delivery_count=each.delivery_count)
+        )
+    return parts

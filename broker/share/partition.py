@@ -18,7 +18,7 @@ from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 from broker.share.acknowledgements import Acknowledgement
 from broker.share.dead_letters import DeadLetterWriter
-from broker.share.log_scan import LogAccess, Scan, batches_with, scan_batches
+from broker.share.log_scan import LogAccess, Scan, batches_with, scan_batches, split_ranges
 from broker.share.settings import DeliveryDefaults, DeliverySettings
 from broker.share.window import DeliveryWindow
 from cluster.config.offset_reset import reset_duration_ms
@@ -72,6 +72,8 @@ class FetchBudget:
     bytes_min: int
     #: Whether `records_left` may be exceeded to end at a batch boundary.
     is_batch_optimized: bool
+    #: The number of offsets that the member prefers in one acquired range, or 0 for any.
+    batch_size: int = 0
     has_records: bool = False
 
     @property
@@ -332,6 +334,8 @@ class SharePartition:
                 delivery.batches.append(batch.data)
                 delivery.next_offset = batch.last_offset + 1
                 budget.bytes_left -= len(batch.data)
+        if budget.is_batch_optimized and budget.batch_size > 0:
+            acquired = split_ranges(acquired, scan.batches, budget.batch_size)
         delivery.acquired += acquired
         budget.records_left -= sum(each.last_offset - each.first_offset + 1 for each in acquired)
         budget.has_records |= bool(acquired)

@@ -4,7 +4,7 @@ Versions 1-2. Version 2 adds the acquire mode (KIP-1206) and the renewal of lock
 - A response is sent only when the request's acknowledgements are stored. Those of one partition are applied entirely or
   not at all.
 - A fetch waits until it has acquired a record, a partition has a new error, or `max_wait_ms` has passed. Waiting
-  fetches get records in the order of their arrival. `min_bytes` applies to each partition, and `batch_size` is ignored.
+  fetches get records in the order of their arrival. `min_bytes` applies to each partition.
 - A fetch returns early, and empty, if its member holds the record that keeps a partition's window from moving.
 - The first batch may exceed `max_bytes`, unless that is 0: as in Kafka, such a fetch acquires nothing.
 """
@@ -306,6 +306,7 @@ class _Fetch:
             bytes_left=max_bytes,
             bytes_min=min(request.min_bytes, max_bytes),
             is_batch_optimized=request.share_acquire_mode != AcquireMode.RECORD_LIMIT,
+            batch_size=request.batch_size,
         )
         self._partitions: dict[TopicIdPartition, SharePartition] = {}
         self._has_new_error = False
