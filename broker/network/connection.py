@@ -29,6 +29,7 @@ from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.latencies import RequestLatencies
 from broker.requests.registry import ApiTable, MergedRequest, Route
 from broker.requests.responses import (
+    ClientSoftware,
     CloseCallbacks,
     CloseConnection,
     DeferredResponse,
@@ -117,6 +118,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         #: None before the first request, and after a change of the login.
         self._header: KnownHeader | None = None
         self._close_callbacks: CloseCallbacks = {}
+        self._software = ClientSoftware()
         self._received = ReceiveBuffer(IDLE_SIZE)
         #: Whether a frame larger than RECEIVE_SIZE has arrived since the last `shrink`.
         self._saw_large_frame = False
@@ -375,6 +377,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._host,
             self._login.session,
             self._close_callbacks,
+            self._software,
         )
         self._header = KnownHeader(frame, body_offset, route, context)
         return self._header, correlation_id

@@ -40,6 +40,15 @@ class SaslHandler(Protocol):
 CloseCallbacks: TypeAlias = dict[object, Callable[[], object]]
 
 
+class ClientSoftware:
+    """The software name that the client of a connection gave in ApiVersions, or "" (KIP-511)."""
+
+    __slots__ = ("name",)
+
+    def __init__(self) -> None:
+        self.name = ""
+
+
 class RequestContext(NamedTuple):
     """The sender of a request, and the request's version."""
 
@@ -58,6 +67,7 @@ class RequestContext(NamedTuple):
     login: SaslHandler | None = None
     #: None for requests from other brokers.
     close_callbacks: CloseCallbacks | None = None
+    software: ClientSoftware | None = None
 
 
 @value_class(frozen=True, slots=True)

@@ -57,6 +57,8 @@ class ApiVersionsApi:
             _SOFTWARE.fullmatch(request.client_software_name) and _SOFTWARE.fullmatch(request.client_software_version)
         ):
             return encoded(ApiVersionsResponse(error_code=ErrorCode.INVALID_REQUEST), version)
+        if context.software is not None:
+            context.software.name = request.client_software_name
         if self._images is not None and self._images.image.features is not self._image.features:
             self._image = self._images.image
             self._responses.clear()

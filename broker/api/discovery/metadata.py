@@ -47,6 +47,7 @@ from cluster.wire.messages.metadata import (
 CACHED_RESPONSES_MAX: Final = 256
 CACHED_BYTES_MAX: Final = 8 * 1024 * 1024
 
+_JAVA_CLIENT: Final = "apache-kafka-java"
 _FIRST_VERSION_WITH_NULL_TOPICS: Final = 1
 _FIRST_VERSION_WITH_LISTENER_ERROR: Final = 6
 _FIRST_VERSION_BY_ID: Final = 12
@@ -136,7 +137,7 @@ class MetadataApi:
     ) -> MetadataResponse:
         while failover.is_failover_pending:
             await failover.wait_for_recheck()
-        builder = _ResponseBuilder(self._images.image, context, self._broker_id, failover.recently_fenced())
+        builder = _ResponseBuilder(self._images.image, context, self._broker_id, self._listed_fenced(context))
         return await finish(builder.response(request, references))
 
     async def _create_and_respond(
@@ -151,6 +152,14 @@ class MetadataApi:
         builder = _ResponseBuilder(self._images.image, context, self._broker_id, creation_errors=failures)
         return await finish(builder.response(request, references))
 
+    def _listed_fenced(self, context: RequestContext) -> tuple[int, ...]:
+        """Return the fenced brokers to list. Java needs none, and its admin client would send requests to them.
+
+        librdkafka, which needs them, has the name of whatever program wraps it.
+        """
+        is_java = context.software is not None and context.software.name == _JAVA_CLIENT
+        return () if self._failover is None or is_java else self._failover.recently_fenced()
+
     def _cached_response(
         self, request: MetadataRequest, references: tuple[TopicNameOrId, ...] | None, context: RequestContext
     ) -> Steps[Encoded]:
@@ -160,7 +169,7 @@ class MetadataApi:
             self._cache.clear()
             self._building.clear()
             self._cached_bytes = 0
-        listed = () if self._failover is None else self._failover.recently_fenced()
+        listed = self._listed_fenced(context)
         key = (
             context.api_version,
             context.listener,

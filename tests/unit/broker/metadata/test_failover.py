@@ -6,13 +6,15 @@ from typing import cast
 
 import pytest
 
+from broker.api.discovery.api_versions import ApiVersionsApi
 from broker.api.discovery.metadata import MetadataApi
 from broker.metadata.failover import DECISION_MS, DELAY_INTERVAL_MS, DETECTION_MS, LISTED_MS, FailoverTracker
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.mutation_quota import MutationQuota
-from broker.requests.responses import Encoded, RequestContext
+from broker.requests.responses import ClientSoftware, Encoded, RequestContext
 from cluster.metadata.image import MetadataImage
 from cluster.wire.headers import decode_response
+from cluster.wire.messages.api_versions import ApiVersionsRequest
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
@@ -31,6 +33,7 @@ def with_leader(leader: int, *, fenced: tuple[int, ...] = (), offset: int = 1) -
 
 class Case:
     def __init__(self) -> None:
+        self.software = ClientSoftware()
         self.metadata = Metadata(with_leader(2))
         self.failover = FailoverTracker(LoopClock(), self.metadata, LoopClock().sleep_ms)
         self.api = MetadataApi(
@@ -44,7 +47,7 @@ class Case:
 
     async def ask(self, topics: list[MetadataRequestTopic] | None = None) -> tuple[list[int], int]:
         """Send a Metadata request and return the listed broker ids and the leader."""
-        context = RequestContext(9, None, "PLAINTEXT", "here")
+        context = RequestContext(9, None, "PLAINTEXT", "here", software=self.software)
         reply = self.api.metadata(MetadataRequest(topics=topics), context)
         if not isinstance(reply, Encoded):
             reply = await cast("asyncio.Future[MetadataResponse | Encoded]", reply)
@@ -188,5 +191,17 @@ def test_the_listing_period_restarts_when_a_broker_returns_and_leaves_again() ->
             assert case.failover.recently_fenced() == (2,)
             case.metadata.image = with_leader(3, offset=offset + 1)
             assert case.failover.recently_fenced() == ()
+
+    run(main)
+
+
+def test_a_java_client_is_not_told_of_a_fenced_broker():
+    async def main():
+        case = Case()
+        case.metadata.image = with_leader(3, fenced=(2,), offset=2)
+        for name, listed in (("confluent-kafka-go", [1, 2, 3]), ("apache-kafka-java", [1, 3])):
+            request = ApiVersionsRequest(client_software_name=name, client_software_version="1")
+            ApiVersionsApi(()).api_versions(request, RequestContext(3, None, "", "", software=case.software))
+            assert await case.ask() == (listed, 3)
 
     run(main)
