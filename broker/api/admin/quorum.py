@@ -13,9 +13,9 @@ from typing import Final, Protocol
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import Endpoint
+from cluster.ids import ZERO_UUID, Endpoint
 from cluster.metadata.features import KRAFT_VERSION, VOTERS_ARE_FIXED
-from cluster.metadata.image import MetadataImage
+from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import ChangeVotersRequest, StatusResponse, VoterStatus
 from cluster.wire.messages.quorum import (
     ADD_RAFT_VOTER,
@@ -84,7 +84,11 @@ class QuorumApi:
         addresses = {each.controller_id: each.endpoint for each in status.controllers} or self._controllers.addresses
         return DescribeQuorumResponse(
             error_message="",
-            topics=[QuorumTopicDescription(topic_name=METADATA_TOPIC, partitions=[_describe_quorum(status)])],
+            topics=[
+                QuorumTopicDescription(
+                    topic_name=METADATA_TOPIC, partitions=[_describe_quorum(status, self._controllers.image)]
+                )
+            ],
             nodes=[
                 QuorumNode(
                     node_id=voter_id,
@@ -139,7 +143,7 @@ class QuorumApi:
         return KafkaError(ErrorCode.NONE)
 
 
-def _describe_quorum(status: StatusResponse) -> QuorumPartitionDescription:
+def _describe_quorum(status: StatusResponse, image: MetadataImage) -> QuorumPartitionDescription:
     return QuorumPartitionDescription(
         partition_index=METADATA_PARTITION,
         error_message="",
@@ -147,13 +151,14 @@ def _describe_quorum(status: StatusResponse) -> QuorumPartitionDescription:
         leader_epoch=status.term,
         high_watermark=status.applied_index + 1,
         current_voters=[_replica_state(voter) for voter in status.voters],
-        observers=[_replica_state(observer) for observer in status.observers],
+        observers=[_replica_state(observer, image.brokers.get(observer.voter_id)) for observer in status.observers],
     )
 
 
-def _replica_state(voter: VoterStatus) -> ReplicaState:
+def _replica_state(voter: VoterStatus, broker: BrokerImage | None = None) -> ReplicaState:
     return ReplicaState(
         replica_id=voter.voter_id,
+        replica_directory_id=ZERO_UUID if broker is None else broker.directory_id or ZERO_UUID,
         log_end_offset=voter.log_end_offset,
         last_fetch_timestamp=voter.heard_ms,
         last_caught_up_timestamp=voter.caught_up_ms,

@@ -17,7 +17,7 @@ from cluster.wire.messages.quorum import (
     ReplicaState,
     UnregisterControllerRequest,
 )
-from tests.unit.broker.api.rig import CLUSTER_ID, Broker
+from tests.unit.broker.api.rig import CLUSTER_ID, Broker, broker_image, cluster_image
 from tests.unit.broker.network.wire_rig import on_loop
 
 STATUS = StatusResponse(
@@ -109,3 +109,11 @@ async def test_a_voter_cannot_be_unregistered(tmp_path, node_id, code):
     broker = Broker(tmp_path)
     broker.controller.status = STATUS
     assert (await broker.await_answer(UnregisterControllerRequest(controller_id=node_id), 0)).error_code == code
+
+
+@on_loop
+async def test_a_broker_is_an_observer_with_the_id_of_its_log_directory(tmp_path):
+    broker = Broker(tmp_path, cluster_image(brokers=[replace(broker_image(1), directory_id=b"d" * 16)]))
+    broker.controller.status = replace(STATUS, voters=STATUS.voters[1:], observers=STATUS.voters[:1])
+    (observer,) = (await broker.await_answer(quorum_request(), 2)).topics[0].partitions[0].observers
+    assert observer.replica_directory_id == b"d" * 16
