@@ -10,7 +10,7 @@ Source: KIP-848, KIP-1082 (client-generated member ids).
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
-from client.errors import error_code, failure
+from client.errors import error_code, heartbeat_failure
 from client.former_names import add_former_names
 from client.group.membership import (
     COORDINATOR_LOST,
@@ -34,6 +34,10 @@ from cluster.wire.messages.consumer_groups import (
 )
 from cluster.wire.schema import Response
 
+_HOW_TO_ENABLE: Final = (
+    "use the classic protocol, or run `blumfeld feature update group.version 1` and check that the brokers' "
+    "group.coordinator.rebalance.protocols has consumer"
+)
 _JOIN_EPOCH: Final = 0
 _LEAVE_EPOCH: Final = -1
 _LEAVE_STATIC_EPOCH: Final = -2
@@ -224,7 +228,11 @@ class ConsumerProtocolMembership:
             self._not_before_ms = now_ms + self._settings.retry_backoff_ms
             self._reset_membership()
             return False
-        self.error = answer if isinstance(answer, KafkaError) else failure(code, self._settings.group_id, detail)
+        self.error = (
+            answer
+            if isinstance(answer, KafkaError)
+            else heartbeat_failure(code, self._settings.group_id, detail, _HOW_TO_ENABLE)
+        )
         self._reset_membership()
         return False
 

@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Final
 
 from client.config import ShareConsumerConfig
-from client.errors import failure
+from client.errors import heartbeat_failure
 from client.group.coordinator import COORDINATOR_RETRIABLE, GROUP_KEY, CoordinatorAddress
 from client.network.client import Channel, Cluster
 from client.network.retry import Deadline
@@ -108,5 +108,6 @@ class ShareMembership:
         self._may_be_member = True
         response = await connection.call(request, timeout_ms=deadline.cap(self._config.request_timeout_ms))
         if response.error_code:
-            raise failure(response.error_code, self._config.group_id, response.error_message)
+            how_to_enable = "run `blumfeld feature update share.version 1`"
+            raise heartbeat_failure(response.error_code, self._config.group_id, response.error_message, how_to_enable)
         return response

@@ -51,8 +51,8 @@ class ConsumerGroupsApi:
     def heartbeat(
         self, request: ConsumerGroupHeartbeatRequest, context: RequestContext
     ) -> HandlerResult[ConsumerGroupHeartbeatResponse]:
-        if reason := self._protocols.why_disabled(CONSUMER):
-            return ConsumerGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=reason)
+        if not self._protocols.is_enabled(CONSUMER):
+            return ConsumerGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
         try:
             check_heartbeat(request, context.api_version, self._assignors)
         except KafkaError as error:
@@ -76,7 +76,7 @@ class ConsumerGroupsApi:
         return describe_each(request.group_ids, self._describe, _describe_error, assemble)
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
-        if self._protocols.why_disabled(CONSUMER):
+        if not self._protocols.is_enabled(CONSUMER):
             waiter.fail(ErrorCode.UNSUPPORTED_VERSION)
         elif group_id:
             self._groups.query(group_id, lambda shard: shard.consumer.describe(group_id, waiter), waiter)

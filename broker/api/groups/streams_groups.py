@@ -1,6 +1,7 @@
 """Streams groups (KIP-1071): StreamsGroupHeartbeat (88) and StreamsGroupDescribe (89), both in v0-1.
 
-Like Kafka without a plug-in, the broker neither asks for nor stores descriptions of topologies (KIP-1331).
+Like Kafka without a plug-in, the broker neither asks for nor stores descriptions of topologies (KIP-1331), and refuses
+StreamsGroupTopologyDescriptionUpdate (93).
 
 Patterns, warm-up tasks and topology updates are rejected, and task offsets are ignored. The broker
 creates missing internal topics with the rights and quotas of the member whose heartbeat found them missing.
@@ -25,6 +26,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.streams_groups import (
     STREAMS_GROUP_DESCRIBE,
     STREAMS_GROUP_HEARTBEAT,
+    TOPOLOGY_DESCRIPTION_UPDATE,
     DescribedStreamsGroup,
     Status,
     StatusCode,
@@ -32,6 +34,8 @@ from cluster.wire.messages.streams_groups import (
     StreamsGroupDescribeResponse,
     StreamsGroupHeartbeatRequest,
     StreamsGroupHeartbeatResponse,
+    StreamsGroupTopologyDescriptionUpdateRequest,
+    StreamsGroupTopologyDescriptionUpdateResponse,
     TopicInfo,
 )
 from cluster.wire.messages.topics import CREATE_TOPICS, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
@@ -62,8 +66,8 @@ class StreamsGroupsApi:
     async def heartbeat(
         self, request: StreamsGroupHeartbeatRequest, context: RequestContext
     ) -> StreamsGroupHeartbeatResponse:
-        if reason := self._protocols.why_disabled(STREAMS):
-            return StreamsGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=reason)
+        if not self._protocols.is_enabled(STREAMS):
+            return StreamsGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
         try:
             check_heartbeat(request)
         except KafkaError as error:
@@ -109,12 +113,21 @@ class StreamsGroupsApi:
         return describe_each(request.group_ids, self._describe, _describe_error, assemble)
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
-        if self._protocols.why_disabled(STREAMS):
+        if not self._protocols.is_enabled(STREAMS):
             waiter.fail(ErrorCode.UNSUPPORTED_VERSION)
         elif not group_id:
             waiter.fail(ErrorCode.INVALID_GROUP_ID)
         else:
             self._groups.query(group_id, lambda shard: shard.streams.describe(group_id, waiter), waiter)
+
+    @serves(TOPOLOGY_DESCRIPTION_UPDATE, "0")
+    def update_description(
+        self, request: StreamsGroupTopologyDescriptionUpdateRequest, context: RequestContext
+    ) -> StreamsGroupTopologyDescriptionUpdateResponse:
+        return StreamsGroupTopologyDescriptionUpdateResponse(
+            error_code=ErrorCode.UNSUPPORTED_VERSION,
+            error_message="descriptions of topologies are not stored; the group works without one",
+        )
 
 
 def check_heartbeat(request: StreamsGroupHeartbeatRequest) -> None:

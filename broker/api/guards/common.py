@@ -102,19 +102,29 @@ def topic(field: str = "name") -> ResourceOf:
     return lambda image, item: (AclResourceType.TOPIC, getattr(item, field))
 
 
-def topic_or_id(field: str = "name") -> ResourceOf:
-    """Select the topic by name or by id. An unknown id gives None, so the handler reports it as unknown."""
+def _topic_by_id(image: MetadataImage, item: Any) -> Resource | None:
+    """An unknown id gives None, so the handler reports it as unknown."""
+    found = image.topics.get(item.topic_id)
+    return None if found is None else (AclResourceType.TOPIC, found.name)
 
-    def resource(image: MetadataImage, item: Any) -> Resource | None:
-        name = getattr(item, field)
-        if not name:
-            found = image.topics.get(item.topic_id)
-            if found is None:
-                return None
-            name = found.name
-        return AclResourceType.TOPIC, name
 
-    return resource
+def require_on_each_topic(
+    operation: AclOperation,
+    named: ResourceOf,
+    request_field: str,
+    response_field: str,
+    make_error: Callable[[Any, ErrorCode], Struct],
+    *,
+    first_version_by_id: int,
+) -> Guard:
+    """Like `require_on_each`, for an API whose later versions have topic ids instead of names."""
+    by_name = require_on_each(operation, named, request_field, response_field, make_error)
+    by_id = require_on_each(operation, _topic_by_id, request_field, response_field, make_error)
+
+    def guard(access: AccessControl, handle: Handle, request: Any, context: RequestContext) -> HandlerResult[Any]:
+        return (by_id if context.api_version >= first_version_by_id else by_name)(access, handle, request, context)
+
+    return guard
 
 
 def require_on_each(

@@ -5,7 +5,7 @@ from typing import Any, Final, TypeVar
 
 from broker.api.groups.committed_offsets import commit_error, single_group_response
 from broker.api.guards.access import AccessControl
-from broker.api.guards.common import map_response, require, require_on_each, topic, topic_or_id
+from broker.api.guards.common import map_response, require, require_on_each, require_on_each_topic, topic
 from broker.requests.registry import Handle
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
@@ -47,7 +47,9 @@ def _commit_error(item: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetComm
     )
 
 
-commit_topics: Final = require_on_each(AclOperation.READ, topic_or_id(), "topics", "topics", _commit_error)
+commit_topics: Final = require_on_each_topic(
+    AclOperation.READ, topic(), "topics", "topics", _commit_error, first_version_by_id=10
+)
 
 
 # Fetching.

@@ -3,7 +3,14 @@
 from typing import Any, Final
 
 from broker.api.guards.access import AccessControl
-from broker.api.guards.common import error_message_for, guarded, require_on_each, top_level_error, topic, topic_or_id
+from broker.api.guards.common import (
+    error_message_for,
+    guarded,
+    require_on_each,
+    require_on_each_topic,
+    top_level_error,
+    topic,
+)
 from broker.requests.registry import Handle
 from broker.requests.responses import CloseConnection, HandlerResult, RequestContext
 from broker.security.authorizer import CLUSTER, Resource, Subject
@@ -124,8 +131,8 @@ def _produce_error(item: TopicProduceData, code: ErrorCode) -> TopicProduceRespo
     )
 
 
-_check_topics_writable: Final = require_on_each(
-    AclOperation.WRITE, topic_or_id(), "topic_data", "responses", _produce_error
+_check_topics_writable: Final = require_on_each_topic(
+    AclOperation.WRITE, topic(), "topic_data", "responses", _produce_error, first_version_by_id=13
 )
 
 
@@ -177,8 +184,8 @@ def _fetch_error(item: FetchTopic, code: ErrorCode) -> FetchableTopicResponse:
     )
 
 
-_check_topics_readable: Final = require_on_each(
-    AclOperation.READ, topic_or_id("topic"), "topics", "responses", _fetch_error
+_check_topics_readable: Final = require_on_each_topic(
+    AclOperation.READ, topic("topic"), "topics", "responses", _fetch_error, first_version_by_id=13
 )
 
 

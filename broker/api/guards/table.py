@@ -68,7 +68,11 @@ from cluster.wire.messages.quorum import ADD_RAFT_VOTER, DESCRIBE_QUORUM, REMOVE
 from cluster.wire.messages.quotas import ALTER_CLIENT_QUOTAS, DESCRIBE_CLIENT_QUOTAS
 from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
 from cluster.wire.messages.scram import ALTER_USER_SCRAM_CREDENTIALS, DESCRIBE_USER_SCRAM_CREDENTIALS
-from cluster.wire.messages.streams_groups import STREAMS_GROUP_DESCRIBE, STREAMS_GROUP_HEARTBEAT
+from cluster.wire.messages.streams_groups import (
+    STREAMS_GROUP_DESCRIBE,
+    STREAMS_GROUP_HEARTBEAT,
+    TOPOLOGY_DESCRIPTION_UPDATE,
+)
 from cluster.wire.messages.topic_partitions import DESCRIBE_TOPIC_PARTITIONS
 from cluster.wire.messages.topics import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_RECORDS, DELETE_TOPICS
 from cluster.wire.messages.transactions import (
@@ -121,6 +125,7 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
     DESCRIBE_GROUPS: (groups.describe_groups, groups.add_authorized_operations),
     CONSUMER_GROUP_DESCRIBE: (groups.describe_consumer_groups, groups.hide_topics, groups.add_authorized_operations),
     STREAMS_GROUP_HEARTBEAT: (_READ_GROUP, streams_groups.check_topology),
+    TOPOLOGY_DESCRIPTION_UPDATE: (_READ_GROUP,),
     STREAMS_GROUP_DESCRIBE: (
         streams_groups.describe_groups,
         streams_groups.hide_topics,

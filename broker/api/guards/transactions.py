@@ -9,8 +9,9 @@ from broker.api.guards.common import (
     map_response_in_steps,
     require,
     require_on_each,
+    require_on_each_topic,
     top_level_error,
-    topic_or_id,
+    topic,
 )
 from broker.requests.registry import Handle
 from broker.requests.responses import HandlerResult, RequestContext
@@ -146,7 +147,7 @@ def _commit_request_error(request: TxnOffsetCommitRequest, code: ErrorCode) -> T
 txn_offset_commit: Final = (
     require(AclOperation.WRITE, AclResourceType.TRANSACTIONAL_ID, "transactional_id", _commit_request_error),
     require(AclOperation.READ, AclResourceType.GROUP, "group_id", _commit_request_error),
-    require_on_each(AclOperation.READ, topic_or_id(), "topics", "topics", _commit_error),
+    require_on_each_topic(AclOperation.READ, topic(), "topics", "topics", _commit_error, first_version_by_id=6),
 )
 
 

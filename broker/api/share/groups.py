@@ -9,12 +9,13 @@ from contextlib import suppress
 from typing import Final
 
 from broker.api.groups.group_description import describe_each
+from broker.api.groups.protocols import GroupProtocols
 from broker.api.operations import GROUP_OPERATIONS
 from broker.api.pending_response import caller_of
-from broker.api.share.feature import check_enabled
 from broker.api.share.state_sync import ShareStateSync
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.coordinator import GroupCoordinator
+from broker.coordinator.groups.group import SHARE
 from broker.coordinator.groups.member_epochs import JOIN_EPOCH, LEAVE_EPOCH
 from broker.coordinator.groups.share.requests import HeartbeatResult
 from broker.metadata.cluster_view import Images
@@ -40,15 +41,16 @@ class ShareGroupsApi:
     def __init__(self, *, groups: GroupCoordinator, sync: ShareStateSync, images: Images, spawner: Spawner) -> None:
         self._groups = groups
         self._sync = sync
-        self._images = images
+        self._protocols = GroupProtocols(images)
         self._spawner = spawner
 
     @serves(SHARE_GROUP_HEARTBEAT, "1")
     async def heartbeat(
         self, request: ShareGroupHeartbeatRequest, context: RequestContext
     ) -> ShareGroupHeartbeatResponse:
+        if not self._protocols.is_enabled(SHARE):
+            return ShareGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
         try:
-            check_enabled(self._images.image)
             _check_heartbeat(request)
             response, is_unsettled = await self._submit_heartbeat(request, context)
         except KafkaError as error:
@@ -80,12 +82,9 @@ class ShareGroupsApi:
         return describe_each(request.group_ids, self._describe, _describe_error, assemble)
 
     def _describe(self, group_id: str, waiter: Waiter) -> None:
-        try:
-            check_enabled(self._images.image)
-        except KafkaError as error:
-            waiter.fail(error.code)
-            return
-        if group_id:
+        if not self._protocols.is_enabled(SHARE):
+            waiter.fail(ErrorCode.UNSUPPORTED_VERSION)
+        elif group_id:
             self._groups.query(group_id, lambda shard: shard.share.describe(group_id, waiter), waiter)
         else:
             waiter.fail(ErrorCode.INVALID_GROUP_ID)

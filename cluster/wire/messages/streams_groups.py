@@ -1,4 +1,4 @@
-"""The schemas of Streams groups: their two APIs, and their records in `__consumer_offsets`. Source: KIP-1071."""
+"""The schemas of Streams groups: their APIs, and their records in `__consumer_offsets`. Source: KIP-1071."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from cluster.wire.schema import Api, Array, Data, Request, Response, Struct, fie
 #: v1 of both: descriptions of topologies (KIP-1331).
 STREAMS_GROUP_HEARTBEAT = Api(88, "StreamsGroupHeartbeat", versions="0-1", flexible="0+")
 STREAMS_GROUP_DESCRIBE = Api(89, "StreamsGroupDescribe", versions="0-1", flexible="0+")
+TOPOLOGY_DESCRIPTION_UPDATE = Api(93, "StreamsGroupTopologyDescriptionUpdate", versions="0", flexible="0+")
 
 
 class StatusCode(IntEnum):
@@ -176,27 +177,27 @@ class DescribedStreamsMember(Struct):
 
 
 class TopologyDescriptionNode(Struct):
-    name: str = field("1+")
-    node_type: int8 = field("1+")
-    source_topics: Array[str] = field("1+")
-    sink_topic: str | None = field("1+", nullable="1+")
-    stores: Array[str] = field("1+")
-    successors: Array[str] = field("1+")
+    name: str = field("0+")
+    node_type: int8 = field("0+")
+    source_topics: Array[str] = field("0+")
+    sink_topic: str | None = field("0+", nullable="0+")
+    stores: Array[str] = field("0+")
+    successors: Array[str] = field("0+")
 
 
 class TopologyDescriptionSubtopology(Struct):
-    subtopology_id: str = field("1+")
-    nodes: Array[TopologyDescriptionNode] = field("1+")
+    subtopology_id: str = field("0+")
+    nodes: Array[TopologyDescriptionNode] = field("0+")
 
 
 class TopologyDescriptionGlobalStore(Struct):
-    source: TopologyDescriptionNode = field("1+")
-    processor: TopologyDescriptionNode = field("1+")
+    source: TopologyDescriptionNode = field("0+")
+    processor: TopologyDescriptionNode = field("0+")
 
 
 class TopologyDescription(Struct):
-    subtopologies: Array[TopologyDescriptionSubtopology] = field("1+")
-    global_stores: Array[TopologyDescriptionGlobalStore] = field("1+")
+    subtopologies: Array[TopologyDescriptionSubtopology] = field("0+")
+    global_stores: Array[TopologyDescriptionGlobalStore] = field("0+")
 
 
 class DescribedStreamsGroup(Struct):
@@ -219,6 +220,21 @@ class DescribedStreamsGroup(Struct):
 class StreamsGroupDescribeResponse(Response, api=STREAMS_GROUP_DESCRIBE):
     throttle_time_ms: int32 = field("0+")
     groups: Array[DescribedStreamsGroup] = field("0+")
+
+
+class StreamsGroupTopologyDescriptionUpdateRequest(
+    Request["StreamsGroupTopologyDescriptionUpdateResponse"], api=TOPOLOGY_DESCRIPTION_UPDATE
+):
+    group_id: str = field("0+")
+    member_id: str = field("0+")
+    topology_epoch: int32 = field("0+")
+    topology_description: TopologyDescription = field("0+")
+
+
+class StreamsGroupTopologyDescriptionUpdateResponse(Response, api=TOPOLOGY_DESCRIPTION_UPDATE):
+    throttle_time_ms: int32 = field("0+")
+    error_code: int16 = field("0+")
+    error_message: str | None = field("0+", nullable="0+")
 
 
 # Records. The version of a key is the type of its record.

@@ -100,6 +100,7 @@ from cluster.wire.messages.scram import (
 from cluster.wire.messages.streams_groups import (
     StreamsGroupDescribeRequest,
     StreamsGroupHeartbeatRequest,
+    StreamsGroupTopologyDescriptionUpdateRequest,
     Subtopology,
     Topology,
 )
@@ -305,6 +306,7 @@ def _groups(topic_id: Uuid) -> Iterator[VerificationParams]:
             group_id=GROUP, member_id="m", member_epoch=5, topology=topology
         )
         yield VerificationParams(streams_heartbeat, 0, refused)
+    yield VerificationParams(StreamsGroupTopologyDescriptionUpdateRequest(group_id=GROUP), 0, members)
     yield VerificationParams(StreamsGroupDescribeRequest(group_ids=[GROUP]), 0, members)
     yield VerificationParams(DescribeGroupsRequest(groups=[GROUP]), 5, members)
     yield VerificationParams(consumer_groups.ConsumerGroupDescribeRequest(group_ids=[GROUP]), 1, members)

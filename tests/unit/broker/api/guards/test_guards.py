@@ -440,3 +440,20 @@ async def test_describing_a_consumer_group_requires_describe_on_its_topics(tmp_p
     for who, members, code in (("alice", 0, ErrorCode.TOPIC_AUTHORIZATION_FAILED), ("bob", 1, ErrorCode.NONE)):
         (described,) = (await broker.answer(who, ConsumerGroupDescribeRequest(group_ids=[GROUP]), 1)).groups
         assert (described.group_id, len(described.members), described.error_code) == (GROUP, members, code)
+
+
+@on_loop
+async def test_an_empty_topic_name_is_not_taken_for_a_missing_id(tmp_path):
+    broker = await guarded(tmp_path)
+    for version, code in ((12, ErrorCode.TOPIC_AUTHORIZATION_FAILED), (13, ErrorCode.UNKNOWN_TOPIC_ID)):
+        request = FetchRequest(topics=[FetchTopic(partitions=[FetchPartition()])])
+        assert (await broker.answer("alice", request, version)).responses[0].partitions[0].error_code == code
+
+
+@on_loop
+async def test_unknown_topic_ids_come_last_among_committed_offsets_as_denied_topics_do(tmp_path):
+    broker = await guarded(tmp_path)
+    ids = [b"?" * 16, topic_id(TOPIC)]
+    topics = [OffsetFetchRequestTopics(topic_id=each, partition_indexes=[0]) for each in ids]
+    request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=GROUP, topics=topics)])
+    assert [each.topic_id for each in (await broker.answer("admin", request, 10)).groups[0].topics] == ids[::-1]
