@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
+from cluster.config.keys import INTERNAL_SEGMENT_BYTES
 from cluster.config.resource_keys import KEYS_BY_RESOURCE_TYPE
 from cluster.config.values import ConfigError, ConfigType, Key, did_you_mean
 from cluster.errors import ErrorCode, KafkaError
@@ -23,6 +24,7 @@ from cluster.metadata.mirroring import (
 )
 from cluster.metadata.records import ResourceType
 from controller.rule_versions import (
+    INTERNAL_KEYS_RULES,
     KAFKA_4_4_RULES,
     MACHINE_RULES,
     MIRROR_RULES,
@@ -147,6 +149,8 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
         if resource_type is not ResourceType.BROKER:
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.6.0")
         key = None
+    if key is not None and rules < INTERNAL_KEYS_RULES and name == INTERNAL_SEGMENT_BYTES:
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.6.0")
     if rules < TIERING_RULES and resource_type is ResourceType.BROKER and name.startswith(_TIERING_PREFIXES):
         key = None
     if key is not None and rules < RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):

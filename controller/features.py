@@ -50,8 +50,8 @@ def _decide_adjustable(context: Context, command: UpdateFeature, feature: Adjust
     """Raise or lower a feature. Brokers need no check: these rules apply only if all of them support it."""
     current = context.image.feature_level(command.name)
     level_max, problem = feature.level_max(context.stamp.rules), ""
-    if not 0 <= command.level <= level_max:
-        problem = f"The controllers only support versions 0-{level_max}."
+    if not feature.level_min <= command.level <= level_max:
+        problem = f"The controllers only support versions {feature.level_min}-{level_max}."
     elif command.level < current and not feature.can_be_lowered:
         problem = f"The current level is {current}, and it cannot be lowered."
     elif command.level < current and not command.downgrade:

@@ -17,7 +17,8 @@ from typing import Final
 #:   replicas are spread over machines; tiered storage.
 #: - 9: an election after a crash waits for all last eligible replicas.
 #:   The feature `group.version`, the keys of Apache Kafka 4.4, and longer values of configs.
-RULES: Final = 9
+#: - 10: the feature `metadata.version`, and the key `internal.segment.bytes`.
+RULES: Final = 10
 
 # The first version with each of these rules.
 SECURITY_RULES: Final = 3
@@ -31,3 +32,4 @@ MACHINE_RULES: Final = 8
 TIERING_RULES: Final = 8
 LAST_ELIGIBLE_RULES: Final = 9
 KAFKA_4_4_RULES: Final = 9
+INTERNAL_KEYS_RULES: Final = 10

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from broker.log.config import CleanupPolicy, LogConfig
 from broker.replication.partition import ReplicationConfig
-from cluster.config.keys import TOPIC_KEYS
+from cluster.config.keys import INTERNAL_SEGMENT_BYTES, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError, Value
 from cluster.metadata.features import LARGE_BATCHES_MIN_LEVEL
@@ -125,7 +125,7 @@ class TopicConfigs:
         # The log start offset of a copy follows that of its source.
         is_copy = is_read_only(image.mirror_state(topic))
         return LogConfig(
-            segment_bytes=values.integer("segment.bytes"),
+            segment_bytes=values.integer(INTERNAL_SEGMENT_BYTES) or values.integer("segment.bytes"),
             segment_ms=values.integer("segment.ms"),
             segment_index_bytes=values.integer("segment.index.bytes"),
             index_interval_bytes=values.integer("index.interval.bytes"),

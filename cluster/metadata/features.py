@@ -1,7 +1,7 @@
 """Cluster-wide feature levels (KIP-584) that both controllers and brokers use.
 
 A broker registers with the level of its release, `feature_level_max`: 1 for the first 0.1.0 (66422b8), 4 for the second
-(a4c0d31), 7 for 0.3.0, 8 for 0.4.0, 9 for 0.5.0, 10 for 0.6.0 and 11 for 0.7.0. No release has another level.
+(a4c0d31), 7 for 0.3.0, 8 for 0.4.0, 9 for 0.5.0, 10 for 0.6.0 and 12 for 0.7.0. No release has another level.
 """
 
 from typing import Final, NamedTuple
@@ -40,8 +40,11 @@ LAST_ELIGIBLE_MIN_LEVEL: Final = 11
 #: The lowest `feature_level_max` of a broker that can switch the consumer protocol off.
 GROUP_VERSION_MIN_LEVEL: Final = 11
 #: The `feature_level_max` of this release's brokers. From 9 on, reports of logs include the high watermark.
-BROKER_LEVEL: Final = 11
+BROKER_LEVEL: Final = 12
 
+#: Tools show this level as the version of the cluster, and set it with all others (`--release-version`). It changes
+#: nothing here. Kafka calls 29 4.2-IV1, 30 4.3-IV0 and 33 4.4-IV2.
+METADATA_VERSION: Final = "metadata.version"
 #: Level 1 enables changes of the voters (KIP-853).
 KRAFT_VERSION: Final = "kraft.version"
 #: The error message for a change of the voters at level 0.
@@ -66,6 +69,7 @@ class AdjustableFeature(NamedTuple):
     #: The first version of `Stamp.rules` that knows the feature.
     first_rules: int
     can_be_lowered: bool = True
+    level_min: int = 0
     #: The level of a cluster that was founded before the feature became adjustable.
     level_unset: int = 0
     #: For each level above the initial one, the first version of the rules that accepts it.
@@ -77,6 +81,9 @@ class AdjustableFeature(NamedTuple):
 
 
 ADJUSTABLE_FEATURES: Final = {
+    METADATA_VERSION: AdjustableFeature(
+        level_initial=29, broker_level_min=12, first_rules=10, level_min=29, level_unset=29, later_rules=(10,) * 4
+    ),
     TRANSACTION_VERSION: AdjustableFeature(level_initial=2, broker_level_min=3, first_rules=2),
     GROUP_VERSION: AdjustableFeature(
         level_initial=1, broker_level_min=GROUP_VERSION_MIN_LEVEL, first_rules=9, level_unset=1

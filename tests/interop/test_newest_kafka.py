@@ -62,6 +62,7 @@ def test_a_static_member_counts_exactly_once_and_restarts_without_a_rebalance(cl
     ("line", "expected"),
     [
         ("FeatureCommand @ upgrade --feature share.version=2", "was upgraded to 2"),
+        ("FeatureCommand @ upgrade --release-version 4.4", "metadata.version was upgraded to 33"),
         ("ClusterTool unregister-controller @ --id 1", "controller 1 is a voter"),
         ("ConfigCommand @ --alter --group g --add-config streams.assignor.name=sticky", "Completed"),
         ("consumer.group.ConsumerGroupCommand @ --delete --group none", "GroupIdNotFoundException"),

@@ -6,6 +6,7 @@ Source: KIP-226 (sources, synonyms).
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
 from enum import IntEnum
 from functools import partial
 from typing import Final
@@ -13,7 +14,7 @@ from typing import Final
 from broker.api.admin import broker_loggers
 from broker.api.admin.tiering_checks import check_tiering
 from broker.replication.topic_configs import TopicConfigs
-from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
+from cluster.config.keys import BROKER_KEYS, INTERNAL_SEGMENT_BYTES, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import CLIENT_METRICS_KEYS, GROUP_KEYS
 from cluster.config.store import URL_KEY
@@ -100,7 +101,11 @@ class ConfigEntries:
         """
         if image.configs is not self._default_source:
             self._default_source = image.configs
-            listed = (name for name in sorted(TOPIC_KEYS) if not name.startswith(MIRROR_KEY_PREFIX))
+            listed = (
+                name
+                for name in sorted(TOPIC_KEYS.keys() - {INTERNAL_SEGMENT_BYTES})
+                if not name.startswith(MIRROR_KEY_PREFIX)
+            )
             self._topic_defaults = {name: self._topic_entry(image, "", name) for name in listed}
         entries = self._topic_defaults
         if keys:
@@ -128,7 +133,7 @@ class ConfigEntries:
         return _entry(key, self._topic_configs.text(image, topic, name), synonyms, read_only=False)
 
     def of_broker(self, image: MetadataImage) -> Iterator[ConfigEntry]:
-        """Yield the entries of this broker, sorted by name."""
+        """Yield the entries of this broker sorted by name, and then those that are set for one listener."""
         overrides = image.broker_config(self._broker_id)
         for name in sorted({*(BROKER_KEYS.keys() - _THROTTLE_KEYS), *overrides}):
             key = BROKER_KEYS.get(name)
@@ -140,6 +145,12 @@ class ConfigEntries:
                 # The value may have been set through a synonym.
                 synonyms = [Synonym(name, self._aliases[name], ConfigSource.STATIC_BROKER)]
             yield _entry(key, synonyms[0].value, synonyms, read_only=not key.dynamic)
+        for prefix, name, value in self._properties.listener_keys():
+            synonyms = [
+                Synonym(prefix + name, value, ConfigSource.STATIC_BROKER),
+                *self._broker_synonyms(image, (name,)),
+            ]
+            yield _entry(replace(BROKER_KEYS[name], name=prefix + name), value, synonyms, read_only=True)
 
     def of_all_brokers(self, image: MetadataImage) -> Iterator[ConfigEntry]:
         """Yield the dynamic defaults of all brokers, sorted by name."""

@@ -133,6 +133,7 @@ class ConfigsApi:
     def _entries_of(self, resource: DescribeConfigsResource, keys: Collection[str]) -> Iterable[ConfigEntry]:
         """Return the entries of one resource, which include those of `keys`. Raises KafkaError."""
         image, name = self._controller.image, resource.resource_name
+        _check_name(resource.resource_type, name)
         match resource.resource_type:
             case ResourceType.TOPIC:
                 if not is_legal_name(name):
@@ -149,8 +150,6 @@ class ConfigsApi:
                     ErrorCode.INVALID_REQUEST,
                     f"this is broker {self._broker_id}: send the request to the named broker, or use ''",
                 )
-            case ResourceType.GROUP | ResourceType.CLIENT_METRICS if name == "":
-                raise KafkaError(ErrorCode.INVALID_REQUEST, "the name of the resource must not be empty")
             case ResourceType.GROUP:
                 return self._entries.of_group(image, name)
             case ResourceType.CLIENT_METRICS:
@@ -253,6 +252,7 @@ class ConfigsApi:
         local_results: LocalResults = {}
         for item, values in changes:
             try:
+                _check_name(item.resource_type, item.resource_name)
                 check_values(self._properties, item.resource_type, self._stored(item), values)
                 if item.resource_type == ResourceType.TOPIC:
                     self._entries.check_topic(self._controller.image, self._stored(item), values)
@@ -299,6 +299,11 @@ class ConfigsApi:
         if context.api_version >= _FIRST_VERSION_WITH_TYPES:
             types = request.resource_types or _LISTABLE
         return in_turns(_list_resources(self._controller.image, frozenset(types), context.listener))
+
+
+def _check_name(kind: int, name: str) -> None:
+    if not name and kind in (ResourceType.GROUP, ResourceType.CLIENT_METRICS):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "the name of the resource must not be empty")
 
 
 def _list_resources(image: MetadataImage, types: Collection[int], listener: str) -> Steps[ListConfigResourcesResponse]:

@@ -4,8 +4,7 @@ Versions 0-2. Version 1 adds the upgrade type and `validate_only` (KIP-778); ver
 Version 0 can only raise levels, because Kafka also ignores its downgrade flag. If one update is invalid, none is
 applied.
 
-Only the `ADJUSTABLE_FEATURES` can be changed. The others are fixed by the release: tools show `metadata.version` as
-the version of the cluster, and eligible leader replicas (KIP-966) are always tracked.
+Only the `ADJUSTABLE_FEATURES` can be changed. Eligible leader replicas (KIP-966) are always tracked.
 """
 
 from dataclasses import replace
@@ -48,8 +47,6 @@ class UpgradeType(IntEnum):
 
 
 FIXED_FEATURES: Final = (
-    # 29 is what Kafka calls 4.2-IV1, the first version with Streams groups.
-    Feature("metadata.version", 29, 29, 29),
     # Differs from Kafka, where it can be lowered: elections after a crash rely on it.
     Feature("eligible.leader.replicas.version", 1, 1, 1),
 )
@@ -59,7 +56,10 @@ _ALL_FAILED: Final = "The update failed for all features since the following fea
 
 
 def adjustable_features(image: MetadataImage) -> list[Feature]:
-    return [Feature(name, 0, each.level_max(), image.feature_level(name)) for name, each in ADJUSTABLE_FEATURES.items()]
+    return [
+        Feature(name, each.level_min, each.level_max(), image.feature_level(name))
+        for name, each in ADJUSTABLE_FEATURES.items()
+    ]
 
 
 class FeaturesApi:
@@ -74,7 +74,7 @@ class FeaturesApi:
             if problem:
                 text = f"Invalid update version {update.max_version_level} for feature {update.feature}. {problem}"
                 return _failed(CommandFailed(error_code=ErrorCode.INVALID_UPDATE_VERSION, message=text))
-            if update.feature in ADJUSTABLE_FEATURES:
+            if update.feature in ADJUSTABLE_FEATURES and not self._outdated_brokers(update.feature):
                 command = UpdateFeature(
                     name=update.feature,
                     level=update.max_version_level,
@@ -103,17 +103,19 @@ class FeaturesApi:
             return "A feature version cannot be less than 0."
         adjustable = ADJUSTABLE_FEATURES.get(update.feature)
         if adjustable is not None:
-            brokers = self._controller.image.brokers.values()
-            unsupported_brokers = [
-                broker for broker in brokers if broker.feature_level_max < adjustable.broker_level_min
-            ]
-            return " ".join(map(_lacks_feature, sorted(unsupported_brokers, key=lambda broker: broker.broker_id)))
+            # While a broker is outdated the level is unset, and a tool may ask for that level along with others.
+            is_unset = update.max_version_level == adjustable.level_unset
+            return "" if is_unset else " ".join(map(_lacks_feature, self._outdated_brokers(update.feature)))
         fixed = _FIXED.get(update.feature)
         if fixed is None:
             return "The cluster does not support this feature."
         if update.max_version_level != fixed.level:
             return f"The cluster supports only version {fixed.level}."
         return ""
+
+    def _outdated_brokers(self, feature: str) -> list[BrokerImage]:
+        brokers, needed = self._controller.image.brokers, ADJUSTABLE_FEATURES[feature].broker_level_min
+        return [brokers[each] for each in sorted(brokers) if brokers[each].feature_level_max < needed]
 
 
 def _lacks_feature(broker: BrokerImage) -> str:

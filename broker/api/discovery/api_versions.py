@@ -75,7 +75,7 @@ class ApiVersionsApi:
         return response
 
     def _response(self, version: int) -> ApiVersionsResponse:
-        features = [*FIXED_FEATURES, *adjustable_features(self._image)]
+        features = [*adjustable_features(self._image), *FIXED_FEATURES]
         return ApiVersionsResponse(
             api_keys=self._api_keys,
             finalized_features_epoch=self._image.offset,

@@ -14,6 +14,7 @@ from controller.config_rules import validate
         (ResourceType.TOPIC, "remote.copy.lag.ms", "5", 9, 8),
         (ResourceType.TOPIC, "leader.replication.throttled.replicas", ",".join(["0:1"] * 2000), 9, 8),
         (ResourceType.GROUP, "streams.assignor.name", "sticky", 9, 8),
+        (ResourceType.TOPIC, "internal.segment.bytes", "200", 10, 9),
         # Any value of an unknown broker key is accepted.
         (ResourceType.BROKER, "max.decompressed.message.bytes", "much", 8, 9),
         (ResourceType.BROKER, "max.incremental.fetch.session.cache.slots", "5", 8, 9),

@@ -313,3 +313,12 @@ def test_share_groups_stay_off_until_every_broker_supports_them():
     world.do(UnregisterBroker(broker_id=3))
     world.do(UpdateFeature(name="share.version", level=1))
     assert world.run(replace(registration(3), feature_level_max=5)).error_code == ErrorCode.UNSUPPORTED_VERSION
+
+
+def test_the_metadata_version_can_follow_the_releases_of_kafka_from_4_2_to_4_4():
+    world = World()
+    world.start(1)
+    world.do(UpdateFeature(name="metadata.version", level=33))
+    assert world.image.feature_level("metadata.version") == 33
+    for level in (28, 34):
+        assert "29-33" in world.run(UpdateFeature(name="metadata.version", level=level, downgrade=level < 33)).message

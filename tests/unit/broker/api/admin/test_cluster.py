@@ -254,13 +254,13 @@ def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
     """KIP-584, KIP-890: clients choose the transaction protocol by transaction.version. Level 0 is omitted."""
     broker = Broker(tmp_path)
     supported = [
-        ("metadata.version", 29, 29),
-        ("eligible.leader.replicas.version", 1, 1),
+        ("metadata.version", 29, 33),
         ("transaction.version", 0, 2),
         ("group.version", 0, 1),
         ("share.version", 0, 2),
         ("streams.version", 0, 1),
         ("kraft.version", 0, 1),
+        ("eligible.leader.replicas.version", 1, 1),
     ]
     for offset, level in ((5, 0), (6, 2), (7, 1)):
         broker.controller.image = replace(

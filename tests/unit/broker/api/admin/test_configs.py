@@ -97,7 +97,7 @@ def broker_with(
 def test_null_and_empty_key_lists_both_mean_all_keys(tmp_path: Path, keys: list[str] | None) -> None:
     result = described(broker_with(tmp_path), TOPIC, "t", keys)
     assert [config.name for config in result.configs] == sorted(
-        name for name in TOPIC_KEYS if not name.startswith(MIRROR_KEY_PREFIX)
+        name for name in TOPIC_KEYS if not name.startswith((MIRROR_KEY_PREFIX, "internal."))
     )
 
 
@@ -550,3 +550,26 @@ def test_an_unsupported_operation_on_a_logger_is_reported_before_an_unknown_logg
     with pytest.raises(KafkaError) as raised:
         broker_loggers.alter(changes, validate_only=True)
     assert raised.value.code is ErrorCode.INVALID_REQUEST
+
+
+def test_the_keys_of_a_listener_are_described_without_their_secrets(tmp_path):
+    store, login = "listener.name.out.ssl.keystore.location", "listener.name.out.plain.sasl.jaas.config"
+    broker = Broker(tmp_path, settings={store: "/out.pem", login: "secret"})
+    configs = described(broker, BROKER, str(BROKER_ID), [store, login]).configs
+    assert {each.name: each.value for each in configs} == {store: "/out.pem", login: None}
+
+
+def test_the_internal_segment_size_applies_and_is_described_where_it_is_set(tmp_path):
+    own = {"internal.segment.bytes": "200", "segment.bytes": "5000"}
+    image = replace(cluster_image({"t": [partition_image()]}), configs={(TOPIC, "t"): own})
+    assert TopicConfigs(BrokerProperties.of({}), BROKER_ID).log_config(image, "t").segment_bytes == 200
+    assert own.items() <= {(each.name, each.value) for each in described(Broker(tmp_path, image), TOPIC, "t").configs}
+
+
+@on_loop
+async def test_a_missing_group_name_is_reported_before_an_invalid_value(tmp_path):
+    config = IncrementalAlterableConfig(name="consumer.session.timeout.ms", value="1")
+    request = IncrementalAlterConfigsRequest(
+        resources=[IncrementalAlterConfigsResource(resource_type=GROUP, configs=[config])]
+    )
+    assert (await Broker(tmp_path).await_answer(request, 1)).responses[0].error_code == ErrorCode.INVALID_REQUEST

@@ -175,7 +175,7 @@ def test_the_group_version_feature_is_advertised(
     features = [(feature.name, feature.min_version, feature.max_version) for feature in response.supported_features]
     assert [each for each in features if each[0] == "group.version"] == supported
     finalized = [(feature.name, feature.max_version_level) for feature in response.finalized_features]
-    assert finalized == [("metadata.version", 29), ("eligible.leader.replicas.version", 1), ("group.version", 1)]
+    assert finalized == [("metadata.version", 29), ("group.version", 1), ("eligible.leader.replicas.version", 1)]
     assert {(key.api_key, key.min_version, key.max_version) for key in response.api_keys} >= {(68, 0, 1), (69, 0, 1)}
 
 
