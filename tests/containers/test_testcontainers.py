@@ -18,6 +18,7 @@ ENVIRONMENT = {
     "TESTCONTAINERS_RYUK_DISABLED": "true",
     "TESTCONTAINERS_CHECKS_DISABLE": "true",
     "TESTCONTAINERS_HOST_OVERRIDE": "127.0.0.1",
+    "TESTCONTAINERS_CONNECTION_MODE": "docker_host",
     "PYTHONPATH": str(TOOLS / "python"),
     "NODE_PATH": str(TOOLS / "js" / "node_modules"),
 }
@@ -47,7 +48,8 @@ def golang():
 
 @cache
 def nodejs():
-    run("npm", "install", "--ignore-scripts", "--no-audit", "--prefix", TOOLS / "js", "@testcontainers/kafka@12.2.0")
+    # Version 12 does not run on Node.js 20.
+    run("npm", "install", "--ignore-scripts", "--no-audit", "--prefix", TOOLS / "js", "@testcontainers/kafka@11.14.0")
     return ["node", SOURCES / "js" / "start.js"]
 
 
