@@ -5,8 +5,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from cluster.ids import Uuid
+from cluster.wire.codec import read_message
 from cluster.wire.registry import APIS, api_name
-from cluster.wire.requests import RequestHeader, decode_request, decode_request_header
+from cluster.wire.requests import RequestHeader, decode_request_header
 
 #: The APIs that a fault can select by topic, and the field of the request that lists the topics.
 TOPIC_FIELDS: Final = {
@@ -43,7 +44,8 @@ def read_call(frame: bytes, topic_names: Mapping[Uuid, str]) -> Call:
     api, name, body = APIS.get(header.api_key), api_name(header.api_key), None
     # Clients try versions of ApiVersions that the broker may not know.
     if api is not None and header.api_version in api.versions and name != "ApiVersions":
-        body = decode_request(api.request, header.api_version, frame, header.body_offset)
+        # Like a broker, ignore bytes after the body: librdkafka sends some when it lists all topics.
+        body, _ = read_message(api.request, header.api_version, frame, header.body_offset)
     groups = tuple(group for each in (body, *getattr(body, "groups", ())) if (group := getattr(each, "group_id", "")))
     entries = [(topic_of(each, topic_names), each) for each in getattr(body, TOPIC_FIELDS.get(name, ""), None) or ()]
     return Call(name, header, body, groups, entries, {topic for topic, _ in entries})

@@ -40,6 +40,8 @@ class Proxy:
         self.faults = Faults()
         #: Sees each request, with its fault, before the broker does.
         self.on_request: Callable[[Call, Fault | None], None] = lambda call, fault: None
+        #: Says which requests no fault applies to.
+        self.is_exempt: Callable[[Call], bool] = lambda call: False
         #: A client learns each id from a Metadata response, and so does the proxy.
         self.topic_names: dict[Uuid, str] = {}
         self._ports: dict[int, int] = {}
@@ -119,7 +121,7 @@ class _Connection:
             call.topics = self._session_topics = call.topics.union(
                 self._session_topics if call.is_incremental_fetch else ()
             )
-        fault = self._proxy.faults.select(call)
+        fault = None if self._proxy.is_exempt(call) else self._proxy.faults.select(call)
         self._proxy.on_request(call, fault)
         if fault is None:
             return await self._forward(call, request)

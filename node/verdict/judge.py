@@ -58,6 +58,8 @@ class Reference:
     fields: Mapping[str, tuple[str, ...]]
     input_count: int
     is_totals: bool = False
+    #: The two runs differed, and these are their common records. They can show a failure, but not a pass.
+    is_partial: bool = False
 
     @property
     def is_distinct(self) -> bool:
@@ -78,6 +80,35 @@ def make_reference(
         if not _totals(first) or _total_difference(first, second) != ([], [], []):
             raise Undecided("two runs without faults did not end with the same numbers -> use --check, or --reset")
         return Reference(first, {}, input_count, is_totals=True)
+    try:
+        return Reference(first, _fields_by_topic(first, second, id_fields), input_count)
+    except Undecided:
+        if (partial := _common_records(first, second, input_count)) is None:
+            raise
+        return partial
+
+
+def _common_records(first: Sequence[Output], second: Sequence[Output], input_count: int) -> Reference | None:
+    """Return a reference for a program that drops some records even without faults, such as its last buffer."""
+    if len({each.topic for each in (*first, *second)}) != 1 or not first:
+        return None
+    runs = [[fields_of(each) for each in run] for run in (first, second)]
+
+    def is_id(name: str) -> bool:
+        ours, theirs = ({row.get(name) for row in rows} for rows in runs)
+        is_unique = (len(ours), len(theirs)) == (len(first), len(second))
+        return is_unique and ours != theirs and 2 * len(ours & theirs) > input_count >= len(ours | theirs)
+
+    names = tuple(filter(is_id, runs[0][0]))
+    fields = {first[0].topic: names}
+    known = {_identity(each, fields) for each in second}
+    common = [each for each in first if _identity(each, fields) in known]
+    return Reference(common, fields, input_count, is_partial=True) if names and 2 * len(common) > input_count else None
+
+
+def _fields_by_topic(
+    first: Sequence[Output], second: Sequence[Output], id_fields: Collection[str]
+) -> dict[str, tuple[str, ...]]:
     chosen = {}
     for topic in sorted({each.topic for each in (*first, *second)}):
         ours, theirs = ([fields_of(each) for each in run if each.topic == topic] for run in (first, second))
@@ -89,7 +120,7 @@ def make_reference(
         chosen[topic] = _identifying_fields(topic, ours, theirs, id_fields)
     if absent := set(id_fields).difference(*chosen.values()):
         raise Undecided(f"no output has the field {min(absent)} -> check --id-field")
-    return Reference(first, chosen, input_count)
+    return chosen
 
 
 def _identifying_fields(
@@ -185,6 +216,16 @@ def compare(reference: Reference, found: Sequence[Output]) -> Finding:
     )
     changed = [each for each in unknown if each.topic in topics]
     remark = ""
+    if (
+        (missing or doubled)
+        and not reference.is_totals
+        and {each.topic for each in (*missing, *doubled)} <= _periodic_topics(reference)
+    ):
+        return Finding(
+            Verdict.UNDECIDED,
+            "a few equal records differ in number -> name the topics that count with --output",
+            missing or doubled,
+        )
     if missing and unknown:
         # Where one output stands for many inputs, one unknown record may replace several.
         if len(missing) > len(unknown) and 2 * len(expected) > reference.input_count and not reference.is_totals:
@@ -213,6 +254,13 @@ def compare(reference: Reference, found: Sequence[Output]) -> Finding:
         reason = f"{count(len(doubled), 'total')} too high" if reference.is_totals else f"{len(doubled)} written again"
         return Finding(Verdict.DOUBLED, reason, doubled)
     return Finding(Verdict.RIGHT, remark)
+
+
+def _periodic_topics(reference: Reference) -> set[str]:
+    """Return the side topics whose few records are all equal: a timer or each exit may write them, not the input."""
+    identities = Counter(_identity(each, reference.fields) for each in reference.records)
+    kinds = Counter(identity[0] for identity in identities)
+    return {key[0] for key, copies in identities.items() if kinds[key[0]] == 1 and 2 * copies < len(reference.records)}
 
 
 def _unique_fields(reference: Reference) -> dict[str, tuple[str, ...]]:

@@ -4,11 +4,12 @@ import asyncio
 import copy
 import uuid
 from collections.abc import Collection
+from contextlib import suppress
 from typing import Any, Final
 
 from client.group.coordinator import Coordinator
 from client.testing.groups import EVICTABLE, evict
-from client.testing.topics import TopicAdmin
+from client.testing.topics import TopicAdmin, checked
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.codec import decode_versioned, encode_versioned
 from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
@@ -16,6 +17,7 @@ from cluster.wire.messages.groups import JoinGroupRequest, JoinGroupRequestProto
 from cluster.wire.messages.streams_groups import StreamsGroupHeartbeatRequest
 
 _LEAVING_EPOCH: Final = -1
+_LEAVE_TIMEOUT_MS: Final = 5000
 _HEARTBEAT_S: Final = 0.2
 
 
@@ -38,46 +40,53 @@ class GroupAdmin(TopicAdmin):
                     evicted += not (await self._ask(leave)).error_code
         return evicted
 
-    async def visit(self, program_join: Any) -> None:
-        """Join a group as the program did, stay until the program has rebalanced, and leave without reading."""
+    async def visit(self, program_join: Any) -> bool:
+        """Join a group as the program did, and leave without reading. Return whether the program rebalanced."""
         join = copy.copy(program_join)
-        await (self._visit_classic(join) if isinstance(join, JoinGroupRequest) else self._visit_with_heartbeats(join))
+        return await (
+            self._visit_classic(join) if isinstance(join, JoinGroupRequest) else self._visit_with_heartbeats(join)
+        )
 
-    async def _visit_classic(self, join: JoinGroupRequest) -> None:
+    async def _visit_classic(self, join: JoinGroupRequest) -> bool:
         join.member_id, join.group_instance_id = "", None
         join.protocols = [_without_partitions(each) for each in join.protocols]
         response = await self._ask(join)
-        join.member_id = response.member_id
+        member_id = join.member_id = response.member_id
         try:
             if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
                 response = await self._ask(join)
-            if response.error_code:
-                raise KafkaError(ErrorCode(response.error_code), "a second member could not join")
-            if response.leader != join.member_id:
-                await self._ask(
-                    SyncGroupRequest(
-                        group_id=join.group_id, generation_id=response.generation_id, member_id=join.member_id
-                    )
-                )
+            # The program stays the group's leader unless it has left.
+            if response.error_code or response.leader == member_id:
+                return False
+            await self._ask(
+                SyncGroupRequest(group_id=join.group_id, generation_id=response.generation_id, member_id=member_id)
+            )
+            return True
         finally:
-            await self.remove_members(join.group_id, [join.member_id])
+            # The connection may still be waiting for the JoinGroup response. The next eviction then removes the member.
+            with suppress(KafkaError):
+                await self.remove_members(join.group_id, [member_id], timeout_ms=_LEAVE_TIMEOUT_MS)
 
-    async def _visit_with_heartbeats(self, join: Any) -> None:
+    async def _visit_with_heartbeats(self, join: Any) -> bool:
         join.member_id, join.instance_id = str(uuid.uuid4()), None
-        if isinstance(join, StreamsGroupHeartbeatRequest):
+        is_streams = isinstance(join, StreamsGroupHeartbeatRequest)
+        if is_streams:
             join.process_id = str(uuid.uuid4())
         heartbeat = type(join)(group_id=join.group_id, member_id=join.member_id)
         try:
             response = await self._ask(join)
-            while not (
-                getattr(response, "active_tasks", None)
-                or getattr(getattr(response, "assignment", None), "topic_partitions", None)
-            ):
-                if response.error_code:
-                    raise KafkaError(ErrorCode(response.error_code), "a second member could not join")
+            while not response.error_code:
+                has_work = (
+                    response.active_tasks
+                    if is_streams
+                    else response.assignment and response.assignment.topic_partitions
+                )
+                if has_work:
+                    return len(checked((await self.describe_groups([join.group_id]))[join.group_id]).members) > 1
                 await asyncio.sleep(_HEARTBEAT_S)
                 heartbeat.member_epoch = response.member_epoch
                 response = await self._ask(heartbeat)
+            return False
         finally:
             heartbeat.member_epoch = _LEAVING_EPOCH
             await self._ask(heartbeat)

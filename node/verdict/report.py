@@ -70,7 +70,7 @@ def exit_code(results: Sequence[Result]) -> int:
     if failures := {each.finding.verdict for each in results if each.is_failure}:
         return EXIT_LOST if Verdict.LOST in failures else EXIT_VIOLATION
     tested = {each.finding.verdict for each in results if each.name != REFERENCE} - {Verdict.SKIPPED}
-    return EXIT_UNDECIDED if not tested or Verdict.UNDECIDED in tested else 0
+    return EXIT_UNDECIDED if not tested or any(each.needs_attention for each in results) else 0
 
 
 def summary(results: Sequence[Result]) -> str:

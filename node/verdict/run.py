@@ -69,7 +69,8 @@ async def _run(plan: Plan, cluster: ClusterHandle, log: IO[bytes], repeat: Calla
         for name in (REFERENCE, *plan.scenarios):
             result = await series.run(name)
             results.append(result if name == REFERENCE else replace(result, repeat=repeat(name)))
-            if series.reference is None:
+            # With a partial reference, most further scenarios would be undecided, and slowly so.
+            if series.reference is None or (series.reference.is_partial and result.is_failure):
                 break
     for result in results:
         if result.needs_attention and (text := details(result)):
@@ -101,6 +102,9 @@ class _Series:
         self.reference = reference
         if not reference.is_distinct and not reference.is_totals:
             self.notes.add("some outputs are equal, so a doubled one can hide a lost one -> give each record an id")
+        if reference.is_partial:
+            reason = f"two runs without faults have only {len(reference.records)} records in common"
+            return Result(REFERENCE, Finding(Verdict.UNDECIDED, f"{reason} -> empty all buffers at SIGTERM"))
         compared = [
             f"; {topic} by {', '.join(names)}" for topic, names in reference.fields.items() if VALUE not in names
         ]

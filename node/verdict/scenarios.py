@@ -3,22 +3,26 @@
 import asyncio
 import signal
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
 
 from client import Producer
 from client.testing.topics import checked
 from node.local import faults as node_faults
 from node.proxy.rules import Fault
+from node.verdict.judge import Undecided
 from node.verdict.members import GroupAdmin
 from node.verdict.trial import Profile, Trial, send
 
 #: The share of the input in one step. It is not round, so that it leaves a program's batches partly filled.
 _PART: Final = 0.37
+#: So many records fill no usual batch.
+_FEW: Final = 4
 #: The time that a program gets to act on a response.
 _REACTION_S: Final = 0.3
 _PATIENCE_S: Final = 2.0
-#: Records are fed this long before a periodic commit is due.
+#: In this time a program begins to work on new records.
 _LEAD_S: Final = 0.08
 _HEARTBEATS: Final = ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat")
 
@@ -48,13 +52,12 @@ def _fired(faults: list[Fault]) -> bool:
     return any(each.fired for each in faults)
 
 
-async def _with_work_in_hand(trial: Trial) -> None:
-    """Let the program fetch records, and hold what it writes for them."""
+async def _with_work_in_hand(trial: Trial, *, is_buffered: bool = False) -> None:
+    """Let the program fetch records, and hold its writes. Return at the first, or while a few records are buffered."""
     held = _on_writes(trial, "hold")
-    await trial.feed(_PART)
-    await trial.until(lambda: _fired(held) or trial.has_fetched_all, _PATIENCE_S, restarts=True)
-    if held:
-        await trial.until(lambda: _fired(held), _PATIENCE_S)
+    await trial.feed(_FEW / len(trial.stage.records) if is_buffered else _PART)
+    await trial.until(lambda: _fired(held) or trial.has_fetched_all, _PATIENCE_S)
+    await trial.until(lambda: _fired(held), _PATIENCE_S if held and not is_buffered else _LEAD_S)
 
 
 async def _crash(trial: Trial) -> None:
@@ -134,15 +137,15 @@ async def _transaction_ack_lost(trial: Trial) -> None:
 
 
 async def _sigterm(trial: Trial) -> None:
-    await trial.start()
-    await _with_work_in_hand(trial)
-    if not trial.is_running:
+    for is_buffered in (True, False):
         await trial.start()
-    trial.signal(signal.SIGTERM)
-    if await trial.until(lambda: not trial.is_running, _PATIENCE_S):
-        await trial.kill()
-    trial.clear_faults()
-    await trial.await_exit()
+        await _with_work_in_hand(trial, is_buffered=is_buffered)
+        await trial.start()
+        trial.signal(signal.SIGTERM)
+        if await trial.until(lambda: not trial.is_running, _PATIENCE_S):
+            await trial.kill()
+        trial.clear_faults()
+        await trial.await_exit()
 
 
 async def _rebalance(trial: Trial) -> None:
@@ -150,27 +153,42 @@ async def _rebalance(trial: Trial) -> None:
     # The program learns of the rebalance from this heartbeat, when it has work in hand.
     heartbeats = [trial.add_fault("hold", api) for api in _HEARTBEATS]
     await trial.until(lambda: _fired(heartbeats), 2 * _PATIENCE_S)
+    async with _second_member(trial) as visit:
+        await _with_work_in_hand(trial, is_buffered=True)
+        trial.clear_faults(*heartbeats)
+        if trial.profile.outputs and await trial.until(lambda: trial.traffic.commits and visit.done(), _PATIENCE_S):
+            await _crash(trial)
+        trial.clear_faults()
+        if await _has_rebalanced(trial, visit):
+            return
+    # The program may have exited for lack of input.
+    await trial.stop()
     await trial.start()
-    # A JoinGroup blocks its connection, so the second member has connections of its own.
+    async with _second_member(trial) as visit:
+        if not await _has_rebalanced(trial, visit):
+            trial.unfired = "the program took no part in a rebalance"
+
+
+@asynccontextmanager
+async def _second_member(trial: Trial) -> AsyncIterator[asyncio.Task[bool]]:
+    if (join := trial.traffic.life.join) is None:
+        raise Undecided("the program reads its input without joining its group -> pass --skip rebalance")
+    # A JoinGroup blocks its connection, so the member has connections of its own.
     async with GroupAdmin(trial.stage.target.config()) as admin:
-        visit = asyncio.create_task(admin.visit(trial.traffic.life.join))
+        visit = asyncio.create_task(admin.visit(join))
+        trial.traffic.lines.append("-- a second member joins")
         try:
-            await _with_work_in_hand(trial)
-            trial.traffic.lines.append("-- a second member joins")
-            trial.clear_faults(*heartbeats)
-            if trial.profile.outputs and await trial.until(lambda: trial.has_offered(_PART / 2), _PATIENCE_S):
-                if (await asyncio.wait([visit], timeout=_PATIENCE_S))[1] or visit.exception():
-                    trial.unfired = "a commit overtook the writes before the group had rebalanced"
-                await trial.kill()
-                return
-            trial.clear_faults()
-            if (await asyncio.wait([visit], timeout=trial.timeout_s / 2))[1] or visit.exception():
-                trial.unfired = (
-                    f"the group did not rebalance ({visit.exception() if visit.done() else 'no partition moved'})"
-                )
+            yield visit
         finally:
             visit.cancel()
             await asyncio.gather(visit, return_exceptions=True)
+
+
+async def _has_rebalanced(trial: Trial, visit: asyncio.Task[bool]) -> bool:
+    deadline = time.monotonic() + trial.timeout_s / 2
+    while not await trial.until(visit.done, _REACTION_S) and trial.is_running and time.monotonic() < deadline:
+        await trial.feed(0)
+    return visit.done() and visit.result()
 
 
 async def _evicted(trial: Trial) -> None:

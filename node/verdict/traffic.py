@@ -15,6 +15,13 @@ _LINES_MAX: Final = 12
 _EFFECTS: Final = {"hold": "held", "refuse": "refused", "lose-response": "response lost", "delay": "delayed"}
 
 
+def commits_nothing(call: Call) -> bool:
+    """Some clients commit offset 0 before their first record. A fault that hit this request would test nothing."""
+    return call.api in ("OffsetCommit", "TxnOffsetCommit") and all(
+        each.committed_offset <= 0 for _, entry in call.entries for each in entry.partitions
+    )
+
+
 @dataclass
 class Life:
     """What one start of the program has done."""
@@ -71,7 +78,7 @@ class Traffic:
             case "OffsetCommit" | "TxnOffsetCommit":
                 return self._read_commit(call)
             case "EndTxn":
-                self.commits += body.committed
+                self.commits += body.committed and bool(self.writes or self.offered)
                 return "commit" if body.committed else "abort"
             case "InitProducerId" if body.transactional_id:
                 self.life.transactional_ids.add(body.transactional_id)

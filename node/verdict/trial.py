@@ -17,7 +17,7 @@ from node.runtime.processes import describe_exit
 from node.verdict.judge import Undecided
 from node.verdict.program import Program
 from node.verdict.stage import INTERNAL_TOPIC, POLL_S, Stage
-from node.verdict.traffic import Life, Traffic
+from node.verdict.traffic import Life, Traffic, commits_nothing
 
 #: A program that exits this often in a row, without committing or writing anything, is not started again.
 _FUTILE_STARTS_MAX: Final = 5
@@ -189,7 +189,7 @@ class Trial:
     # Input and faults.
 
     def next_records(self, share: float) -> list[ConsumerRecord]:
-        return self.unfed[: max(1, int(len(self.stage.records) * share))]
+        return self.unfed[: max(1, round(len(self.stage.records) * share))]
 
     async def feed(self, share: float = 1.0) -> None:
         """Write this share of the input, and at least one record while there is any."""
@@ -232,7 +232,7 @@ async def new_trial(stage: Stage, profile: Profile) -> AsyncIterator[Trial]:
         trial = Trial(stage, profile, producer)
         for topic in stage.plan.inputs:
             trial.ends |= await stage.admin.end_offsets(topic)
-        stage.proxy.on_request = trial.on_request
+        stage.proxy.on_request, stage.proxy.is_exempt = trial.on_request, commits_nothing
         try:
             yield trial
         finally:

@@ -26,7 +26,7 @@ def test_the_page_shows_what_is_printed(tmp_path, step, code):
     (tmp_path / "billing.py").write_text(examples("python")[step])
     printed = run(tmp_path, "sh", "-c", f"{examples('sh')[0]}test $? = {code}")
     for piece in re.split(r"\n|\.\.\.", examples("console")[step]):
-        assert without_numbers(piece) in without_numbers(printed)
+        assert without_numbers(piece.strip()) in without_numbers(printed)
 
 
 def test_the_page_lists_the_scenarios():

@@ -5,6 +5,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from confluent_kafka.admin import AdminClient
 
 from blumfeld import KafkaError
 from blumfeld.sync import Consumer, Producer
@@ -24,6 +25,8 @@ def test_the_page_runs(tmp_path):
 def test_refusals_hit_only_their_topic_and_write_only_where_kafka_would():
     with local_cluster(1, faults=True) as cluster, cluster.topic("a"), cluster.topic("b"):
         servers = {"bootstrap.servers": cluster.bootstrap_servers}
+        (broker,) = AdminClient(servers).list_topics(timeout=60).brokers.values()
+        assert f"{broker.host}:{broker.port}" == cluster.bootstrap_servers
         fault = cluster.add_fault("refuse", "Produce", topic="a", error="INVALID_RECORD", count=1)
         with pytest.raises(ClusterError, match="fired 0 of 1"):
             cluster.wait_for_fault(fault, timeout_s=0.01)

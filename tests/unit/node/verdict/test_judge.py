@@ -49,6 +49,19 @@ def test_a_counter_that_restarts_with_the_program_is_no_loss():
     assert compare(make_reference(*runs, ["id"]), found).verdict == "right"
 
 
+def test_a_program_that_drops_its_last_buffer_can_fail_but_not_pass():
+    reference = make_reference(bills(ALL[1:]), bills(ALL[:-1]), 10)
+    assert reference.is_partial
+    assert [compare(reference, bills(ids)).verdict for ids in (ALL[4:], [0, *ALL[2:]])] == ["lost", "undecided"]
+    assert exit_code([Result("reference", Finding(Verdict.UNDECIDED)), Result("s", Finding(Verdict.RIGHT))]) == 13
+
+
+@pytest.mark.parametrize("ticks", [0, 1, 3])
+def test_records_of_a_timer_accuse_nobody(ticks):
+    run = bills(ALL) + bills(["alive"] * 2, "status")
+    assert compare(make_reference(run, run, 10), bills(ALL) + bills(["alive"] * ticks, "status")).verdict == "undecided"
+
+
 def test_other_batches_are_no_loss():
     batches = bills(["0-4", "5-9"])
     assert compare(make_reference(batches, batches, 10), bills(["0-9"])).verdict == "undecided"
@@ -56,7 +69,7 @@ def test_other_batches_are_no_loss():
 
 @pytest.mark.parametrize(
     ("second", "id_fields", "advice"),
-    [(ALL[1:], [], "--reset"), (range(10, 20), [], "--id-field"), (ALL, ["di"], "field di")],
+    [([], [], "--reset"), (range(10, 20), [], "--id-field"), (ALL, ["di"], "field di")],
 )
 def test_runs_that_cannot_be_compared_give_no_reference(second, id_fields, advice):
     with pytest.raises(Undecided, match=advice):
