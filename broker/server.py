@@ -515,6 +515,8 @@ class BrokerServer:
             spawner=self._spawner,
             properties=self._live,
             configs=self._configs,
+            net=self._net,
+            apis=self._table,
             coordinator_apis=coordinator_apis,
         )
 

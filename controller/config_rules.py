@@ -24,6 +24,7 @@ from cluster.metadata.mirroring import (
 )
 from cluster.metadata.records import ResourceType
 from controller.rule_versions import (
+    COPIED_TOPICS_RULES,
     INTERNAL_KEYS_RULES,
     KAFKA_4_4_RULES,
     MACHINE_RULES,
@@ -151,6 +152,8 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
         key = None
     if key is not None and rules < INTERNAL_KEYS_RULES and name == INTERNAL_SEGMENT_BYTES:
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.6.0")
+    if rules < COPIED_TOPICS_RULES and name == "blumfeld.remote.copied.topics":
+        key = None
     if rules < TIERING_RULES and resource_type is ResourceType.BROKER and name.startswith(_TIERING_PREFIXES):
         key = None
     if key is not None and rules < RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):

@@ -18,6 +18,7 @@ from typing import Final
 #: - 9: an election after a crash waits for all last eligible replicas.
 #:   The feature `group.version`, the keys of Apache Kafka 4.4, and longer values of configs.
 #: - 10: the feature `metadata.version`, and the key `internal.segment.bytes`.
+#:   The key for copies of topics in the object store.
 RULES: Final = 10
 
 # The first version with each of these rules.
@@ -33,3 +34,4 @@ TIERING_RULES: Final = 8
 LAST_ELIGIBLE_RULES: Final = 9
 KAFKA_4_4_RULES: Final = 9
 INTERNAL_KEYS_RULES: Final = 10
+COPIED_TOPICS_RULES: Final = 10

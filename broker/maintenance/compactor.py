@@ -176,7 +176,7 @@ def _may_compact(partition: Partition) -> bool:
     if each.closed or partition.role is None or each.damage() or each.to_remove or lacks_derived_state(each):
         return False
     # A broker's default policy can ask to compact a tiered log. The uploaded records would outlive their tombstones.
-    return partition.tiers.remote is None
+    return partition.tiers.remote is None and not partition.is_being_copied
 
 
 def _due_part(partition: Partition, time: AgreedTime, requested: int) -> _Due | None:

@@ -240,7 +240,7 @@ class LogMaintenance:
         if partition.tiers.remote is not None:
             # The leader decides what leaves the disks.
             each.delete_all_below_start()
-        else:
+        elif not partition.is_being_copied:
             delete.expired_segments(each, time)
         each.expire_producers(time.earliest_ms)
 

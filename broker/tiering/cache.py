@@ -12,12 +12,13 @@ from typing import Any, Final, NamedTuple
 
 from crc32c import crc32c
 
-from broker.log.remote.index import Block, SegmentIndex, parse_index
+from broker.log.remote.index import SegmentIndex, parse_index
 from broker.log.remote.reader import OffsetRange, WaitsForStore
 from cluster.bucket import names
+from cluster.bucket.blocks import Block
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.documents import ObjectCorrupt
-from cluster.bucket.manifest import RemoteManifest, RemoteSegment
+from cluster.bucket.manifest import Entry, Page, RemoteManifest, RemoteSegment
 from cluster.errors import ErrorCode, KafkaError
 from cluster.eviction import evict_oldest
 from cluster.ids import TopicIdPartition
@@ -39,13 +40,13 @@ REQUEST_BYTES: Final = 4 * 2**20
 RETRY_MS: Final = 1000
 #: An object that nobody has used for this long is dropped.
 IDLE_MS: Final = 60_000
-#: A read needs a manifest, an index and a block at once, however large they are.
-_KEPT_MIN: Final = 4
+#: A read needs a manifest, its pages, an index and a block at once, however large they are.
+_KEPT_MIN: Final = 8
 #: About the memory of an entry of a parsed manifest or index.
 _ROW_BYTES: Final = 400
 _FAILURES_MAX: Final = 1000
 
-#: The name of an object, and the position of a block in it.
+#: The name of an object, and the position of a block or a page in it.
 _Key = tuple[str, int]
 
 
@@ -113,6 +114,8 @@ class ObjectCache:
         self._failures: dict[_Key, _Failure] = {}
         #: When each partition was last read, the earliest first.
         self._readers: dict[TopicIdPartition, int] = {}
+        #: The partitions of which a reader has missed a page. Their scan removes them.
+        self.with_lost_page: set[TopicIdPartition] = set()
         self.size_bytes = 0
         #: Totals since the process started.
         self.loaded_bytes = self.failed_loads = 0
@@ -120,6 +123,12 @@ class ObjectCache:
     def manifest(self, needed_for: OffsetRange, name: str) -> RemoteManifest:
         manifest: RemoteManifest = self._get(_Wanted((name, 0), needed_for, partial(self._load_manifest, name)))
         return manifest
+
+    def page(self, key: TopicIdPartition, page: Page) -> Sequence[Entry]:
+        place, offsets = page.place, OffsetRange(key, page.base_offset, page.next_offset)
+        wanted = _Wanted((place.name, place.position), offsets, partial(self._load_page, key, page))
+        entries: Sequence[Entry] = self._get(wanted)
+        return entries
 
     def index(self, key: TopicIdPartition, segment: RemoteSegment) -> SegmentIndex:
         index: SegmentIndex = self._get(self._wanted_index(key, segment))
@@ -176,7 +185,7 @@ class ObjectCache:
 
     def add_manifest(self, name: str, manifest: RemoteManifest) -> None:
         """Spare the readers the load of a manifest that this broker has written."""
-        self._add((name, 0), manifest, _ROW_BYTES * len(manifest.segments))
+        self._add((name, 0), manifest, _ROW_BYTES * len(manifest.entries))
 
     def damage(self) -> Iterator[tuple[OffsetRange, str, str]]:
         """Yield the offsets that readers have found missing or corrupt, each with the object and the reason."""
@@ -210,7 +219,15 @@ class ObjectCache:
 
     async def _load_manifest(self, name: str) -> tuple[RemoteManifest, int]:
         manifest = await self._bucket.read_manifest(name)
-        return manifest, _ROW_BYTES * len(manifest.segments)
+        return manifest, _ROW_BYTES * len(manifest.entries)
+
+    async def _load_page(self, key: TopicIdPartition, page: Page) -> tuple[Sequence[Entry], int]:
+        try:
+            entries = await self._bucket.read_page(page)
+        except (ObjectMissing, ObjectCorrupt):
+            self.with_lost_page.add(key)
+            raise
+        return entries, _ROW_BYTES * len(entries)
 
     async def _load_index(self, name: str) -> tuple[SegmentIndex, int]:
         index = parse_index(await self._bucket.read(name))

@@ -1,4 +1,4 @@
-"""Reads the offsets that this broker's coordinators hold for tiered topics."""
+"""Reads the offsets that this broker's coordinators hold for some topics."""
 
 from collections.abc import Iterator
 from typing import TypeVar
@@ -9,7 +9,6 @@ from broker.requests.responses import RequestContext, await_response
 from cluster.bucket.state import SavedGroup, SavedOffset
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.remote_log import ENABLE, is_set
 from cluster.wire.messages.groups import ListGroupsRequest
 from cluster.wire.messages.offsets import OffsetFetchRequest
 from cluster.wire.messages.share_groups import DescribeShareGroupOffsetsRequest, ShareOffsetsQuery
@@ -21,7 +20,7 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 _Row = tuple[str, int, int, str]
 
 
-async def read_groups(apis: ApiTable, image: MetadataImage, pacer: Pacer) -> dict[str, SavedGroup]:
+async def read_groups(apis: ApiTable, image: MetadataImage, topics: set[str], pacer: Pacer) -> dict[str, SavedGroup]:
     """Raises KafkaError unless the result is complete."""
     listing = await _call(apis, ListGroupsRequest(), 5)
     _check(listing.error_code)
@@ -29,15 +28,15 @@ async def read_groups(apis: ApiTable, image: MetadataImage, pacer: Pacer) -> dic
     for group in listing.groups:
         is_share = group.group_type == "share"
         rows = await (_start_offsets if is_share else _committed_offsets)(apis, group.group_id)
-        if offsets := tuple(_of_tiered_topics(image, rows)):
+        if offsets := tuple(_of_topics(image, topics, rows)):
             groups[group.group_id] = SavedGroup(is_share, offsets)
         await pacer.step()
     return groups
 
 
-def _of_tiered_topics(image: MetadataImage, rows: list[_Row]) -> Iterator[SavedOffset]:
+def _of_topics(image: MetadataImage, topics: set[str], rows: list[_Row]) -> Iterator[SavedOffset]:
     for topic, partition, offset, metadata in sorted(rows):
-        if offset >= 0 and topic in image.topic_ids and is_set(image.topic_config(topic), ENABLE):
+        if offset >= 0 and topic in topics:
             yield SavedOffset(image.topic_ids[topic].hex(), partition, offset, metadata)
 
 

@@ -5,7 +5,7 @@ only after a committed manifest has ceased to list them, and the log start offse
 """
 
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -17,30 +17,33 @@ from broker.replication.cached_reads import when_cached
 from broker.replication.partition import Partition
 from broker.tiering import policy
 from broker.tiering.cache import ObjectCache
+from broker.tiering.collector import Collector
 from broker.tiering.commits import Commits, alteration
 from broker.tiering.eviction import evict
+from broker.tiering.led_log import Committed, LedLog
 from broker.tiering.marks import StoreMarks
 from broker.tiering.rebuild import SegmentSearch
 from broker.tiering.scan import Scan
 from broker.tiering.store_watch import StoreWatch
 from broker.tiering.upload import Uploader
-from cluster.bucket import names
+from cluster.bucket import names, tree
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.documents import ObjectCorrupt
-from cluster.bucket.manifest import RemoteManifest, RemoteSegment, render_manifest
+from cluster.bucket.manifest import Page, RemoteManifest, RemoteSegment
+from cluster.bucket.pages import Pages, all_segments
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.remote_log import RemoteLog
 from cluster.seams import Clock, ObjectMissing, Rng, StoreError
+from cluster.turns import finish
 
 log = logging.getLogger(__name__)
 
 #: A round ends with a commit once it has uploaded this much, so that other partitions get their turn.
 ROUND_BYTES: Final = 256 * 2**20
 ROUND_SEGMENTS: Final = 32
-#: The longest time between two rounds, and between two searches for garbage.
+#: The longest time between two rounds.
 CHECK_MS_MAX: Final = 30_000
-COLLECT_MS_MAX = 3_600_000
 #: The pause after a failed round doubles up to the second value.
 BACKOFF_MS: Final = (500, 8000)
 #: A broker that has just started needs a moment to show up in the store, so its absence is reported only after this.
@@ -64,18 +67,40 @@ class TieringServices(NamedTuple):
     lost_ends: Callable[[Partition], list[int]]
     #: Returns the `policy.pending_bytes_max` of this broker's disk.
     pending_bytes_max: Callable[[], int | None]
+    #: Returns whether all brokers can read pages.
+    may_write_pages: Callable[[], bool]
     on_storage_error: Callable[[OSError], None]
+
+
+def new_pages(services: TieringServices, directory: str, sequence: int) -> tree.PageWriter:
+    return tree.PageWriter(directory + names.PAGES + names.new_stem(sequence, services.rng.uuid()))
+
+
+async def write_manifest(
+    services: TieringServices, directory: str, sequence: int, manifest: RemoteManifest, writer: tree.PageWriter
+) -> Committed:
+    """Write all that the commit `sequence` needs, with the older entries in pages. Raises StoreError."""
+    name = names.new_manifest(directory, sequence, services.rng.uuid(), await services.marks.claim())
+    if services.may_write_pages():
+        manifest = manifest._replace(entries=await finish(writer.folded(manifest.entries)))
+    await services.bucket.write_pages(writer)
+    if writer.content:
+        # Pages list evicted records, and must not have gone to a store that has just taken the place of the right one.
+        await services.marks.check()
+    await services.bucket.write_manifest(name + names.MANIFEST_SUFFIX, manifest)
+    return Committed(sequence, name, manifest)
+
+
+class WantedUpload(NamedTuple):
+    """What a restore point waits for. See `PointLog`."""
+
+    stable_offset: int
+    end_offset: int
+    cut_ms: int
 
 
 class _Blocked(Exception):
     """The work cannot go on for the reason given."""
-
-
-class _Committed(NamedTuple):
-    sequence: int
-    #: Empty if there is no manifest, or if all its segments are deleted.
-    name: str
-    manifest: RemoteManifest
 
 
 class TieredLeader:
@@ -83,36 +108,32 @@ class TieredLeader:
 
     def __init__(self, partition: Partition, directory: str, services: TieringServices) -> None:
         self.partition = partition
-        self.role = partition.leader_role()
+        self.led = led = LedLog(partition, directory, services.bucket, services.marks)
+        self._check = led.check
         self._log = partition.log
-        self._generation = partition.log.generation
         self._directory = directory
         self._services = services
         self._clock = services.clock
-        self._committed = _Committed(-1, "", RemoteManifest())
+        self._pages = Pages(services.bucket)
         #: The segments that wait for the next commit, and the new `complete_ms` that they bring.
         self._added: list[RemoteSegment] = []
         self._complete_ms: int | None = None
-        #: The commit whose garbage is deleted at `_collect_ms`. Readers of earlier ones have had their time by then.
-        self._to_collect = self._committed
-        self._garbage_since_ms = self._collect_ms = 0
-        self._collected_sequence = -1
+        #: The log end offset, and since when it has been seen there.
+        self._seen_end = self._log.log_end_offset, self._clock.now_ms()
+        self._retention_ms = 0
+        self.wanted: WantedUpload | None = None
         #: What the last round began with, and when the next one is due even if that stays the same.
         self._inputs: object = None
         self._check_ms = self._retry_ms = self._backoff_ms = 0
         self._absent_since_ms: int | None = None
         #: Whether the last round has left work for the next one.
         self.is_behind = False
-        #: Why the steps of the last round have failed, and why nothing may be deleted.
+        #: Why the steps of the last round have failed.
         self._failures: list[str] = []
-        self._conflict = ""
         scan_ms = services.properties.integer("blumfeld.remote.scan.interval.ms")
-        self._scan = Scan(directory, services.bucket, services.marks, services.clock, scan_ms)
+        self.scan = Scan(led, services.cache, services.clock, scan_ms)
+        self.collector = Collector(led, services.clock)
         self._search: SegmentSearch | None = None
-
-    @property
-    def is_current(self) -> bool:
-        return self.partition.role is self.role and self._log.generation == self._generation
 
     def problems(self) -> list[str]:
         start_offset = self.partition.tiers.start_offset
@@ -121,19 +142,19 @@ class TieredLeader:
             f"{offsets_text(hole.start, hole.stop)} are neither local nor in the object store"
             for hole in (holes if self._committed.sequence == self._remote.sequence else ())
         ]
-        if incomplete := self._incomplete_segments():
+        if incomplete := self.scan.incomplete():
             first, last = incomplete[0], incomplete[-1]
             offsets = offsets_text(max(first.base_offset, start_offset), first.next_offset)
             more = f", as have {len(incomplete) - 1} more segments below offset {last.next_offset}"
             lost.append(f"{offsets} have missing or truncated objects in {first.directory}{more * (first != last)}")
-        return [*self._failures, *filter(None, [self._conflict]), *lost]
+        return [*dict.fromkeys(filter(None, [*self._failures, self.scan.problem, self.collector.problem])), *lost]
 
     def is_due(self) -> bool:
         now_ms = self._clock.now_ms()
-        is_time = now_ms >= self._check_ms or self._scan.is_due
+        is_time = now_ms >= self._check_ms
         return now_ms >= self._retry_ms and (is_time or self._inputs != self._current_inputs())
 
-    async def run_round(self) -> None:
+    async def run_round(self) -> bool:
         """A step that fails does not keep the later ones from running."""
         self.is_behind, failures = False, list[str]()
         try:
@@ -146,7 +167,6 @@ class TieredLeader:
                 self._upload,
                 self._commit,
                 self._evict,
-                self._collect,
             ):
                 if (failure := await self._run_step(step)) and failure not in failures:
                     failures.append(failure)
@@ -154,8 +174,9 @@ class TieredLeader:
                     break
         except LogChanged:
             self._inputs = None
-            return
+            return False
         self._end_round(failures)
+        return self.is_behind and self.led.is_current
 
     async def _run_step(self, step: Callable[[], Awaitable[None]]) -> str:
         self._check()
@@ -163,6 +184,8 @@ class TieredLeader:
             await step()
         except StoreError as error:
             self._services.watch.check_soon()
+            if isinstance(error, ObjectMissing | ObjectCorrupt) and not self._failures:
+                self.scan.make_due()
             return str(error)
         except _Blocked as error:
             return str(error)
@@ -186,20 +209,18 @@ class TieredLeader:
         self._retry_ms = now_ms + self._backoff_ms
         limits_ms = [each // 2 for each in (config.local_retention_ms, config.retention_ms) if each >= 0]
         is_waiting = bool(failures or self._added) or self.is_behind or self._absent_since_ms is not None
-        self._check_ms = now_ms if is_waiting else min(self._collect_ms, now_ms + min([CHECK_MS_MAX, *limits_ms]))
-
-    def _check(self) -> None:
-        if not self.is_current:
-            raise LogChanged
+        self._check_ms = now_ms if is_waiting else now_ms + min([CHECK_MS_MAX, *limits_ms])
 
     @property
     def _remote(self) -> RemoteLog:
-        image = self.partition.image
-        assert image is not None and image.remote is not None, "a remote log stays as long as its partition"  # noqa: PT018
-        return image.remote
+        return self.led.remote
+
+    @property
+    def _committed(self) -> Committed:
+        return self.led.committed
 
     def _current_inputs(self) -> object:
-        return self._remote, self._log.config, self.upload_end(), self._is_short_of_space
+        return self._remote, self._log.config, self.upload_end(), self._is_short_of_space, self.scan.count
 
     # The committed manifest.
 
@@ -218,14 +239,18 @@ class TieredLeader:
             except (ObjectMissing, ObjectCorrupt) as error:
                 await self._rebuild(remote, str(error))
                 return
-            await bucket.write(name + names.COMMITTED_SUFFIX, render_manifest(manifest))
-        self._adopt(_Committed(remote.sequence, name, manifest))
+            await bucket.write_manifest(name + names.COMMITTED_SUFFIX, manifest)
+        self._adopt(Committed(remote.sequence, name, manifest))
+        if self.scan.incomplete():
+            # This may be the commit that has replaced them, whose response was lost.
+            self.scan.make_due()
 
-    async def _rebuild(self, remote: RemoteLog, reason: str) -> None:
+    async def _rebuild(self, remote: RemoteLog, reason: str, known: Sequence[RemoteSegment] = ()) -> None:
         """Replace a lost manifest. One that lacked evicted offsets would turn their remaining objects into garbage."""
         await self._services.marks.check()
+        self.led.rebuilt_sequence = remote.sequence + 1
         self._search = self._search or SegmentSearch(self._services.bucket, self._directory, self._check)
-        found = await self._search.find(remote, self._clock.wall_ms())
+        found = await self._search.find(remote, known, self._clock.wall_ms())
         offset = remote.start_offset
         if (lost_end := policy.missing_end(found, offset, min(self._log.log_start_offset, remote.end_offset))) > offset:
             raise _Blocked(
@@ -238,10 +263,11 @@ class TieredLeader:
                 segments.append(segment)
                 offset = segment.next_offset
         segments += await self._without_objects(offset, remote)
-        self._scan.make_due()
         uploaded = remote.uploaded
         manifest = RemoteManifest(remote.start_offset, uploaded.complete_ms, uploaded.epochs, tuple(segments))
-        await self._publish(remote.sequence + 1, manifest)
+        await self._publish(
+            remote.sequence + 1, manifest, new_pages(self._services, self._directory, remote.sequence + 1)
+        )
         log.warning("%s: %s; the manifest is rebuilt from %d segments", self._log.partition, reason, len(segments))
 
     async def _without_objects(self, offset: int, remote: RemoteLog) -> list[RemoteSegment]:
@@ -264,31 +290,16 @@ class TieredLeader:
                 offset = end
         return segments
 
-    async def _repair_manifest(self) -> None:
-        """Write those copies of the committed manifest again that are missing or corrupt."""
-        bucket, committed = self._services.bucket, self._committed
-        await self._services.marks.check()
-        documents = dict.fromkeys(names.manifest_copies(committed.name), committed.manifest)
-        # A rebuild would not find the segments of other clusters in any listing.
-        if foreign := [each for each in committed.manifest.segments if not each.directory.startswith(self._directory)]:
-            documents[self._directory + names.RESTORED] = RemoteManifest(segments=tuple(foreign))
-        for name, manifest in documents.items():
-            try:
-                await bucket.read(name)
-            except (ObjectMissing, ObjectCorrupt) as error:
-                self._check()
-                await bucket.write(name, render_manifest(manifest))
-                log.warning("%s: %s, and is written again", self._log.partition, error)
-
-    def _adopt(self, committed: _Committed) -> None:
+    def _adopt(self, committed: Committed) -> None:
         self._search = None
-        self._committed, self._added, self._complete_ms = committed, [], None
+        self.led.committed, self._added, self._complete_ms = committed, [], None
 
     async def _commit(self) -> None:
         remote, old = self._remote, self._committed
         start_offset = self.partition.tiers.start_offset
         has_outdated_start = remote.uploaded.manifest and (old.manifest.start_offset < start_offset or not old.name)
-        if not (remote.is_enabled and (self._added or has_outdated_start)):
+        is_too_long = tree.needs_folding(old.manifest.entries) and self._services.may_write_pages()
+        if not (remote.is_enabled and (self._added or has_outdated_start or is_too_long)):
             return
         end_offset = max([old.manifest.end_offset, *(each.next_offset for each in self._added)])
         if self._added and self._log.log_start_offset > max(
@@ -299,42 +310,39 @@ class TieredLeader:
             raise LogChanged
         spans = self._log.epochs.spans(max(old.manifest.end_offset, self._log.log_start_offset), end_offset)
         complete_ms = remote.uploaded.complete_ms if self._complete_ms is None else self._complete_ms
-        manifest = policy.next_manifest(old.manifest, start_offset, self._added, spans, complete_ms)
-        await self._publish(old.sequence + 1, manifest)
+        writer, added = new_pages(self._services, self._directory, old.sequence + 1), self._added
+        entries = await self._pages.resolve(partial(writer.merged, old.manifest.entries, added, start_offset))
+        manifest = policy.next_manifest(old.manifest, start_offset, entries, spans, complete_ms)
+        await self._publish(old.sequence + 1, manifest, writer)
+        for segment in added:
+            if segment.next_offset <= old.manifest.end_offset:
+                self.scan.on_replaced(segment)
 
-    async def _publish(self, sequence: int, manifest: RemoteManifest) -> None:
+    async def _publish(self, sequence: int, manifest: RemoteManifest, writer: tree.PageWriter) -> None:
         services = self._services
-        mark = await services.marks.claim()
+        new = await write_manifest(services, self._directory, sequence, manifest, writer)
         self._check()
-        new = _Committed(sequence, names.new_manifest(self._directory, sequence, services.rng.uuid(), mark), manifest)
+        manifest = new.manifest
         item = alteration(self.partition, manifest.start_offset, manifest.summary(new.name), sequence)
-        body = render_manifest(manifest)
-        await services.bucket.write(new.name + names.MANIFEST_SUFFIX, body)
         services.cache.add_manifest(new.name, manifest)
         await services.commits.commit(item)
         if self._remote.uploaded.manifest != new.name:
             raise LogChanged
-        await services.bucket.write(new.name + names.COMMITTED_SUFFIX, body)
+        await services.bucket.write_manifest(new.name + names.COMMITTED_SUFFIX, manifest)
         self._adopt(new)
 
     def _new_segment(self, sequence: int) -> str:
         return f"{self._directory}{names.SEGMENTS}{names.new_stem(sequence, self._services.rng.uuid())}/"
 
-    # Scanning.
-
-    def _incomplete_segments(self) -> list[RemoteSegment]:
-        return self._scan.incomplete(self._committed.manifest.segments, self.partition.tiers.start_offset)
-
     async def _check_objects(self) -> None:
-        """Scan when that is due, and upload again what the store has lost and the local log still has."""
-        committed = self._committed
-        for segment in self._incomplete_segments()[:1]:
-            await self._scan.recheck(segment)
-        if self._scan.is_due or self._services.cache.is_damaged(committed.name):
-            if committed.name:
-                await self._repair_manifest()
-            await self._scan.run(committed.manifest.segments)
-        for segment in self._incomplete_segments():
+        """Replace the pages that the scan has missed, and the segments that the local log still has."""
+        if self.scan.lost_pages():
+            entries, lost = self._committed.manifest.entries, list[Page]()
+            known = await all_segments(self._services.bucket, entries, self._remote.start_offset, lost)
+            if lost:
+                await self._rebuild(self._remote, f"a page in {lost[0].place.name} is missing or corrupt", known)
+            self.scan.make_due()
+        for segment in self.scan.incomplete():
             self._check()
             if self._is_round_full:
                 self.is_behind = True
@@ -359,11 +367,8 @@ class TieredLeader:
         remote, config, wall_ms = self._remote, self._log.config, self._clock.wall_ms()
         if not remote.is_enabled or config.remote_copy_disable or limit_offset <= remote.end_offset:
             return 0
-        active, lag_ms = (
-            self._log.segments.active,
-            self._services.properties.integer("blumfeld.remote.upload.max.lag.ms"),
-        )
-        is_idle = active.max_timestamp >= 0 and 0 <= config.local_retention_ms < wall_ms - active.max_timestamp
+        lag_ms = self._services.properties.integer("blumfeld.remote.upload.max.lag.ms")
+        is_idle = 0 <= config.local_retention_ms < self._idle_ms()
         bytes_max = self._services.pending_bytes_max()
         needs_space = (
             bytes_max is not None and policy.bytes_between(self._log, remote.end_offset, limit_offset) >= bytes_max
@@ -371,7 +376,14 @@ class TieredLeader:
         if is_idle or needs_space or abs(wall_ms - remote.uploaded.complete_ms) >= lag_ms:
             return limit_offset
         full_offset = self._log.segments.floor(limit_offset).base_offset
-        return min(full_offset, policy.delayed_from(self._log, remote.end_offset, wall_ms))
+        wanted_offset = self.wanted.end_offset if self.wanted and self.wanted.end_offset <= limit_offset else 0
+        return max(wanted_offset, min(full_offset, policy.delayed_from(self._log, remote.end_offset, wall_ms)))
+
+    def _idle_ms(self) -> int:
+        """Return the time since the last append. The records' timestamps do not tell, as they may be years old."""
+        if self._seen_end[0] != self._log.log_end_offset:
+            self._seen_end = self._log.log_end_offset, self._clock.now_ms()
+        return self._clock.now_ms() - self._seen_end[1]
 
     async def _upload(self) -> None:
         began_ms, end_offset = self._clock.wall_ms(), self.upload_end()
@@ -384,8 +396,11 @@ class TieredLeader:
             raise _Blocked("the open transactions are unknown until the local log is repaired")
         if not self._is_store_shared():
             return
-        segments = self._log.segments.from_offset(offset)
-        for limit in [min(each.next_offset, end_offset) for each in segments if each.base_offset < end_offset]:
+        wanted, limits = self.wanted, {each.next_offset for each in self._log.segments.from_offset(offset)}
+        if wanted is not None and wanted.stable_offset > offset:
+            # A restore of the point downloads the records from the last end of a segment below the open transactions.
+            limits.add(wanted.stable_offset)
+        for limit in sorted({min(each, end_offset) for each in limits}):
             if self._is_round_full:
                 self.is_behind = True
                 return
@@ -393,6 +408,8 @@ class TieredLeader:
                 offset = segment.next_offset
         if is_complete:
             self._complete_ms = began_ms
+        elif wanted is not None and wanted.end_offset <= end_offset:
+            self._complete_ms = max(wanted.cut_ms, self._remote.uploaded.complete_ms)
 
     @property
     def _is_round_full(self) -> bool:
@@ -409,7 +426,7 @@ class TieredLeader:
 
     def _is_store_shared(self) -> bool:
         """Return whether every replica that could lead next uses this store. Raises _Blocked after a while."""
-        absent, now_ms = self._services.watch.absent(self.role.isr.isr), self._clock.now_ms()
+        absent, now_ms = self._services.watch.absent(self.led.role.isr.isr), self._clock.now_ms()
         if not absent:
             self._absent_since_ms = None
         elif self._services.watch.problem:
@@ -426,14 +443,21 @@ class TieredLeader:
     # Deleting.
 
     async def _apply_retention(self) -> None:
-        if not self._remote.is_enabled:
+        if not self._remote.is_enabled or self._clock.now_ms() < self._retention_ms:
             return
         time = await self._services.peer_clocks.agreed_time(self.partition) or NO_TIME
         pending = await when_cached(self._log.files, self._pending_segments)
         start_offset = self.partition.tiers.start_offset
-        uploaded = [each for each in self._committed.manifest.segments if each.next_offset > start_offset]
-        due_offset = policy.retention_start(uploaded, pending, self._log.config, time.earliest_ms)
-        if start_offset < (due_offset := min(due_offset, self.partition.high_watermark)):
+        uploaded, config = self._committed.manifest.entries, self._log.config
+        due_offset = await self._pages.resolve(
+            partial(policy.retention_start, uploaded, start_offset, pending, config, time.earliest_ms)
+        )
+        self._check()
+        if start_offset < (due_offset := min(due_offset, self.partition.high_watermark)) and config is self._log.config:
+            if due_offset > self._remote.end_offset:
+                # Records that have expired when they arrive would otherwise cause a commit in every round.
+                pause_ms = self._services.properties.integer("log.retention.check.interval.ms")
+                self._retention_ms = self._clock.now_ms() + pause_ms
             await self._services.commits.commit(alteration(self.partition, due_offset))
             log.info("%s: retention moves the log start offset to %d", self._log.partition, due_offset)
 
@@ -457,7 +481,10 @@ class TieredLeader:
         """Also evict corrupt offsets that no replica has, so that the store's copy is served in their place."""
         log, committed = self._log, self._committed
         local = await when_cached(log.files, lambda: self._local_segments(log.log_start_offset))
-        due_offset = policy.eviction_end(local, committed.manifest.segments, log.config, self._clock.wall_ms())
+        first_end = max(local[0].next_offset - 1, log.log_start_offset, committed.manifest.start_offset)
+        uploaded = await self._pages.resolve(partial(tree.opened_at, committed.manifest.entries, first_end))
+        self._check()
+        due_offset = policy.eviction_end(local, uploaded, log.config, self._clock.wall_ms())
         lost_ends = self._services.lost_ends(self.partition) if log.damage() else []
         due_offset = max([due_offset, *(end for end in lost_ends if end <= committed.manifest.end_offset)])
         if self._is_short_of_space:
@@ -468,7 +495,7 @@ class TieredLeader:
             )
         except (ObjectMissing, ObjectCorrupt):
             # Both copies of the manifest are lost. The next round finds them again.
-            await self._repair_manifest()
+            await self.led.repair_manifest()
             raise
         self.is_behind |= eviction.has_more
         if eviction.corrupt is not None:
@@ -487,54 +514,3 @@ class TieredLeader:
         if all(each.next_offset != segment.next_offset for each in self._added):
             log.warning("%s: %s have missing or corrupt objects, and are uploaded again", self._log.partition, offsets)
             await self._upload_range(range(first_offset, segment.next_offset))
-
-    async def _collect(self) -> None:
-        """Delete the objects that were garbage file.delete.delay.ms ago."""
-        now_ms, delay_ms = self._clock.now_ms(), self._log.config.file_delete_delay_ms
-        is_collected = self._to_collect.sequence == self._collected_sequence
-        if is_collected and self._committed.sequence != self._collected_sequence:
-            self._to_collect, self._garbage_since_ms = self._committed, now_ms
-        if self._to_collect.sequence != self._collected_sequence:
-            # The delay may have changed.
-            self._collect_ms = self._garbage_since_ms + delay_ms
-        if now_ms < self._collect_ms:
-            return
-        # Without a name, the manifest that is to replace a needless one is not committed yet.
-        if self._committed.name == self._remote.uploaded.manifest:
-            await self._delete_garbage(self._to_collect)
-        pause_ms = CHECK_MS_MAX if self._conflict else COLLECT_MS_MAX
-        self._collected_sequence, self._collect_ms = self._to_collect.sequence, now_ms + pause_ms
-        if self._committed.sequence != self._collected_sequence:
-            self._to_collect, self._garbage_since_ms, self._collect_ms = self._committed, now_ms, now_ms + delay_ms
-
-    async def _delete_garbage(self, committed: _Committed) -> None:
-        bucket, manifests = self._services.bucket, self._directory + names.MANIFESTS
-        listed = await bucket.children(manifests)
-        self._check()
-        foreign = policy.foreign_commit(manifests, listed, self._remote.sequence, self._remote.uploaded.manifest)
-        self._conflict = (
-            "no object is deleted, because the store has commits that this cluster has not made: a copy of its disks "
-            "uses the same store, or it went back to old snapshots. `blumfeld restore URL` may bring those commits. To "
-            f"give them up, stop any copy, and delete the objects *{names.COMMITTED_SUFFIX} below "
-            f"{self._directory.partition('/')[0]}"
-            if foreign
-            else ""
-        )
-        if foreign:
-            return
-        copies = names.manifest_copies(self._committed.name.removeprefix(manifests))
-        if self._committed.name and not set(copies).issubset(listed):
-            await self._repair_manifest()
-        referenced = {*names.manifest_copies(committed.name), *(each.directory for each in committed.manifest.segments)}
-        await bucket.delete(manifests, policy.garbage(manifests, listed, committed.sequence, referenced))
-        if listed and not self._remote.is_enabled:
-            await bucket.delete(self._directory, [names.RESTORED])
-        segments = self._directory + names.SEGMENTS
-        listed = await bucket.children(segments)
-        if garbage := policy.garbage(segments, listed, committed.sequence, referenced):
-            await bucket.delete(segments, garbage)
-            log.info(
-                "%s: %d segments that the manifest does not list are deleted from the object store",
-                self._log.partition,
-                len(garbage),
-            )

@@ -2,15 +2,16 @@
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import pairwise
+
+from crc32c import crc32c
 
 from broker.log.catalog.entry import Span
 from broker.log.config import LogConfig
 from broker.log.epochs import LeaderEpochs
 from broker.log.partition_log import PartitionLog
 from broker.log.retention import SegmentInfo, count_past_limits
-from cluster.bucket import names
-from cluster.bucket.manifest import RemoteManifest, RemoteSegment
+from cluster.bucket import names, tree
+from cluster.bucket.manifest import Entry, Page, RemoteManifest, RemoteSegment
 from cluster.metadata.remote_log import EPOCHS_MAX, EpochStart
 from cluster.records.batch import NO_TIMESTAMP
 from cluster.storage import is_nearly_full
@@ -51,21 +52,35 @@ def delayed_from(log: PartitionLog, uploaded_offset: int, now_ms: int) -> int:
 
 
 def retention_start(
-    uploaded: Sequence[RemoteSegment], pending: Sequence[SegmentInfo], config: LogConfig, now_ms: int
+    uploaded: Sequence[Entry],
+    start_offset: int,
+    pending: Sequence[SegmentInfo],
+    config: LogConfig,
+    now_ms: int,
+    load: tree.Load,
 ) -> int:
     """Return the offset below which retention deletes both tiers, or 0.
 
     `pending` are the local segments without the uploaded bytes, so that no byte counts twice. The last is active.
     """
-    infos = [SegmentInfo(each.base_offset, each.next_offset, each.size, each.max_timestamp) for each in uploaded]
-    infos += pending
-    count = count_past_limits(infos, config.retention_ms, config.retention_bytes, now_ms) if config.deletes else 0
-    return infos[count - 1].next_offset if count else 0
+    if not config.deletes or max(config.retention_ms, config.retention_bytes) < 0:
+        return 0
+    entries = tree.trimmed(uploaded, start_offset, load)
+    while True:
+        infos = [*map(_info, entries), *pending]
+        count = count_past_limits(infos, config.retention_ms, config.retention_bytes, now_ms)
+        if count >= len(entries) or not isinstance(page := entries[count], Page):
+            return infos[count - 1].next_offset if count else 0
+        entries[count : count + 1] = tree.trimmed(load(page), start_offset, load)
 
 
-def eviction_end(
-    local: Sequence[SegmentInfo], uploaded: Sequence[RemoteSegment], config: LogConfig, now_ms: int
-) -> int:
+def _info(entry: Entry) -> SegmentInfo:
+    """A page expires once all its segments have, which one without a timestamp never does."""
+    timestamp = NO_TIMESTAMP if entry.min_timestamp == NO_TIMESTAMP else entry.max_timestamp
+    return SegmentInfo(entry.base_offset, entry.next_offset, entry.size, timestamp)
+
+
+def eviction_end(local: Sequence[SegmentInfo], uploaded: Sequence[Entry], config: LogConfig, now_ms: int) -> int:
     """Return the offset below which local retention removes the local copies, or 0. All of them are uploaded.
 
     A segment is at least as old as its upload, so timestamps that are missing or in the future cannot fill the disk.
@@ -84,10 +99,9 @@ def eviction_end(
 
 
 def next_manifest(
-    old: RemoteManifest, start_offset: int, added: Iterable[RemoteSegment], spans: Iterable[Span], complete_ms: int
+    old: RemoteManifest, start_offset: int, entries: Iterable[Entry], spans: Iterable[Span], complete_ms: int
 ) -> RemoteManifest:
-    """An added segment replaces one with the same end. `spans` are the epochs of the offsets after the old end."""
-    by_end = {each.next_offset: each for each in (*old.segments, *added) if each.next_offset > start_offset}
+    """`spans` are the epochs of the offsets after the old end."""
     epochs = LeaderEpochs(old.epochs)
     for span in spans:
         if span.leader_epoch >= 0:
@@ -97,15 +111,15 @@ def next_manifest(
         start_offset,
         complete_ms,
         tuple(map(EpochStart._make, epochs.entries[-EPOCHS_MAX:])),
-        tuple(by_end[end] for end in sorted(by_end)),
+        tuple(entries),
     )
 
 
 def holes(manifest: RemoteManifest, start_offset: int, local_start_offset: int) -> Iterator[range]:
     """Yield the offsets that are not deleted, and in neither tier."""
-    segments = [each for each in manifest.segments if each.next_offset > start_offset]
+    segments = [each for each in manifest.entries if each.next_offset > start_offset]
     if segments:
-        bounds = [(first.next_offset, second.base_offset) for first, second in pairwise(segments)]
+        bounds = [(max(first, start_offset), end) for first, end in tree.holes(segments)]
         bounds = [(start_offset, segments[0].base_offset), *bounds, (segments[-1].next_offset, local_start_offset)]
         yield from (range(first, end) for first, end in bounds if first < end)
 
@@ -118,16 +132,9 @@ def missing_end(segments: Sequence[RemoteSegment], start_offset: int, end_offset
     return max(start_offset, end_offset)
 
 
-def garbage(directory: str, listed: Iterable[str], sequence: int, referenced: set[str]) -> list[str]:
-    """Return the names in a listing of `directory` that neither the commit `sequence` nor any later one refers to.
-
-    A later commit adds only names with a higher sequence. So even a deposed leader deletes nothing that is needed.
-    """
-    return [
-        name
-        for name in listed
-        if (number := names.number_of(name)) is not None and number <= sequence and directory + name not in referenced
-    ]
+def until_slot(directory: str, interval_ms: int, wall_ms: int) -> int:
+    """Return the time until a partition's turn at periodic work. An election neither repeats nor postpones that."""
+    return interval_ms - (wall_ms - crc32c(directory.encode())) % interval_ms
 
 
 def foreign_commit(directory: str, listed: Iterable[str], sequence: int, manifest: str) -> str | None:

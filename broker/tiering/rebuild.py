@@ -4,10 +4,9 @@ The store may also hold uploads that were never committed. Those have the same r
 return to old disks came between. So a segment must have the committed leader epoch, and agree with those it overlaps.
 """
 
+from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-
-from crc32c import crc32c
 
 from broker.log.epochs import LeaderEpochs
 from broker.log.remote.index import SegmentIndex, parse_index
@@ -15,6 +14,7 @@ from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.documents import ObjectCorrupt
 from cluster.bucket.manifest import RemoteSegment, parse_manifest
+from cluster.bucket.pages import all_segments
 from cluster.metadata.remote_log import RemoteLog
 from cluster.records.batch import BatchHeader, iterate_batches
 from cluster.seams import ObjectMissing
@@ -30,20 +30,26 @@ class SegmentSearch:
         #: Each segment with its last leader epoch, so that a search goes on where a failed one has ended.
         self._described: dict[str, tuple[RemoteSegment, int]] = {}
 
-    async def find(self, remote: RemoteLog, wall_ms: int) -> list[RemoteSegment]:
-        """Return sorted segments without overlap. Offsets that none covers were not found. Raises StoreError."""
+    async def find(self, remote: RemoteLog, known: Sequence[RemoteSegment], wall_ms: int) -> list[RemoteSegment]:
+        """Return sorted segments without overlap. Offsets that none covers were not found. Raises StoreError.
+
+        `known` are the segments that the intact pages list.
+        """
         parent, epochs = self._directory + names.SEGMENTS, LeaderEpochs(remote.uploaded.epochs)
-        found: list[RemoteSegment] = []
+        found, directories = list(known), {each.directory for each in known}
         with suppress(ObjectMissing, ObjectCorrupt):
-            found += parse_manifest(await self._bucket.read(self._directory + names.RESTORED)).segments
-        for name in await self._bucket.children(parent):
+            restored = parse_manifest(await self._bucket.read(self._directory + names.RESTORED))
+            inherited = await all_segments(self._bucket, restored.entries, remote.start_offset, [])
+            found += [each for each in inherited if each.directory not in directories]
+        listed = {name.rpartition("/")[0] + "/" async for some in self._bucket.walk(parent) for name in some}
+        for name in sorted(each.removeprefix(parent) for each in listed - directories):
             self._check()
-            if name.endswith("/") and 0 < (names.number_of(name) or 0) <= remote.sequence:
+            if 0 < (names.number_of(name) or 0) <= remote.sequence:
                 with suppress(ObjectMissing, ObjectCorrupt):
                     if name not in self._described:
                         self._described[name] = await self._describe(parent + name, wall_ms)
                     segment, epoch = self._described[name]
-                    if epochs.epoch_of(segment.next_offset - 1) in (epoch, -1):
+                    if epochs.epoch_of(segment.next_offset - 1) in (epoch, -1) and not _ends_in(segment, known):
                         found.append(segment)
         found = [each for each in found if remote.start_offset < each.next_offset <= remote.end_offset]
         # If two uploads have the same offsets, the later upload has replaced a damaged object.
@@ -81,12 +87,14 @@ class SegmentSearch:
         return parse_index(await self._bucket.read(directory + names.INDEX))
 
     async def _batch_at(self, directory: str, index: SegmentIndex, offset: int) -> BatchHeader:
-        block = index.blocks_from(offset)[0]
-        name = names.part_name(directory, block.part)
-        data = await self._bucket.get(name, range(block.position, block.position + block.size))
-        if (len(data), crc32c(data)) != (block.size, block.crc):
-            raise ObjectCorrupt(name)
+        data = await self._bucket.read_block(directory, index.blocks_from(offset)[0])
         return next(header for _, header in iterate_batches(data) if header.next_offset > offset)
+
+
+def _ends_in(segment: RemoteSegment, known: Sequence[RemoteSegment]) -> bool:
+    """Such a segment is garbage, whose deletion may be under way."""
+    at = bisect_left(known, segment.next_offset, key=lambda each: each.next_offset)
+    return at < len(known) and known[at].base_offset < segment.next_offset
 
 
 def _without_overlap(segments: Sequence[RemoteSegment], remote: RemoteLog) -> list[RemoteSegment]:

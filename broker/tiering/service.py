@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from broker.log.remote.reader import OffsetRange
-from broker.maintenance.pacing import PAUSE_MS, Pacer
+from broker.maintenance.pacing import Pacer
 from broker.maintenance.peer_clocks import PeerClocks
 from broker.maintenance.repair.ranges import DamagedRange
 from broker.metadata.commands import Controller
@@ -18,27 +18,33 @@ from broker.requests.registry import ApiTable
 from broker.tiering import policy
 from broker.tiering.cache import ObjectCache
 from broker.tiering.commits import Commits, alteration, next_sequence
+from broker.tiering.deleted_topics import DeletedTopics
 from broker.tiering.eviction import committed_manifest, evict
-from broker.tiering.leader import TieredLeader, TieringServices
+from broker.tiering.leader import TieredLeader, TieringServices, new_pages, write_manifest
 from broker.tiering.marks import StoreMarks
+from broker.tiering.points.member import PointMember
+from broker.tiering.points.taker import PointTaker
+from broker.tiering.rounds import Rounds
 from broker.tiering.state_export import StateExport
 from broker.tiering.store_watch import StoreWatch
 from broker.tiering.upload import Uploader
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
-from cluster.bucket.manifest import RemoteManifest, render_manifest
+from cluster.bucket.manifest import RemoteManifest
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
-from cluster.metadata.features import TIERING_MIN_LEVEL
+from cluster.metadata.features import PAGES_MIN_LEVEL, TIERING_MIN_LEVEL
 from cluster.metadata.remote_log import Uploaded
-from cluster.seams import Clock, Disk, Rng, Spawner, StoreError
+from cluster.seams import Clock, Disk, Net, Rng, Spawner, StoreError
 from cluster.topic_names import INTERNAL_TOPICS
 
 log = logging.getLogger(__name__)
 
-#: The partitions that have a round at once.
+#: The partitions that upload at once, that delete objects, and that are scanned. A scan holds all segments in memory.
 WORKERS_MAX: Final = 8
+COLLECTORS_MAX: Final = 4
+SCANS_MAX: Final = 2
 #: The pause between two evictions on a follower whose disk is nearly full, and the pause after a failure.
 EVICTION_MS: Final = 1000
 EVICTION_RETRY_MS: Final = 8000
@@ -62,12 +68,13 @@ class Tiering:
         spawner: Spawner,
         properties: BrokerProperties,
         configs: TopicConfigs,
+        net: Net,
+        apis: Callable[[], ApiTable],
         coordinator_apis: ApiTable,
     ) -> None:
         self._replicas = replicas
         self._damaged_ranges = damaged_ranges
         self._clock = clock
-        self._spawner = spawner
         self.bucket = bucket
         self.cache = cache
         self.uploader = Uploader(bucket, clock, properties)
@@ -86,6 +93,7 @@ class Tiering:
             properties=properties,
             lost_ends=self._lost_ends,
             pending_bytes_max=lambda: self._pending_bytes_max,
+            may_write_pages=lambda: replicas.image.supports(PAGES_MIN_LEVEL),
             on_storage_error=replicas.on_storage_error,
         )
         self._export = StateExport(
@@ -99,11 +107,29 @@ class Tiering:
             clock=clock,
             properties=properties,
         )
+        self._member = PointMember(
+            net=net,
+            replicas=replicas,
+            leader_of=self.leader_of,
+            apis=apis,
+            coordinator_apis=coordinator_apis,
+            spawner=spawner,
+            services=self._services,
+        )
+        self._points = PointTaker(
+            broker_id=broker_id,
+            net=net,
+            member=self._member,
+            images=replicas,
+            save_metadata=self._export.save_metadata,
+            services=self._services,
+        )
         self._leaders: dict[TopicIdPartition, TieredLeader] = {}
-        #: The leaders that wait for a round, in order, and those that have one.
-        self._queue: dict[TieredLeader, None] = {}
-        self._running: set[TieredLeader] = set()
-        self._workers = 0
+        self._deleted_topics = DeletedTopics(bucket, self.watch, replicas, clock)
+        self._uploads = Rounds("tiering-round", WORKERS_MAX, clock, spawner)
+        self._collections = Rounds("tiering-collection", COLLECTORS_MAX, clock, spawner)
+        self._scans = Rounds("tiering-scan", SCANS_MAX, clock, spawner)
+        self._interval_ms = properties.integer("remote.log.manager.task.interval.ms")
         self._pending_bytes_max: int | None = None
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
@@ -112,6 +138,8 @@ class Tiering:
         yield "follower-eviction", self._evict_followers()
         yield "store-watch", self.watch.run()
         yield "state-export", self._export.run()
+        yield "restore-points", self._points.run(self._interval_ms)
+        yield "deleted-topics", self._deleted_topics.run(self._interval_ms)
 
     @property
     def problem(self) -> str:
@@ -121,14 +149,15 @@ class Tiering:
     @property
     def export_problem(self) -> str:
         """What this broker fails to save or delete in a store that it can reach, apart from its partitions' records."""
-        return "" if self.problem else self._export.problem
+        problems = self._export.problem, self._points.problem, self._deleted_topics.problem
+        return "" if self.problem else "; ".join(filter(None, problems))
 
     def leader_of(self, partition: Partition) -> TieredLeader | None:
         """Return None unless this broker leads the partition, which must be tiered or have been."""
         if not isinstance(partition.role, LeaderRole):
             return None
         leader = self._leaders.get(partition.key)
-        if leader is None or not leader.is_current:
+        if leader is None or not leader.led.is_current:
             leader = TieredLeader(partition, self._directory_of(partition), self._services)
             self._leaders[partition.key] = leader
         return leader
@@ -141,21 +170,19 @@ class Tiering:
         remote = partition.tiers.remote
         if remote is not None and remote.uploaded.manifest and remote.end_offset == manifest.end_offset:
             return
-        directory, body, mark = self._directory_of(partition), render_manifest(manifest), await self._marks.claim()
-        sequence = next_sequence(partition)
-        name = names.new_manifest(directory, sequence, self._services.rng.uuid(), mark)
+        directory, sequence = self._directory_of(partition), next_sequence(partition)
         _check_is_empty(partition)
-        await self.bucket.write(directory + names.RESTORED, body)
-        await self.bucket.write(name + names.MANIFEST_SUFFIX, body)
+        writer = new_pages(self._services, directory, sequence)
+        _, name, _ = await write_manifest(self._services, directory, sequence, manifest, writer)
+        await self.bucket.write_manifest(directory + names.RESTORED, manifest)
         item = alteration(partition, manifest.start_offset, manifest.summary(name), sequence)
         _check_is_empty(partition)
         await self._services.commits.commit(replace(item, is_restored=True), timeout_ms)
 
     async def _run(self) -> None:
-        interval_ms = self._services.properties.integer("remote.log.manager.task.interval.ms")
         while True:
-            await self._clock.sleep_ms(interval_ms)
-            self._leaders = {key: leader for key, leader in self._leaders.items() if leader.is_current}
+            await self._clock.sleep_ms(self._interval_ms)
+            self._leaders = {key: leader for key, leader in self._leaders.items() if leader.led.is_current}
             new, tiered, pacer = [], [], Pacer(self._clock)
             for partition in self._replicas.partitions():
                 if partition.image is not None and partition.image.remote is not None:
@@ -166,6 +193,7 @@ class Tiering:
                     new.append(partition)
             if tiered:
                 self._measure_space(tiered[0].log.files.disk, len(tiered))
+            self._member.tidy()
             self.cache.tidy(self._is_needed)
             await self._begin(new)
 
@@ -209,27 +237,13 @@ class Tiering:
             partition.log.delete_all_below_start()
         except OSError as error:
             self._replicas.on_storage_error(error)
-        leader = self.leader_of(partition)
-        if leader is not None and leader not in self._running and leader.is_due():
-            self._queue[leader] = None
-            if self._workers < WORKERS_MAX:
-                self._workers += 1
-                self._spawner.spawn(self._work(), "tiering-round")
+        if (leader := self.leader_of(partition)) is not None:
+            self._uploads.offer(leader)
+            self._collections.offer(leader.collector)
+            self._scans.offer(leader.scan)
 
     def _directory_of(self, partition: Partition) -> str:
         return names.partition_directory(names.cluster_directory(self._replicas.image), partition.key)
-
-    async def _work(self) -> None:
-        while self._queue:
-            leader = next(iter(self._queue))
-            del self._queue[leader]
-            self._running.add(leader)
-            await leader.run_round()
-            self._running.remove(leader)
-            if leader.is_behind and leader.is_current and leader.is_due():
-                self._queue[leader] = None
-            await self._clock.sleep_ms(PAUSE_MS)
-        self._workers -= 1
 
     async def _begin(self, partitions: list[Partition]) -> None:
         """Have the controller record these partitions as tiered. One that is refused is tried again."""
@@ -255,7 +269,8 @@ class Tiering:
         remote = None if partition is None else partition.tiers.remote
         if remote is None or offsets.next_offset <= remote.start_offset:
             return False
-        return names.MANIFESTS not in name or name == remote.uploaded.manifest
+        # The scan reports a lost page, and the leader then replaces it.
+        return names.SEGMENTS in name or name == remote.uploaded.manifest
 
 
 def _check_is_empty(partition: Partition) -> None:

@@ -1,4 +1,4 @@
-"""Keeps in the store what a restore needs beside the records, and deletes the objects of deleted topics.
+"""Keeps in the store what a restore needs beside the records.
 
 The broker with the lowest id writes the metadata, each group coordinator its offsets, and the leader of `_schemas` that
 topic. Each document has a version, so a deposed writer cannot replace a newer one.
@@ -12,6 +12,7 @@ from typing import Final
 from crc32c import crc32c
 
 from broker.coordinator.routing import partition_for
+from broker.log.deletion.objects import Superseded, sweep
 from broker.maintenance.pacing import Pacer
 from broker.replication.cached_reads import when_cached
 from broker.replication.manager import ReplicaManager
@@ -24,12 +25,14 @@ from broker.tiering.marks import StoreMarks
 from broker.tiering.store_watch import StoreWatch
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
+from cluster.bucket.points import COPIED_TOPICS, Point, render_point, stored_topics
 from cluster.bucket.state import SavedGroup, render_groups
 from cluster.config.keys import TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.errors import KafkaError
-from cluster.ids import TopicIdPartition
+from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.exports import without_node_secrets
+from cluster.metadata.features import PAGES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.metadata.remote_log import ENABLE, is_set
@@ -40,14 +43,14 @@ from cluster.turns import finish
 
 log = logging.getLogger(__name__)
 
-#: The longest time between two exports of the groups, and between two searches for deleted topics.
+#: The longest time between two exports of the groups.
 PERIOD_MS: Final = 60_000
 SCHEMAS_BYTES_MAX: Final = 64 * 2**20
 _READ_BYTES: Final = 256 * 1024
 #: The version of the schemas is their leader epoch times this, plus their end offset.
 _OFFSETS_PER_EPOCH: Final = 10**10
-#: A restored topic keeps these limits even if its brokers supplied them. A lower default would delete its records.
-_PINNED_KEYS: Final = ("retention.ms", "retention.bytes")
+#: A restored topic keeps these values even if its brokers supplied them. Another default would delete its records.
+_PINNED_KEYS: Final = ("retention.ms", "retention.bytes", "cleanup.policy")
 
 
 class StateExport:
@@ -79,8 +82,7 @@ class StateExport:
         #: For each directory of documents, something that differs if the document must be written again.
         self._written: dict[str, object] = {}
         self._seen_image: MetadataImage | None = None
-        self._groups_due_ms = self._deletions_due_ms = 0
-        self._removed_topic_ids: object = None
+        self._groups_due_ms = 0
         #: What the last attempt has failed to do and why, or empty.
         self.problem = ""
 
@@ -90,7 +92,6 @@ class StateExport:
             (self._export_metadata, "the newest metadata is not saved for a restore"),
             (self._export_schemas, "the newest schemas are not saved for a restore"),
             (self._export_groups, "the newest offsets of groups are not saved for a restore"),
-            (self._delete_topics, "the objects of deleted topics are not removed"),
         )
         while True:
             await self._clock.sleep_ms(interval_ms)
@@ -118,17 +119,23 @@ class StateExport:
             return str(error)
         return ""
 
-    def _is_first(self, image: MetadataImage) -> bool:
-        unfenced = {each.broker_id for each in image.brokers.values() if not each.fenced}
-        return self._broker_id == min(unfenced.difference(self._watch.absent(unfenced)), default=None)
-
     async def _write(self, directory: str, version: int, body: bytes, inputs: object) -> None:
         await self._marks.check()
-        await self._bucket.write_version(names.cluster_directory(self._replicas.image) + directory, version, body)
+        parent = names.cluster_directory(self._replicas.image) + directory
+        await self._bucket.write(parent + names.number_name(version), body)
+        await sweep(self._bucket, Superseded(parent, version))
         self._written[directory] = inputs
 
     async def _export_metadata(self, image: MetadataImage) -> None:
-        if image is self._seen_image or not self._is_first(image):
+        if self._watch.is_first():
+            await self.save_metadata()
+
+    def _stored_topics(self, image: MetadataImage) -> set[str]:
+        asking = {name for name in image.topic_ids if is_set(image.topic_config(name), ENABLE)}
+        return asking | stored_topics(image, tuple(self._properties.list(COPIED_TOPICS)))
+
+    async def save_metadata(self) -> None:
+        if (image := self._replicas.image) is self._seen_image:
             return
         sizes = [(len(topic.partitions), len(topic.partitions[0].replicas)) for topic in image.topics.values()]
         inputs = (image.topic_ids, sizes, image.configs, image.acls, image.scram_credentials, image.client_quotas)
@@ -141,10 +148,13 @@ class StateExport:
         exported = without_node_secrets(image)
         defaults = {key: self._configs.default_text(image, key) for key in _PINNED_KEYS}
         pinned = {key: text for key, text in defaults.items() if text != TOPIC_KEYS[key].default}
-        configs = {
-            (kind, name): {**pinned, **values} if kind is ResourceType.TOPIC and is_set(values, ENABLE) else values
-            for (kind, name), values in exported.configs.items()
-        }
+        configs = dict(exported.configs)
+        for name in sorted(self._stored_topics(image)):
+            own = image.topic_config(name)
+            # A tiered topic ignores a default of compaction.
+            inherited = {key: text for key, text in pinned.items() if not (is_set(own, ENABLE) and "compact" in text)}
+            if inherited:
+                configs[ResourceType.TOPIC, name] = {**inherited, **own}
         return replace(exported, configs=configs)
 
     async def _export_schemas(self, image: MetadataImage) -> None:
@@ -177,8 +187,12 @@ class StateExport:
         epochs = {each: each.leader_role().leader_epoch for each in led}
         by_partition: dict[int, dict[str, SavedGroup]] = {}
         count = len(image.topics[led[0].topic_id].partitions)
-        for group_id, group in (await read_groups(self._apis, image, Pacer(self._clock))).items():
+        for group_id, group in (
+            await read_groups(self._apis, image, self._stored_topics(image), Pacer(self._clock))
+        ).items():
             by_partition.setdefault(partition_for(group_id, count), {})[group_id] = group
+        if names.POINTS not in self._written and image.supports(PAGES_MIN_LEVEL):
+            await self._announce_points(image)
         for partition, epoch in epochs.items():
             partition.leader_role(epoch)
             directory, body = (
@@ -189,21 +203,17 @@ class StateExport:
                 await self._write(directory, epoch, body, (epoch, crc32c(body)))
         self._groups_due_ms = now_ms + min(PERIOD_MS, self._properties.integer("blumfeld.remote.upload.max.lag.ms"))
 
+    async def _announce_points(self, image: MetadataImage) -> None:
+        """Write the empty point before the first offsets. Without any, as after 0.6.0, a restore trusts the latest."""
+        cluster = names.cluster_directory(image)
+        await self._marks.check()
+        if not await self._bucket.children(cluster + names.GROUPS):
+            await self._bucket.write(names.point_name(cluster, 0, Uuid(bytes(16))), render_point(Point()))
+        self._written[names.POINTS] = True
+
     def _led(self, image: MetadataImage, name: str) -> list[Partition]:
         topic = image.topic(name)
         if topic is None:
             return []
         found = (self._replicas.find(TopicIdPartition(topic.topic_id, n)) for n in range(len(topic.partitions)))
         return [each for each in found if each is not None and isinstance(each.role, LeaderRole)]
-
-    async def _delete_topics(self, image: MetadataImage) -> None:
-        """Only a recorded deletion counts. A topic that the metadata does not know may be newer than the metadata."""
-        now_ms, removed = self._clock.now_ms(), image.removed_topic_ids
-        is_due = removed is not self._removed_topic_ids or now_ms >= self._deletions_due_ms
-        if removed and is_due and self._is_first(image):
-            directory = names.cluster_directory(image) + names.TOPICS
-            deleted = set(map(names.topic_directory, removed))
-            await self._bucket.delete(
-                directory, [each for each in await self._bucket.children(directory) if each in deleted]
-            )
-            self._removed_topic_ids, self._deletions_due_ms = removed, now_ms + PERIOD_MS

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
+from broker.log.deletion.objects import EarlierEpoch, delete_objects
 from broker.metadata.commands import Controller
 from broker.tiering.marks import StoreMarks
 from cluster.bucket import names
@@ -68,6 +69,11 @@ class StoreWatch:
             self.check_soon()
         return absent
 
+    def is_first(self) -> bool:
+        """Return whether this broker does the work for the whole cluster. For a moment, two brokers may."""
+        unfenced = {each.broker_id for each in self._controller.image.brokers.values() if not each.fenced}
+        return not self.problem and self._broker_id == min(unfenced.difference(self.absent(unfenced)), default=None)
+
     def _name_of(self, broker_id: int) -> str:
         broker = self._controller.image.brokers.get(broker_id)
         return f"{broker_id}-{-1 if broker is None else broker.broker_epoch}"
@@ -84,7 +90,7 @@ class StoreWatch:
                 await bucket.write(directory + own, b"")
                 # Keys that may not delete can still upload. The deletion of garbage reports them.
                 with suppress(StoreError):
-                    await bucket.delete(directory, [name for name in listed if _is_earlier(name, own)])
+                    await delete_objects(bucket, [directory + name for name in listed], EarlierEpoch(directory, own))
         except StoreError as error:
             if not self._failure:
                 log.error("the object store %s cannot be used: %s", bucket.url, error)
@@ -93,8 +99,3 @@ class StoreWatch:
         if self._failure or not self._listed:
             log.info("tiered storage uses the object store %s", bucket.url)
         self._listed, self._failure = {*listed, own}, ""
-
-
-def _is_earlier(name: str, own: str) -> bool:
-    (broker_id, _, epoch), (own_id, _, own_epoch) = name.partition("-"), own.partition("-")
-    return broker_id == own_id and (not epoch.isdecimal() or int(epoch) < int(own_epoch))

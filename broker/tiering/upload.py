@@ -8,14 +8,15 @@ from crc32c import crc32c
 
 from broker.log.partition_log import PartitionLog
 from broker.log.read.reader import LogSlice
-from broker.log.remote.index import Block, SegmentIndex, parse_index, render_index
+from broker.log.remote.index import SegmentIndex, parse_index, render_index
 from broker.maintenance.pacing import Pacer
 from broker.maintenance.step_runner import LogChanged
 from broker.replication.cached_reads import when_cached
 from broker.tiering.transfers import Transfers
 from cluster.bucket import names
+from cluster.bucket.blocks import Block
 from cluster.bucket.bucket import Bucket
-from cluster.bucket.documents import ObjectCorrupt
+from cluster.bucket.documents import ObjectCorrupt, frame
 from cluster.bucket.manifest import RemoteSegment
 from cluster.config.properties import BrokerProperties
 from cluster.net.failures import cancel_and_wait
@@ -68,6 +69,14 @@ class Uploader:
         return RemoteSegment(
             offsets.start, next_offset, size, len(puts), max_timestamp, self._clock.wall_ms(), directory
         )
+
+    async def write(self, name: str, body: bytes) -> None:
+        """Like `Bucket.write`, within the limits for uploads."""
+        await self._transfers.wait_for_quota()
+        self._transfers.use_quota(len(body))
+        async with self._parts:
+            await self._put(name, frame(name, body))
+        self.uploaded_bytes += len(body)
 
     async def is_intact(self, segment: RemoteSegment) -> bool:
         """Read all objects of a segment, and return whether they match their checksums. Raises StoreError."""

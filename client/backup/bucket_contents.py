@@ -1,10 +1,13 @@
 """Reads what a cluster has left in its object store, without any of its records. Raises StoreError and BackupError."""
 
+from enum import Enum, auto
+from functools import partial
+from itertools import islice
 from typing import Final, NamedTuple
 
+from client.backup.bucket_groups import not_beyond, within_logs
 from client.backup.manifest import (
     BackupError,
-    GroupOffsets,
     Manifest,
     PartitionCopy,
     only_topics,
@@ -12,12 +15,13 @@ from client.backup.manifest import (
     utc_text,
 )
 from client.backup.progress import Progress, work_through
-from client.offsets import OffsetAndMetadata
-from cluster.bucket import names
+from cluster.bucket import names, tree
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.manifest import RemoteManifest, RemoteSegment
+from cluster.bucket.pages import Pages, walk
+from cluster.bucket.points import Point, PointLog, key_text, list_points, read_point
 from cluster.bucket.state import SavedGroup, parse_groups
-from cluster.ids import TopicIdPartition, TopicPartition
+from cluster.ids import TopicIdPartition
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import ENABLE, is_compacted, is_set
 from cluster.metadata.serde import codec
@@ -32,27 +36,46 @@ _CLUSTERS_SHOWN: Final = 10
 _TOPICS_SHOWN: Final = 5
 
 
+class RestoreMode(Enum):
+    #: All uploaded records, and the groups no further than at the newest restore point.
+    ALL_RECORDS = auto()
+    #: All uploaded records, and the groups' latest offsets.
+    LATEST_OFFSETS = auto()
+    #: Records and groups as at the newest restore point.
+    CONSISTENT = auto()
+
+
 class StoredLog(NamedTuple):
     name: str
+    #: The segments that stay in the store.
     manifest: RemoteManifest
+    #: The segments after them in which a restore point lies, or its open transactions. They are downloaded.
+    tail: tuple[RemoteSegment, ...] = ()
 
 
 class BucketContents(NamedTuple):
-    """`manifest` describes the tiered topics and the schemas as a backup without files."""
+    """`manifest` describes the stored topics and the schemas as a backup without files."""
 
     manifest: Manifest
     #: The partitions that have uploaded something.
     logs: dict[TopicIdPartition, StoredLog]
     #: The batches of `_schemas`, unless that topic is tiered itself.
     schemas: bytes
-    #: The topics that are not tiered, of which the store has nothing.
+    #: The topics that are neither tiered nor copied, of which the store has nothing.
     omitted: set[str]
+    mode: RestoreMode
+    #: The newest one. None for a cluster that was too old to take any.
+    point: Point | None
+    #: The partitions that come from their copies.
+    copies: dict[TopicIdPartition, PointLog]
+    #: The groups that stand before their latest saved offsets.
+    moved_back: set[str]
 
 
 async def find_cluster(bucket: Bucket, wanted: str | None) -> str:
     """Return the directory of the one cluster whose name begins with `wanted`, and that has uploaded records."""
     listed = filter(names.is_cluster_directory, await bucket.children(""))
-    clusters = [name for name in listed if names.TOPICS in await bucket.children(name)]
+    clusters = [name for name in listed if {names.TOPICS, names.COPIES}.intersection(await bucket.children(name))]
     found = [name for name in clusters if name.startswith(wanted or "")]
     if len(found) == 1:
         return found[0]
@@ -74,7 +97,7 @@ async def _describe(bucket: Bucket, cluster: str) -> str:
     segments: list[RemoteSegment] = []
     for topic in shown:
         found = await _read_log(bucket, cluster, TopicIdPartition(metadata.topic_ids[topic], 0))
-        segments += found.manifest.segments if found else ()
+        segments += await outer_segments(bucket, found.manifest, 1) if found else ()
     facts = [f"tiered topics: {', '.join(shown)}{' and more' * (topics != shown)}"]
     if own_uploads_ms := [each.uploaded_ms for each in segments if each.directory.startswith(cluster)]:
         facts.append(f"still uploading at {utc_text(max(own_uploads_ms))}")
@@ -83,40 +106,102 @@ async def _describe(bucket: Bucket, cluster: str) -> str:
     return "; ".join(facts)
 
 
-async def read_contents(bucket: Bucket, cluster: str, progress: Progress) -> BucketContents:
+async def outer_segments(bucket: Bucket, manifest: RemoteManifest, count: int) -> list[RemoteSegment]:
+    """Return up to `count` of the oldest segments, and as many of the newest."""
+
+    def search(load: tree.Load) -> list[RemoteSegment]:
+        entries, offset = manifest.entries, manifest.start_offset
+        last = list(tree.expand(entries, offset, load, lambda page: page.next_offset == manifest.end_offset))[-count:]
+        first = islice(tree.segments_from(entries, offset, load), count)
+        return sorted({*first, *(each for each in last if isinstance(each, RemoteSegment))})
+
+    return await Pages(bucket).resolve(search)
+
+
+async def read_contents(
+    bucket: Bucket, cluster: str, progress: Progress, mode: RestoreMode = RestoreMode.ALL_RECORDS
+) -> BucketContents:
+    # The point comes first, so that the metadata and the manifests of a running cluster are at least as new.
+    point = await _read_point(bucket, cluster)
+    if mode is RestoreMode.CONSISTENT and not (point and point.taken_ms):
+        raise BackupError(
+            f"the cluster {cluster[:-1]} has no restore point: the first is taken a minute after the first tiered or "
+            "copied topic, once all brokers are newer than 0.6.0 -> restore without --consistent"
+        )
     metadata = await _read_metadata(bucket, cluster)
     if metadata is None:
         raise BackupError(f"{bucket.url} has no metadata of the cluster {cluster[:-1]}")
-    tiered = _tiered_topics(metadata)
-    keys = {key: name for key, name in user_partitions(metadata) if name.topic in tiered}
-    groups = await _read_groups(bucket, cluster)
-    logs: dict[TopicIdPartition, StoredLog] = {}
-    progress.begin("reading the manifests", len(keys))
+    partitions, tiered = dict(user_partitions(metadata)), _tiered_topics(metadata)
+    cuts = {key: (point or Point()).logs.get(key_text(key), PointLog()) for key in partitions}
+    kept = tiered | {partitions[key].topic for key, cut in cuts.items() if cut.is_copy}
+    latest = await _read_groups(bucket, cluster)
+    ranges = dict.fromkeys(partitions, PartitionCopy())
+    logs, copies = dict[TopicIdPartition, StoredLog](), dict[TopicIdPartition, PointLog]()
 
     async def read(key: TopicIdPartition) -> None:
-        if (found := await _read_log(bucket, cluster, key)) is not None:
-            logs[key] = found
+        cut, topic = cuts[key], partitions[key].topic
+        is_cut = mode is RestoreMode.CONSISTENT and topic != SCHEMAS
+        log = await _read_log(bucket, cluster, key) if topic in tiered else None
+        if cut.is_copy and (log is None or is_cut or log.manifest.end_offset < cut.end_offset):
+            copies[key], start_offset, end_offset = cut, cut.start_offset, cut.end_offset
+        elif log is None:
+            start_offset = end_offset = cut.start_offset
+        else:
+            if log.manifest.end_offset < cut.start_offset:
+                log = log._replace(manifest=RemoteManifest(cut.start_offset, log.manifest.complete_ms))
+            start_offset, end_offset = log.manifest.start_offset, log.manifest.end_offset
+            end_offset = max(start_offset, min(end_offset, cut.end_offset)) if is_cut else end_offset
+            logs[key] = await _up_to(bucket, log, cut) if is_cut else log
+        ranges[key] = PartitionCopy(start_offset=start_offset, end_offset=end_offset)
         progress.advance(1, 0)
 
+    keys = {key: name for key, name in partitions.items() if name.topic in kept}
+    progress.begin("reading the manifests", len(keys))
     await work_through(keys, read)
-    copies = {key: PartitionCopy() for key, _ in user_partitions(metadata)}
-    for key, (_, each) in logs.items():
-        copies[key] = PartitionCopy(start_offset=each.start_offset, end_offset=each.end_offset)
-    schemas, kept = b"", set(tiered)
+    groups = newest = within_logs(latest, keys, ranges)
+    if point is not None and mode is not RestoreMode.LATEST_OFFSETS:
+        groups = within_logs(not_beyond(point.groups, latest, is_exact=mode is RestoreMode.CONSISTENT), keys, ranges)
+    moved_back = {
+        group_id
+        for group_id, group in newest.items()
+        if any(groups[group_id].offsets[key].offset < at.offset for key, at in group.offsets.items())
+    }
+    schemas = b""
     if SCHEMAS in metadata.topic_ids and SCHEMAS not in tiered:
         schemas = await bucket.read_latest(cluster + names.SCHEMAS) or b""
         end_offset = max((header.next_offset for _, header in iterate_batches(schemas)), default=0)
-        copies[TopicIdPartition(metadata.topic_ids[SCHEMAS], 0)] = PartitionCopy(end_offset=end_offset)
+        ranges[TopicIdPartition(metadata.topic_ids[SCHEMAS], 0)] = PartitionCopy(end_offset=end_offset)
         kept.add(SCHEMAS)
     manifest = Manifest(
         fingerprint=cluster[:-1],
-        taken_ms=max((each.manifest.complete_ms for each in logs.values()), default=0),
+        taken_ms=max([point.taken_ms if point else 0, *(each.manifest.complete_ms for each in logs.values())]),
         metadata=metadata,
-        partitions=copies,
-        groups=_cut_to_ends(groups, keys, copies),
+        partitions=ranges,
+        groups=groups,
     )
     omitted = metadata.topic_ids.keys() - kept - INTERNAL_TOPICS
-    return BucketContents(only_topics(manifest, kept), logs, schemas, omitted)
+    return BucketContents(only_topics(manifest, kept), logs, schemas, omitted, mode, point, copies, moved_back)
+
+
+async def _read_point(bucket: Bucket, cluster: str) -> Point | None:
+    """Return the newest point that is intact."""
+    listed = await list_points(bucket, cluster)
+    for _, name in reversed(listed):
+        if (point := await read_point(bucket, name)) is not None:
+            return point
+    return Point() if listed else None
+
+
+async def _up_to(bucket: Bucket, log: StoredLog, cut: PointLog) -> StoredLog:
+    """The index of a later segment calls a transaction committed that was open at the point."""
+    manifest = await Pages(bucket).resolve(partial(tree.truncated, log.manifest, cut.stable_offset))
+    tail = []
+    async for each in walk(bucket, log.manifest.entries, manifest.end_offset):
+        if max(each.base_offset, manifest.end_offset) >= cut.end_offset:
+            break
+        if isinstance(each, RemoteSegment):
+            tail.append(each)
+    return StoredLog(log.name, manifest, tuple(tail))
 
 
 async def _read_metadata(bucket: Bucket, cluster: str) -> MetadataImage | None:
@@ -154,23 +239,3 @@ async def _read_groups(bucket: Bucket, cluster: str) -> dict[str, SavedGroup]:
 
     await work_through(await bucket.children(cluster + names.GROUPS), read)
     return groups
-
-
-def _cut_to_ends(
-    groups: dict[str, SavedGroup],
-    partitions: dict[TopicIdPartition, TopicPartition],
-    copies: dict[TopicIdPartition, PartitionCopy],
-) -> dict[str, GroupOffsets]:
-    """A group beyond the end of what was uploaded would skip the new records."""
-    by_id = {(key.topic_id.hex(), key.partition): (name, copies[key].end_offset) for key, name in partitions.items()}
-    return {
-        group_id: GroupOffsets(
-            is_share=group.is_share,
-            offsets={
-                found[0]: OffsetAndMetadata(min(each.offset, found[1]), each.metadata)
-                for each in group.offsets
-                if (found := by_id.get((each.topic_id, each.partition))) is not None
-            },
-        )
-        for group_id, group in groups.items()
-    }

@@ -360,11 +360,15 @@ class BackupAdmin(Admin):
         if response.error_code:
             raise KafkaError(ErrorCode(response.error_code), f"broker {node_id}: {response.error_message}")
 
-    async def restore_remote_log(self, key: TopicPartition, topic_id: Uuid, manifest: str) -> None:
-        """Make an empty partition continue the one that `manifest` describes."""
+    async def restore_remote_log(self, key: TopicPartition, topic_id: Uuid, manifest: str, end_offset: int) -> None:
+        """Make an empty partition continue the one that `manifest` describes, from the segment at `end_offset` on."""
         deadline = self._cluster.deadline()
         request = RestoreRemoteLogRequest(
-            timeout_ms=self._broker_timeout_ms(deadline), topic_id=topic_id, partition=key.partition, manifest=manifest
+            timeout_ms=self._broker_timeout_ms(deadline),
+            topic_id=topic_id,
+            partition=key.partition,
+            manifest=manifest,
+            end_offset=end_offset,
         )
 
         async def attempt() -> None:

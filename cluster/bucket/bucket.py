@@ -1,15 +1,20 @@
 """An object store with a deadline for each call, checksums, and the operations that span several objects."""
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator, Awaitable, Sequence
 from typing import Final
 
 from crc32c import crc32c
 
 from cluster.bucket import names
-from cluster.bucket.documents import ObjectCorrupt, frame, unframe
-from cluster.bucket.manifest import RemoteManifest, parse_manifest
+from cluster.bucket.blocks import Block
+from cluster.bucket.documents import FORMAT, PAGED_FORMAT, ObjectCorrupt, frame, unframe
+from cluster.bucket.manifest import Entry, Page, Place, RemoteManifest, parse_manifest, parse_page, render_manifest
+from cluster.bucket.tree import PageWriter
 from cluster.seams import ObjectMissing, ObjectStore, ResultT, StoreError
+
+log = logging.getLogger(__name__)
 
 _DELETIONS_PER_CALL: Final = 200
 
@@ -47,14 +52,13 @@ class Bucket:
         while (page := await self._in_time(anext(pages, None))) is not None:
             yield page
 
-    async def delete(self, directory: str, children: Sequence[str]) -> None:
-        """Delete objects of a listing of `directory`, and its subdirectories with all that they hold."""
-        objects = [directory + name for name in children if not name.endswith("/")]
+    async def delete(self, objects: Sequence[str], cause: str) -> None:
+        """Only for `broker/log/deletion/objects.py`. The log comes first, because a failed call may take effect."""
+        if objects:
+            level = logging.INFO if any(name.endswith(names.PART_SUFFIX) for name in objects) else logging.DEBUG
+            log.log(level, "%d objects from %s on are deleted, because %s", len(objects), objects[0], cause)
         for start in range(0, len(objects), _DELETIONS_PER_CALL):
             await self._in_time(self._store.delete(objects[start : start + _DELETIONS_PER_CALL]))
-        for name in children:
-            if name.endswith("/"):
-                await self.delete(directory + name, await self.children(directory + name))
 
     async def read(self, name: str) -> bytes:
         """Return the verified body of a document."""
@@ -74,12 +78,32 @@ class Bucket:
             except ObjectMissing:
                 raise error from None
 
-    async def write_version(self, directory: str, version: int, body: bytes) -> None:
-        """Write a document that replaces those with lower versions. A late writer cannot undo a higher one."""
-        await self.write(directory + names.number_name(version), body)
-        listed = await self.children(directory)
-        older = [name for name in listed if (number := names.number_of(name)) is not None and number < version]
-        await self.delete(directory, older)
+    async def write_manifest(self, name: str, manifest: RemoteManifest) -> None:
+        """`name` is that of one copy."""
+        await self.put(name, frame(name, render_manifest(manifest), PAGED_FORMAT if manifest.has_pages else FORMAT))
+
+    async def read_page(self, page: Page) -> tuple[Entry, ...]:
+        """Either of its two copies is enough."""
+        place, errors = page.place, list[StoreError]()
+        for name in names.page_copies(place.name):
+            try:
+                return parse_page(await self._read_range(name, place))
+            except (ObjectMissing, ObjectCorrupt) as error:
+                errors.append(error)
+        raise errors[0]
+
+    async def read_block(self, segment_directory: str, block: Block) -> bytes:
+        return await self._read_range(names.part_name(segment_directory, block.part), block)
+
+    async def _read_range(self, name: str, at: Block | Place) -> bytes:
+        data = await self.get(name, range(at.position, at.position + at.size))
+        if (len(data), crc32c(data)) != (at.size, at.crc):
+            raise ObjectCorrupt(name)
+        return data
+
+    async def write_pages(self, writer: PageWriter) -> None:
+        for name in names.page_copies(writer.name) if writer.content else ():
+            await self.put(name, bytes(writer.content))
 
     async def read_latest(self, directory: str) -> bytes | None:
         """Return the body with the highest version, or None without any."""

@@ -10,7 +10,9 @@ from crc32c import crc32c
 
 from cluster.seams import StoreError
 
-_FORMAT: Final = 1
+FORMAT: Final = 1
+#: The format of a manifest with pages. Release 0.6.0 refuses it, and so never takes their segments for garbage.
+PAGED_FORMAT: Final = 2
 _HEADER: Final = re.compile(rb"blumfeld ([0-9]{1,9}) ([0-9a-f]{8}) ([^\n]{1,1024})\n")
 
 
@@ -19,8 +21,8 @@ class ObjectCorrupt(StoreError):
         super().__init__(f"the object {name} is corrupt")
 
 
-def frame(name: str, body: bytes) -> bytes:
-    return b"blumfeld %d %08x %s\n%s" % (_FORMAT, crc32c(body, crc32c(name.encode())), name.encode(), body)
+def frame(name: str, body: bytes, version: int = FORMAT) -> bytes:
+    return b"blumfeld %d %08x %s\n%s" % (version, crc32c(body, crc32c(name.encode())), name.encode(), body)
 
 
 def unframe(name: str, content: bytes) -> bytes:
@@ -29,6 +31,6 @@ def unframe(name: str, content: bytes) -> bytes:
     body = content[header.end() :] if header else b""
     if header is None or header[3] != name.encode() or int(header[2], 16) != crc32c(body, crc32c(header[3])):
         raise ObjectCorrupt(name)
-    if int(header[1]) != _FORMAT:
-        raise StoreError(f"the object {name} has format {int(header[1])}, and this release reads format {_FORMAT}")
+    if int(header[1]) not in (FORMAT, PAGED_FORMAT):
+        raise StoreError(f"the object {name} has format {int(header[1])}, and this release reads up to {PAGED_FORMAT}")
     return body

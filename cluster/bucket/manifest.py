@@ -1,7 +1,8 @@
 """The list of a partition's segments in the store. It is all that a restore needs of the partition. No I/O."""
 
 import json
-from typing import NamedTuple
+from collections.abc import Sequence
+from typing import Any, NamedTuple
 
 from cluster.metadata.remote_log import EpochStart, Uploaded
 
@@ -21,6 +22,58 @@ class RemoteSegment(NamedTuple):
     #: Where its objects are. After a restore, that may be the directory of another cluster.
     directory: str
 
+    @property
+    def level(self) -> int:
+        return 0
+
+    @property
+    def segments(self) -> int:
+        return 1
+
+    @property
+    def min_timestamp(self) -> int:
+        return self.max_timestamp
+
+    @property
+    def owners(self) -> set[str]:
+        return {self.directory.partition("/")[0]}
+
+
+class Place(NamedTuple):
+    """Where a page is, in both copies of the object `name`. After a restore, that may be another cluster's."""
+
+    name: str
+    position: int
+    size: int
+    crc: int
+
+
+class Page(NamedTuple):
+    """Stands for a list of segments, or of pages of the level below, and has their sums. See `tree`."""
+
+    base_offset: int
+    next_offset: int
+    size: int
+    segments: int
+    #: The smallest and the largest `max_timestamp` of the segments, and their latest upload.
+    min_timestamp: int
+    max_timestamp: int
+    uploaded_ms: int
+    #: The last offsets that are missing between two of the segments. Both are 0 without any.
+    hole_offset: int
+    hole_end: int
+    level: int
+    #: The other clusters than that of `place` whose objects it needs, separated by spaces.
+    origins: str
+    place: Place
+
+    @property
+    def owners(self) -> set[str]:
+        return {self.place.name.partition("/")[0], *self.origins.split()}
+
+
+Entry = RemoteSegment | Page
+
 
 class RemoteManifest(NamedTuple):
     """See `RemoteLog` and `Uploaded` for the fields."""
@@ -29,30 +82,35 @@ class RemoteManifest(NamedTuple):
     complete_ms: int = 0
     epochs: tuple[EpochStart, ...] = ()
     #: Sorted, and without overlap. Offsets between two of them were lost before their upload.
-    segments: tuple[RemoteSegment, ...] = ()
+    entries: tuple[Entry, ...] = ()
 
     @property
     def end_offset(self) -> int:
-        return self.segments[-1].next_offset if self.segments else self.start_offset
+        return self.entries[-1].next_offset if self.entries else self.start_offset
 
-    def between(self, first_offset: int, next_offset: int) -> list[RemoteSegment]:
-        """Return the segments that have some of these offsets. `next_offset` is exclusive."""
-        return [
-            each for each in self.segments if max(each.base_offset, first_offset) < min(each.next_offset, next_offset)
-        ]
+    @property
+    def size_bytes(self) -> int:
+        return sum(each.size for each in self.entries)
+
+    @property
+    def has_pages(self) -> bool:
+        """Pages come before segments."""
+        return bool(self.entries) and isinstance(self.entries[0], Page)
 
     def summary(self, name: str) -> Uploaded:
         return Uploaded(
             manifest=name,
             end_offset=self.end_offset,
-            size_bytes=sum(segment.size for segment in self.segments),
+            size_bytes=self.size_bytes,
             epochs=self.epochs,
             complete_ms=self.complete_ms,
         )
 
 
 def render_manifest(manifest: RemoteManifest) -> bytes:
-    return json.dumps(manifest._asdict(), separators=(",", ":")).encode()
+    fields = manifest._asdict()
+    fields["segments"] = fields.pop("entries")
+    return json.dumps(fields, separators=(",", ":")).encode()
 
 
 def parse_manifest(body: bytes) -> RemoteManifest:
@@ -62,5 +120,18 @@ def parse_manifest(body: bytes) -> RemoteManifest:
         fields["start_offset"],
         fields["complete_ms"],
         tuple(map(EpochStart._make, fields["epochs"])),
-        tuple(map(RemoteSegment._make, fields["segments"])),
+        tuple(map(_entry, fields["segments"])),
     )
+
+
+def render_page(entries: Sequence[Entry]) -> bytes:
+    return json.dumps(entries, separators=(",", ":")).encode() + b"\n"
+
+
+def parse_page(body: bytes) -> tuple[Entry, ...]:
+    """`body` has passed its checksum."""
+    return tuple(map(_entry, json.loads(body)))
+
+
+def _entry(row: list[Any]) -> Entry:
+    return RemoteSegment._make(row) if isinstance(row[-1], str) else Page._make([*row[:-1], Place._make(row[-1])])

@@ -4,13 +4,16 @@
     CLUSTER/topics/TOPIC_ID/PARTITION/segments/STEM/index      its blocks and aborted transactions
     CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.manifest  the list of segments, written before the commit
     CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.committed its copy, written after the commit
+    CLUSTER/topics/TOPIC_ID/PARTITION/pages/STEM.a, STEM.b     two copies of the pages that a commit has added
     CLUSTER/topics/TOPIC_ID/PARTITION/restored                 a manifest of the segments of earlier clusters
     CLUSTER/state/metadata/VERSION, schemas/VERSION, groups/PARTITION/VERSION
+    CLUSTER/state/points/STEM.point                            a restore point
+    CLUSTER/copies/TOPIC_ID/PARTITION/STEM.log                 a piece of the copy of a topic that is not tiered
     CLUSTER/brokers/ID-EPOCH                                   shows that a broker uses this store
     CLUSTER/marks/MARK                                         identifies the store
 
-A STEM is the sequence of the commit that is to introduce the object, and a random part. So no name is used twice.
-Since 0.7.0, the STEM of a manifest ends with `_MARK`.
+A STEM is the sequence of the commit, or the number of the point, that is to introduce the object, and a random part.
+So no name is used twice. Since 0.7.0, the STEM of a manifest ends with `_MARK`.
 """
 
 import hashlib
@@ -23,14 +26,19 @@ from cluster.metadata.image import MetadataImage
 TOPICS: Final = "topics/"
 SEGMENTS: Final = "segments/"
 MANIFESTS: Final = "manifests/"
+PAGES: Final = "pages/"
+STATE: Final = "state/"
 BROKERS: Final = "brokers/"
 METADATA: Final = "state/metadata/"
 SCHEMAS: Final = "state/schemas/"
 GROUPS: Final = "state/groups/"
+POINTS: Final = "state/points/"
+COPIES: Final = "copies/"
 MARKS: Final = "marks/"
 RESTORED: Final = "restored"
 INDEX: Final = "index"
 PART_SUFFIX: Final = ".log"
+POINT_SUFFIX: Final = ".point"
 MANIFEST_SUFFIX: Final = ".manifest"
 COMMITTED_SUFFIX: Final = ".committed"
 
@@ -96,3 +104,15 @@ def part_name(segment_directory: str, number: int) -> str:
 
 def manifest_copies(manifest: str) -> tuple[str, str]:
     return manifest + MANIFEST_SUFFIX, manifest + COMMITTED_SUFFIX
+
+
+def page_copies(name: str) -> tuple[str, str]:
+    return f"{name}.a", f"{name}.b"
+
+
+def segment_objects(directory: str, parts: int) -> list[str]:
+    return [*(part_name(directory, number) for number in range(parts)), directory + INDEX]
+
+
+def point_name(cluster: str, number: int, unique: Uuid) -> str:
+    return f"{cluster}{POINTS}{new_stem(number, unique)}{POINT_SUFFIX}"

@@ -5,7 +5,7 @@ The metadata is a `MetadataSnapshot`, and the schemas are the batches of their t
 
 import json
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 
 class SavedOffset(NamedTuple):
@@ -27,7 +27,11 @@ def render_groups(groups: Mapping[str, SavedGroup]) -> bytes:
 
 def parse_groups(body: bytes) -> dict[str, SavedGroup]:
     """`body` has passed its checksum."""
+    return groups_from(json.loads(body))
+
+
+def groups_from(rows: Mapping[str, Any]) -> dict[str, SavedGroup]:
     return {
         group_id: SavedGroup(is_share, tuple(map(SavedOffset._make, offsets)))
-        for group_id, (is_share, offsets) in json.loads(body).items()
+        for group_id, (is_share, offsets) in rows.items()
     }

@@ -39,6 +39,8 @@ CLOCK_MIN_LEVEL: Final = 11
 LAST_ELIGIBLE_MIN_LEVEL: Final = 11
 #: The lowest `feature_level_max` of a broker that can switch the consumer protocol off.
 GROUP_VERSION_MIN_LEVEL: Final = 11
+#: The lowest `feature_level_max` of a broker that reads the pages of manifests, and takes part in restore points.
+PAGES_MIN_LEVEL: Final = 12
 #: The `feature_level_max` of this release's brokers. From 9 on, reports of logs include the high watermark.
 BROKER_LEVEL: Final = 12
 

@@ -42,6 +42,25 @@ def test_a_backup_of_chosen_topics_is_added_to_a_restored_store(tmp_path):
         assert "already has every topic" in refusal(new, "restore", saved, "--add")
 
 
+def test_an_upgraded_cluster_copies_a_compacted_topic_and_is_restored_to_its_point(tmp_path):
+    with stored_cluster("format5", tmp_path) as old:
+        store = old.local.directory / "store"
+        run_command(old, "consume", "users", "--group", "billing", "--from", "beginning", "-n", "1")
+        settings = ("--set=blumfeld.remote.copied.topics=use*,other", "--set=blumfeld.remote.upload.max.lag.ms=1000")
+        run_command(old, "cluster", "config", *settings)
+        wait_for(
+            lambda: "copies of 1 partition" in blumfeld("store", store.as_uri(), check=False).stdout or None,
+            "a copy",
+            90,
+        )
+    with new_cluster(tmp_path / "new", store) as new:
+        assert "has no restore point" in refusal(new, "restore", STORE.as_uri(), "--consistent")
+        said = run_command(new, "restore", store.as_uri(), "--consistent")
+        assert re.search(r"as at the restore point of .* UTC, which is \d+ \w+ old", said)
+        assert (read(new, "tiered"), read(new, "users")) == (IN_STORE["tiered"], ON_DISK["users"])
+        assert run_command(new, "consume", "users", "--group", "billing", "-n", "1", "-f", "%o") == "4"
+
+
 def test_a_restore_names_missing_records(tmp_path):
     store = shutil.copytree(STORE, tmp_path / "store")
     next(store.glob("*/topics/40*/0/segments/*03-*/0.log")).write_bytes(b"")

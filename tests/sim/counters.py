@@ -10,7 +10,6 @@ from functools import partial
 from types import CellType, FunctionType, MethodType
 from typing import Any, Final
 
-from broker.tiering.service import WORKERS_MAX
 from controller.history import store
 
 #: Class -> counter name -> a function that returns the counter's error.
@@ -54,7 +53,7 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     # Every session has ended with its connection.
     "ShareSessions": {"_sessions": lambda it: len(it._sessions)},
     # Rounds go on without clients, and a worker pauses between two. Workers that are lost stop the uploads (R3).
-    "Tiering": {"_workers": lambda it: max(0, len(it._running) - it._workers) + max(0, it._workers - WORKERS_MAX)},
+    "Rounds": {"_workers": lambda it: max(0, len(it._running) - it._workers) + max(0, it._workers - it._workers_max)},
     "Proposer": {"_in_flight": lambda it: it._in_flight},
 }
 

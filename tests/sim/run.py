@@ -102,9 +102,10 @@ def _run(scenario: Scenario) -> Result:
     started_s = time.process_time()
     world = World(scenario)
     workload = Workload(world)
+    tiering = Tiering(world, workload)
     violation: str | None = None
     try:
-        world.loop.run_until_complete(_story(world, workload))
+        world.loop.run_until_complete(_story(world, workload, tiering))
     except Violation as error:
         violation = str(error)
     except Exception as error:
@@ -125,10 +126,26 @@ def _run(scenario: Scenario) -> Result:
         coverage=dict(sorted(world.observer.coverage.items())),
     )
     world.loop.dispose()
+    if violation is None and tiering.moments:
+        _restore(tiering, result)
     return result
 
 
-async def _story(world: World, workload: Workload) -> None:
+def _restore(tiering: Tiering, result: Result) -> None:
+    # That module runs its clusters with this one.
+    from tests.sim.restores import restore_job
+
+    try:
+        for is_consistent, (objects, was_swapped) in tiering.moments.items():
+            if restore_job(objects, is_consistent=is_consistent, may_lack_objects=was_swapped):
+                result.coverage["restores of a point" if is_consistent else "restores of all records"] = 1
+    except Violation as error:
+        result.violation = str(error)
+    except Exception as error:
+        result.violation = "".join(["unforeseen in a restore: ", *traceback.format_exception(error)])
+
+
+async def _story(world: World, workload: Workload, tiering: Tiering) -> None:
     stored_topics = StoredTopics(world, workload)
     world.start()
     watching = world.act(world.watch_bounds(), "bounds")
@@ -139,7 +156,7 @@ async def _story(world: World, workload: Workload) -> None:
     workload.start()
     workload.groups.start(injector)
     workload.copying.start(injector)
-    scripts = (Balancing(world, workload), UncleanElections(world, workload), stored_topics, Tiering(world))
+    scripts = (Balancing(world, workload), UncleanElections(world, workload), stored_topics, tiering)
     for script in scripts:
         script.start(injector)
     await injector.run()

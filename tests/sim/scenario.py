@@ -61,6 +61,11 @@ TIERING_PROPERTIES: Final = {
     "blumfeld.remote.upload.max.lag.ms": "4000",
     "remote.log.manager.task.interval.ms": "300",
 }
+_RESTORE_PROPERTIES: Final = {
+    "blumfeld.remote.copied.topics": "job-*",
+    "blumfeld.remote.scan.interval.ms": "10000",
+    "log.segment.delete.delay.ms": "1000",
+}
 _DRAWN_APART: Final = (FaultKind.BIT_ROT, FaultKind.FILL_ALL, FaultKind.LOSE_ALL_COPIES, *FILE_FAULTS)
 #: Between two writes of one producer -> how often that is drawn. Little is written in most seeds: an hour takes less of
 #: the processor then, and it is faults that find bugs.
@@ -338,7 +343,7 @@ def _tiered(seed: int, chance: float) -> tuple[StoredPlan, ...]:
 def _with_stored_topics(drawn: Scenario, stored: tuple[StoredPlan, ...]) -> Scenario:
     properties = drawn.properties | _REMOVING_PROPERTIES
     if any(plan.is_tiered for plan in stored):
-        properties |= TIERING_PROPERTIES
+        properties |= TIERING_PROPERTIES | _RESTORE_PROPERTIES
     # The other clients do little, so that these seeds cost no more than the rest.
     return replace(
         drawn, properties=properties, stored=stored, pause_s=max(_PAUSES_S), consumers=1, raft_heartbeat_ms=300

@@ -94,7 +94,11 @@ class StoredTopics:
             except OSError as error:
                 return f"a replica cannot be read: {error}"
             if name in ledgers:
-                ledgers[name].check_replicas({node: self._with_remote(name, *each) for node, each in found.items()})
+                try:
+                    found = {node: self._with_remote(name, *each) for node, each in found.items()}
+                except KeyError as error:
+                    return f"the store lacks the object {error}"
+                ledgers[name].check_replicas(found)
         return ""
 
     def _with_remote(self, name, local_start_offset, records):

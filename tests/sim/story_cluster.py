@@ -5,23 +5,12 @@ import logging
 from dataclasses import replace
 
 from client.backup.calls import BackupAdmin
-from client.config import client_config, consumer_config, producer_config, share_consumer_config
-from client.consumer.consumer import Consumer
-from client.network.client import Cluster
-from client.producer.producer import Producer
-from client.share.consumer import ShareConsumer
-from tests.sim.host import SimClock, SimRng
+from tests.sim.host import SimClock
+from tests.sim.real_clients import connect
 from tests.sim.run import run_story
 from tests.sim.scenario import draw
 from tests.sim.wire import Weather
-from tests.sim.world import World, bootstrap
-
-_CONFIGS = {
-    BackupAdmin: client_config,
-    Producer: producer_config,
-    Consumer: consumer_config,
-    ShareConsumer: share_consumer_config,
-}
+from tests.sim.world import World
 
 
 class StoryCluster:
@@ -37,11 +26,12 @@ class StoryCluster:
             self.world.start()
             await self.world.act(self._tell(story), "story", self.world.loop.new_process("client", "clients"))
 
+        disabled = logging.root.manager.disable
         logging.disable(logging.CRITICAL)
         try:
             run_story(self.world, main())
         finally:
-            logging.disable(logging.NOTSET)
+            logging.disable(disabled)
 
     async def _tell(self, story):
         await self.until(lambda: sum(each.active for each in self.image.brokers.values()) == 3)
@@ -50,10 +40,7 @@ class StoryCluster:
         await story(self)
 
     def client(self, kind, **settings):
-        settings = {name.replace("_", "."): each for name, each in settings.items()}
-        settings["bootstrap.servers"] = ",".join(map(str, bootstrap()))
-        rng = SimRng(self.world.random.randrange(1 << 30))
-        return kind(settings, cluster=Cluster(_CONFIGS[kind](settings), clock=self.clock, rng=rng))
+        return connect(self.world, self.world.random, kind, **settings)
 
     async def until(self, condition, timeout_s=40):
         assert await self.world.wait_for(condition, timeout_s), self.image.topics

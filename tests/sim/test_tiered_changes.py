@@ -6,7 +6,7 @@ import pytest
 
 from broker.tiering import state_export
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
-from client.backup.bucket_contents import find_cluster, read_contents
+from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from client.backup.bucket_restore import BucketRestore
 from client.backup.manifest import BackupError
 from client.backup.progress import Progress
@@ -21,6 +21,7 @@ from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, 
 from tests.sim.clients import NAMES_ONLY
 from tests.sim.store import SimStore, StoreWeather
 from tests.sim.tiered_cluster import T0, TIERED, TieredCluster, simulated, value, values
+from tests.sim.tiering import needed_by
 
 NO_STORE = {"blumfeld.remote.storage.url": ""}
 
@@ -30,7 +31,7 @@ async def start_offset(lab):
 
 
 def garbage(lab):
-    needed = (lab.state().remote.uploaded.manifest, *(each.directory for each in lab.segments()))
+    needed = (lab.state().remote.uploaded.manifest, *needed_by(lab.store.objects, lab.state().remote))
     return [name for name in lab.objects() if not name.startswith(needed)]
 
 
@@ -425,10 +426,10 @@ def test_a_disk_without_space_does_not_wait_for_a_segment_to_fill(is_full):
 # Restoring.
 
 
-async def restore(lab, **options):
+async def restore(lab, mode=RestoreMode.ALL_RECORDS, **options):
     bucket = Bucket(lab.store, "s3://simulated", 1000)
-    contents = await read_contents(bucket, await find_cluster(bucket, None), Progress())
-    work = BucketRestore(lab.admin, contents, RestoreOptions(**options), Progress())
+    contents = await read_contents(bucket, await find_cluster(bucket, None), Progress(), mode)
+    work = BucketRestore(lab.admin, bucket, contents, RestoreOptions(**options), Progress())
     await work.prepare()
     await work.write()
     return contents

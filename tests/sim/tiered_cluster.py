@@ -64,7 +64,7 @@ class TieredCluster(StoryCluster):
         return server._replicas.partition(*key)
 
     def segments(self, key=T0):
-        return tiering.manifest_in(self.store, self.state(key).remote).segments
+        return tiering.segments_in(self.store, self.state(key).remote)
 
     def objects(self, part="/topics/"):
         return sorted(name for name in self.store.objects if part in name)

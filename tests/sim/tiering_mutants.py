@@ -2,9 +2,9 @@
 
 from dataclasses import replace
 
+from broker.log.deletion.objects import Unlisted
 from broker.log.remote.reader import RemoteReader
 from broker.replication.tiers import Tiers
-from broker.tiering import policy
 from broker.tiering.leader import TieredLeader
 from broker.tiering.store_watch import StoreWatch
 from broker.tiering.upload import Uploader
@@ -27,19 +27,15 @@ def eviction_does_not_look_for_the_objects(patch):
 
 
 def the_objects_of_later_commits_count_as_garbage(patch):
-    right = policy.garbage
-    patch.setattr(
-        policy, "garbage", lambda directory, listed, _, referenced: right(directory, listed, 2**62, referenced)
-    )
+    right = Unlisted.allows
+    patch.setattr(Unlisted, "allows", lambda self, name: right(replace(self, sequence=2**62), name))
 
 
 def the_segments_of_a_manifest_count_as_garbage(patch):
-    right = policy.garbage
-
-    def garbage(directory, listed, sequence, referenced):
-        return right(directory, listed, sequence, {name for name in referenced if not name.endswith("/")})
-
-    patch.setattr(policy, "garbage", garbage)
+    right = Unlisted.allows
+    patch.setattr(
+        Unlisted, "allows", lambda self, name: right(replace(self, referenced=()) if "/" in name else self, name)
+    )
 
 
 def a_deposed_leader_commits_its_upload(patch):

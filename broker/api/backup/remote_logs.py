@@ -1,9 +1,13 @@
 """RestoreRemoteLog (21004): an empty partition continues one that another cluster has left in the object store."""
 
+from functools import partial
+
 from broker.replication.lookup import ReplicaLookup
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from broker.tiering.service import Tiering
+from cluster.bucket.pages import Pages
+from cluster.bucket.tree import truncated
 from cluster.config.store import URL_KEY
 from cluster.errors import ErrorCode, KafkaError
 from cluster.seams import ObjectMissing, StoreError
@@ -25,6 +29,8 @@ class RestoreRemoteLogApi:
             return _error(ErrorCode.INVALID_CONFIG, f"the broker has no {URL_KEY}")
         try:
             manifest = await self._tiering.bucket.read_manifest(request.manifest)
+            if request.end_offset >= 0:
+                manifest = await Pages(self._tiering.bucket).resolve(partial(truncated, manifest, request.end_offset))
             if not request.validate_only:
                 partition = self._replicas.partition_by_id(request.topic_id, request.partition)
                 await self._tiering.restore(partition, manifest, request.timeout_ms)

@@ -12,7 +12,7 @@ from broker.log.epochs import UNDEFINED_EPOCH, EpochEnd, LeaderEpochs
 from broker.log.partition_log import PartitionLog
 from broker.log.retention import AgreedTime
 from broker.log.storage.segment import Segment
-from cluster.bucket.manifest import RemoteManifest, RemoteSegment
+from cluster.bucket.manifest import RemoteSegment
 from cluster.ids import Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import RemoteLog
@@ -57,13 +57,14 @@ class DeletedFromBothTiers:
 @dataclass
 class Evicted:
     text = "the object store has a verified copy"
-    #: A committed manifest, and those of its segments whose objects have just matched their checksums.
-    manifest: RemoteManifest
+    #: The segments of a committed manifest from the local start on, and those whose objects have just been verified.
+    listed: Sequence[RemoteSegment]
     verified: Sequence[RemoteSegment]
 
     def allows(self, log: PartitionLog, offset: int) -> bool:
-        is_verified = all(each in self.verified for each in self.manifest.between(log.log_start_offset, offset))
-        return is_verified and offset <= min(self.manifest.end_offset, log.high_watermark)
+        is_verified = all(each in self.verified for each in self.listed if each.base_offset < offset)
+        end_offset = max((each.next_offset for each in self.listed), default=0)
+        return is_verified and offset <= min(end_offset, log.high_watermark)
 
 
 class ImportedStart:

@@ -5,22 +5,9 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from broker.log.storage.txn_index import AbortedTxn
+from cluster.bucket.blocks import Block, parse_blocks, render_blocks
 
-_COUNT: Final = Struct(">I")
-_BLOCK: Final = Struct(">qqIIII")
 _ABORTED: Final = Struct(">qqqq")
-
-
-class Block(NamedTuple):
-    """Whole batches, which are read and verified together. Unlike a batch's checksum, `crc` covers all their bytes."""
-
-    next_offset: int
-    max_timestamp: int
-    #: The number of the object, and the place in it.
-    part: int
-    position: int
-    size: int
-    crc: int
 
 
 class SegmentIndex(NamedTuple):
@@ -34,14 +21,10 @@ class SegmentIndex(NamedTuple):
 
 
 def render_index(index: SegmentIndex) -> bytes:
-    blocks = (_BLOCK.pack(*each) for each in index.blocks)
-    return b"".join([_COUNT.pack(len(index.blocks)), *blocks, *(_ABORTED.pack(*each) for each in index.aborted)])
+    return b"".join([render_blocks(index.blocks), *(_ABORTED.pack(*each) for each in index.aborted)])
 
 
 def parse_index(body: bytes) -> SegmentIndex:
     """`body` has passed its checksum."""
-    end = _COUNT.size + _COUNT.unpack_from(body)[0] * _BLOCK.size
-    return SegmentIndex(
-        tuple(map(Block._make, _BLOCK.iter_unpack(body[_COUNT.size : end]))),
-        tuple(map(AbortedTxn._make, _ABORTED.iter_unpack(body[end:]))),
-    )
+    blocks, aborted = parse_blocks(body)
+    return SegmentIndex(blocks, tuple(map(AbortedTxn._make, _ABORTED.iter_unpack(aborted))))

@@ -4,16 +4,19 @@ Like a read of the disk, a method raises WouldBlock until all that it needs is c
 KafkaError if the store fails or lacks an object. It never skips one.
 """
 
-from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from itertools import islice
 from typing import NamedTuple, Protocol
 
 from broker.log.epochs import LeaderEpochs
 from broker.log.read.lookup import TimestampOffset
 from broker.log.read.reader import LogSlice
-from broker.log.remote.index import Block, SegmentIndex
+from broker.log.remote.index import SegmentIndex
 from broker.log.storage.txn_index import AbortedTxn
-from cluster.bucket.manifest import RemoteManifest, RemoteSegment
+from cluster.bucket import tree
+from cluster.bucket.blocks import Block
+from cluster.bucket.manifest import Entry, Page, RemoteManifest, RemoteSegment
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.metadata.remote_log import RemoteLog
@@ -46,6 +49,8 @@ class Objects(Protocol):
     """Verified objects. The methods that return one raise WaitsForStore and KafkaError."""
 
     def manifest(self, needed_for: OffsetRange, name: str) -> RemoteManifest: ...
+
+    def page(self, key: TopicIdPartition, page: Page) -> Sequence[Entry]: ...
 
     def index(self, key: TopicIdPartition, segment: RemoteSegment) -> SegmentIndex: ...
 
@@ -119,8 +124,8 @@ class RemoteReader:
     def offset_for_timestamp(self, timestamp: int) -> TimestampOffset | None:
         """Return the first record whose timestamp is at least `timestamp`."""
         start_offset = self._remote.start_offset
-        for segment in self._all_segments():
-            if segment.max_timestamp < timestamp:
+        for segment in self._all_entries(lambda page: page.max_timestamp >= timestamp):
+            if isinstance(segment, Page) or segment.max_timestamp < timestamp:
                 continue
             for block in self._objects.index(self._key, segment).blocks_from(start_offset):
                 for record in self._records_since(segment, block, timestamp):
@@ -130,7 +135,8 @@ class RemoteReader:
 
     def max_timestamp(self) -> int:
         """Return the largest timestamp of any record that is not deleted, or -1."""
-        first, *others = self._all_segments()
+        first, *others = self._all_entries(lambda page: page.base_offset <= self._remote.start_offset)
+        assert isinstance(first, RemoteSegment)
         largest = max((segment.max_timestamp for segment in others), default=NO_TIMESTAMP)
         if first.max_timestamp <= largest:
             return largest
@@ -160,10 +166,10 @@ class RemoteReader:
             return []
         return [record for record in records if record.offset >= self._remote.start_offset]
 
-    def _all_segments(self) -> Iterator[RemoteSegment]:
-        """Yield the segments from the log start offset to the local log."""
+    def _all_entries(self, opens: Callable[[Page], bool]) -> Iterator[Entry]:
+        """Yield the entries from the log start offset to the local log, with the contents of the chosen pages."""
         offset = self._remote.start_offset
-        for segment in self._segments_from(offset, None):
+        for segment in tree.expand(self._entries(), offset, self._page, lambda page: page.hole_end > 0 or opens(page)):
             self._check_covered(segment.base_offset <= offset, offset)
             yield segment
             offset = segment.next_offset
@@ -171,14 +177,23 @@ class RemoteReader:
                 return
         self._check_covered(False, offset)
 
-    def _segments_from(self, offset: int, count: int | None) -> Sequence[RemoteSegment]:
-        """Return the segment that has `offset`, and up to `count` in all."""
+    def _segments_from(self, offset: int, count: int) -> Sequence[RemoteSegment]:
+        """Return the segment that has `offset`, and up to `count` in all, as far as their pages are cached."""
+        found = tree.segments_from(self._entries(), offset, self._page)
+        segments = list(islice(found, 1))
+        self._check_covered(bool(segments) and segments[0].base_offset <= offset, offset)
+        with suppress(WaitsForStore, KafkaError):
+            while len(segments) < count and (segment := next(found, None)):
+                segments.append(segment)
+        return segments
+
+    def _entries(self) -> Sequence[Entry]:
         remote = self._remote
         needed_for = OffsetRange(self._key, remote.start_offset, remote.end_offset)
-        segments = self._objects.manifest(needed_for, remote.uploaded.manifest).segments
-        at = bisect_right(segments, offset, key=lambda segment: segment.next_offset)
-        self._check_covered(at < len(segments) and segments[at].base_offset <= offset, offset)
-        return segments[at : None if count is None else at + count]
+        return self._objects.manifest(needed_for, remote.uploaded.manifest).entries
+
+    def _page(self, page: Page) -> Sequence[Entry]:
+        return self._objects.page(self._key, page)
 
     @staticmethod
     def _check_covered(is_covered: bool, offset: int) -> None:

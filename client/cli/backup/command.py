@@ -93,6 +93,16 @@ def backup(
 @click.option(
     "--allow-missing", is_flag=True, help="With a URL, restore although objects are missing.  [default: fail]"
 )
+@click.option(
+    "--consistent",
+    is_flag=True,
+    help="With a URL, restore the newest restore point, with whole transactions only.  [default: all uploaded records]",
+)
+@click.option(
+    "--latest-offsets",
+    is_flag=True,
+    help="With a URL, leave the groups where they were, even beyond lost output.  [default: at the restore point]",
+)
 @click.option("--dry-run", is_flag=True, help="Check the backup and the cluster without changing anything.")
 @target_options
 def restore(
@@ -105,33 +115,48 @@ def restore(
     cluster_name: str | None = None,
     add: bool = False,
     allow_missing: bool = False,
+    consistent: bool = False,
+    latest_offsets: bool = False,
 ) -> None:
-    """Restore the backup in FOLDER, or the tiered topics at URL, into a new, running cluster of any size.
+    """Restore the backup in FOLDER, or the tiered and copied topics at URL, into a new, running cluster of any size.
 
     The whole backup is verified first. Records keep their offsets and times, so retention may delete old ones at once.
     Keep clients away until the command has ended.
 
-    URL is blumfeld.remote.storage.url, which the new cluster must have too. The records stay in the object store, and
-    nothing of the old cluster is changed there. The keys for S3 are taken from AWS_ACCESS_KEY_ID and
+    URL is blumfeld.remote.storage.url, which the new cluster must have too. Tiered records stay in the object store,
+    and nothing of the old cluster is changed there. The keys for S3 are taken from AWS_ACCESS_KEY_ID and
     AWS_SECRET_ACCESS_KEY.
 
     \b
       blumfeld restore /mnt/backups/prod -b new-1:9092
       blumfeld restore /mnt/backups/prod --dir lab -r 3 --set retention.ms=-1
       blumfeld restore s3://logs/prod -b new-1:9092
+      blumfeld restore s3://logs/prod --consistent -b new-1:9092
       blumfeld restore /mnt/backups/prod --add -b new-1:9092
     """
+    from client.backup.bucket_contents import RestoreMode
     from client.backup.restore import RestoreOptions
     from client.cli import failures
     from client.cli.backup import run
 
     options = RestoreOptions(replicas=replicas, topic_configs=dict(configs), skip_acls=skip_acls, adds_topics=add)
+    for_url = {
+        "--allow-missing": allow_missing,
+        "--cluster": cluster_name is not None,
+        "--consistent": consistent,
+        "--latest-offsets": latest_offsets,
+    }
+    if consistent and latest_offsets:
+        raise click.UsageError("--consistent and --latest-offsets cannot be combined")
     if isinstance(folder, str):
+        mode = RestoreMode.LATEST_OFFSETS if latest_offsets else RestoreMode.ALL_RECORDS
+        mode = RestoreMode.CONSISTENT if consistent else mode
         failures.run(
-            run.restore_from_store(target, folder, cluster_name, options, dry_run=dry_run, allow_missing=allow_missing)
+            run.restore_from_store(
+                target, folder, cluster_name, options, mode, dry_run=dry_run, allow_missing=allow_missing
+            )
         )
-    elif cluster_name is not None or allow_missing:
-        option = "--allow-missing" if allow_missing else "--cluster"
+    elif option := next((name for name, is_given in for_url.items() if is_given), None):
         raise click.UsageError(f"{option} needs the URL of an object store, such as file:///mnt/tiered")
     else:
         failures.run(run.restore(target, folder, options, dry_run=dry_run))

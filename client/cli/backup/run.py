@@ -2,6 +2,7 @@
 
 import asyncio
 import sys
+import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
@@ -14,8 +15,9 @@ from rich.console import Console
 
 from client.admin.health import use_current_broker
 from client.backup.backup import back_up
-from client.backup.bucket_check import check_topics_are_known, find_losses, segments_by_owner
-from client.backup.bucket_contents import find_cluster, read_contents
+from client.backup.bucket_check import Needed, check_topics_are_known, find_losses, needed_by_owner, without_lost_copies
+from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
+from client.backup.bucket_report import group_lines, partition_lines, point_text
 from client.backup.bucket_restore import BucketRestore
 from client.backup.calls import BackupAdmin
 from client.backup.folder import Folder
@@ -130,65 +132,76 @@ async def check_store(url: str, cluster_name: str | None, *, lists_needed: bool)
         async with _reporting() as progress:
             contents = await read_contents(bucket, await find_cluster(bucket, cluster_name), progress)
             losses = await find_losses(bucket, contents, progress)
-            if not losses:
-                await check_topics_are_known(bucket, contents)
+            # Without a manifest, needed objects would look unneeded.
+            if losses:
+                raise BackupError("\n".join([f"{url} lacks records -> put the objects back:", *losses.values()]))
+            await check_topics_are_known(bucket, contents)
             clusters = [name[:-1] for name in await bucket.children("") if names.is_cluster_directory(name)]
-    # Without a manifest, needed objects would look unneeded.
-    if losses:
-        raise CommandFailed("\n".join([f"{url} lacks records -> put the objects back:", *losses.values()]))
-    own, owners = contents.manifest.fingerprint, segments_by_owner(contents)
+            own, owners = contents.manifest.fingerprint, await needed_by_owner(bucket, contents)
     if lists_needed:
-        for directory in (each.directory for owner in owners if owner != own for each in owners[owner]):
+        for directory in sorted(each for needed in owners.values() for each in needed.directories):
             echo(directory)
         return
     rows = []
     for name in clusters:
-        segments = owners.get(name, [])
-        need = "all: its own" if name == own else "these segments: see --needed" if segments else "nothing"
-        rows.append((name, f"{len(segments):,}", format_size(sum(each.size for each in segments)), need))
+        needed = owners.get(name, Needed())
+        need = "all: its own" if name == own else "these segments: see --needed" if name in owners else "nothing"
+        rows.append((name, f"{needed.segments:,}", format_size(needed.size_bytes), need))
     echo(f"no segment of cluster {own} is missing or truncated, in {count(len(contents.logs), 'partition')}")
+    if contents.point is not None and contents.point.taken_ms:
+        point = point_text(contents.point, time.time_ns() // 10**6)
+        echo(f"the store has {point}, with copies of {count(len(contents.copies), 'partition')}")
+    else:
+        echo("the store has no restore point yet")
+    if contents.omitted:
+        echo(f"a restore would leave out: {some_of(contents.omitted)}")
     echo(table(("DIRECTORY", "SEGMENTS", "SIZE", "THE CLUSTER NEEDS"), rows))
 
 
 async def restore_from_store(
-    target: Target, url: str, cluster_name: str | None, options: RestoreOptions, *, dry_run: bool, allow_missing: bool
+    target: Target,
+    url: str,
+    cluster_name: str | None,
+    options: RestoreOptions,
+    mode: RestoreMode,
+    *,
+    dry_run: bool,
+    allow_missing: bool,
 ) -> None:
     with _opened(url) as bucket:
         async with _connected(target) as admin, _reporting() as progress:
-            contents = await read_contents(bucket, await find_cluster(bucket, cluster_name), progress)
-            losses = await find_losses(bucket, contents, progress)
+            contents = await read_contents(bucket, await find_cluster(bucket, cluster_name), progress, mode)
+            losses = await find_losses(bucket, contents, progress, is_thorough=dry_run)
             if losses and not allow_missing:
                 cure = "put the objects back, or restore the rest with --allow-missing"
                 raise BackupError("\n".join([f"{url} lacks records -> {cure}:", *losses.values()]))
-            work = BucketRestore(admin, contents, options, progress)
+            contents = without_lost_copies(contents, losses)
+            work = BucketRestore(admin, bucket, contents, options, progress)
             await _carry_out(work, options, dry_run=dry_run)
     manifest = work.manifest
-    logs = {key: each for key, each in contents.logs.items() if key in manifest.partitions}
-    owners = segments_by_owner(contents._replace(logs=logs))
-    size_bytes = sum(each.size for segments in owners.values() for each in segments)
+    entries = [
+        each for key, log in contents.logs.items() if key in manifest.partitions for each in log.manifest.entries
+    ]
+    pieces = [each for key, copy in contents.copies.items() if key in manifest.partitions for each in copy.pieces]
+    size_bytes = sum(each.size for each in entries) + sum(each.size for each in pieces)
     echo(
         f"{'would restore' if dry_run else 'restored'} cluster {manifest.fingerprint}: {_counts(manifest, size_bytes)}"
     )
-    for key, name in user_partitions(manifest.metadata):
-        end = f"{name.topic}/{name.partition} ends at offset {manifest.partitions[key].end_offset}"
-        if name in losses:
-            echo(f"{end}; incomplete: {losses[name]}")
-        elif key in contents.logs:
-            # An open transaction holds back the upload of all later records.
-            complete = utc_text(contents.logs[key].manifest.complete_ms)
-            echo(f"{end}; it has all that a read_committed consumer could read at {complete}")
-        else:
-            echo(end if manifest.partitions[key].end_offset else f"{end}: nothing of it was uploaded")
+    for line in partition_lines(contents, manifest, losses, is_thorough=dry_run):
+        echo(line)
+    for line in group_lines(contents, manifest, time.time_ns() // 10**6):
+        echo(line)
     if losses:
         echo("consumers wait at missing offsets, until you give them up with `blumfeld topic delete-records`")
     if contents.omitted:
-        echo(f"left out, because they were not tiered: {some_of(contents.omitted)} -> blumfeld restore FOLDER --add")
+        omitted = some_of(contents.omitted)
+        echo(f"left out, because they were not tiered or copied: {omitted} -> blumfeld restore FOLDER --add")
     for note in work.notes:
         echo(note)
-    for owner, segments in owners.items():
-        size = format_size(sum(each.size for each in segments))
-        echo(f"{size} of the records stay in the directory {owner} of the object store: do not delete it")
-    echo("if the old cluster still runs, the records that it deletes from now on become unreadable here too")
+    for owner in sorted({name for each in entries for name in each.owners}):
+        echo(f"tiered records stay in the directory {owner} of the object store: do not delete it")
+    if entries:
+        echo("if the old cluster still runs, the records that it deletes from now on become unreadable here too")
 
 
 async def _carry_out(work: ClusterRestore, options: RestoreOptions, *, dry_run: bool) -> None:

@@ -87,6 +87,8 @@ class RestoreRemoteLogRequest(Request["RestoreRemoteLogResponse"], api=RESTORE_R
     manifest: str = field("0+")
     # Only check that this broker can read the manifest. No partition is needed then.
     validate_only: bool = field("0+")
+    # Leave out the segments that end after this offset, unless it is -1.
+    end_offset: int64 = field("0+", tag=0, default=-1)
 
 
 class RestoreRemoteLogResponse(Response, api=RESTORE_REMOTE_LOG):

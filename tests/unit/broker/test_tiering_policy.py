@@ -6,6 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.log.config import LogConfig
+from broker.log.deletion.objects import Unlisted
 from broker.log.retention import SegmentInfo
 from broker.tiering import policy
 from cluster.bucket import names
@@ -35,7 +36,7 @@ def test_the_holes_are_the_offsets_in_neither_tier(remote, data):
     kept = [each for each in remote if each == remote[-1] or data.draw(st.booleans())]
     start_offset = data.draw(st.integers(0, remote[-1][1] - 1))
     local_start_offset = data.draw(st.integers(remote[-1][1], 80))
-    manifest = RemoteManifest(segments=tuple(uploaded(*each) for each in kept))
+    manifest = RemoteManifest(entries=tuple(uploaded(*each) for each in kept))
     found = [offset for hole in policy.holes(manifest, start_offset, local_start_offset) for offset in hole]
     present = {offset for each in kept for offset in range(*each)}
     assert found == [offset for offset in range(start_offset, local_start_offset) if offset not in present]
@@ -46,4 +47,4 @@ def test_garbage_is_neither_referenced_nor_of_a_later_commit_nor_foreign():
         names.new_stem(sequence, bytes([number]) * 16) for number, sequence in enumerate((3, 4, 4, 5))
     )
     listed = [old, kept, lost_race, later, "notes.txt"]
-    assert policy.garbage("d/", listed, 4, {f"d/{kept}"}) == [old, lost_race]
+    assert list(filter(Unlisted("d/", 4, {f"d/{kept}"}).allows, listed)) == [old, lost_race]

@@ -1,10 +1,10 @@
 """The parsers of the object store's URL and of its documents."""
 
 import pytest
-from hypothesis import given
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from cluster.bucket.documents import frame, unframe
+from cluster.bucket.documents import PAGED_FORMAT, frame, unframe
 from cluster.config.store import parse_store_url
 from cluster.seams import StoreError
 
@@ -84,6 +84,7 @@ def test_a_document_is_refused_if_a_byte_differs_or_is_missing_or_if_it_has_anot
     assert unframe("a/b", content) == body
     at, mask = data.draw(st.integers(0, len(content) - 1)), data.draw(st.integers(1, 255))
     flipped = content[:at] + bytes([content[at] ^ mask]) + content[at + 1 :]
+    assume(flipped != frame("a/b", body, PAGED_FORMAT))
     for name, damaged in (("a/b", flipped), ("a/b", content[:at]), ("a/c", content)):
         with pytest.raises(StoreError, match=f"the object {name} "):
             unframe(name, damaged)

@@ -12,7 +12,7 @@ from broker.log.deletion.set_aside import DIRECTORY
 from broker.log.epochs import EpochEnd
 from broker.log.retention import AgreedTime
 from broker.maintenance.deleted_records import DeletedRecords
-from cluster.bucket.manifest import RemoteManifest, RemoteSegment
+from cluster.bucket.manifest import RemoteSegment
 from cluster.config.properties import BrokerProperties
 from node.salvage.commands import salvage
 from tests.fakes.clocks import LoopClock
@@ -21,7 +21,6 @@ from tests.unit.broker.log.logs import NOW, SMALL, Broker, load_all, open_direct
 
 VALUES = [b"%02d" % number for number in range(30)]
 UPLOADED = [RemoteSegment(first, first + 8, 1, 1, NOW, NOW, f"{first}/") for first in (0, 8)]
-MANIFEST = RemoteManifest(segments=tuple(UPLOADED))
 
 
 def written(root):
@@ -60,9 +59,9 @@ def diverge(log, offset):
         (reasons.Expired(AgreedTime(NOW + 2000, NOW + 2000)), 20),
         (reasons.Expired(AgreedTime(NOW, NOW + 2000)), 0),
         (reasons.DeletedByReplica(25), 25),
-        (reasons.Evicted(MANIFEST, UPLOADED), 16),
-        (reasons.Evicted(MANIFEST, UPLOADED[:1]), 8),
-        (reasons.Evicted(MANIFEST, UPLOADED[1:]), 0),
+        (reasons.Evicted(UPLOADED, UPLOADED), 16),
+        (reasons.Evicted(UPLOADED, UPLOADED[:1]), 8),
+        (reasons.Evicted(UPLOADED, UPLOADED[1:]), 0),
         (reasons.ImportedStart(), 0),
     ],
 )

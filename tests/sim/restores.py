@@ -1,0 +1,37 @@
+"""Restores a new simulated cluster from what a store has held at some moment, and judges the job in it."""
+
+from client.backup.bucket_check import find_losses
+from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
+from client.backup.bucket_restore import BucketRestore
+from client.backup.manifest import only_topics
+from client.backup.progress import Progress
+from client.backup.restore import RestoreOptions
+from cluster.bucket.bucket import Bucket
+from tests.sim import stored_job
+from tests.sim.loop import Violation
+from tests.sim.tiered_cluster import TieredCluster
+
+
+def restore_job(objects, *, is_consistent, may_lack_objects=False):
+    """Return the offset of the restored job, or None if the store cannot bring it yet. Raises Violation."""
+    position = None
+
+    async def story(lab):
+        nonlocal position
+        bucket = Bucket(lab.store, "s3://simulated", 1000)
+        mode = RestoreMode.CONSISTENT if is_consistent else RestoreMode.ALL_RECORDS
+        contents = await read_contents(bucket, await find_cluster(bucket, None), Progress(), mode)
+        losses = await find_losses(bucket, contents, Progress())
+        losses = [text for key, text in losses.items() if key.topic in stored_job.CONFIGS]
+        if losses and not may_lack_objects:
+            raise Violation(f"R4: a restore finds that {losses[0]}")
+        if not losses:
+            only_job = contents._replace(manifest=only_topics(contents.manifest, stored_job.CONFIGS))
+            work = BucketRestore(lab.admin, bucket, only_job, RestoreOptions(), Progress())
+            await work.prepare()
+            await work.write()
+            position = await stored_job.check_restored(lab, is_consistent=is_consistent)
+
+    # No scenario has this seed, so the new cluster gets a directory of its own.
+    TieredCluster(seed=2**40, objects=dict(objects)).run(story)
+    return position

@@ -1,0 +1,224 @@
+"""Copies of topics that are not tiered, and what a restore brings of a whole application."""
+
+import asyncio
+import random
+
+import pytest
+
+from client.backup.bucket_check import find_losses
+from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
+from client.backup.manifest import BackupError
+from client.backup.progress import Progress
+from client.offsets import OffsetAndMetadata
+from client.producer.producer import Producer
+from cluster.bucket import names
+from cluster.bucket.bucket import Bucket
+from cluster.ids import TopicPartition
+from tests.sim.restores import restore_job
+from tests.sim.store import StoreWeather
+from tests.sim.stored_job import run_job
+from tests.sim.test_tiered_changes import restore
+from tests.sim.tiered_cluster import T0, TieredCluster, values
+from tests.sim.tiering import newest_point
+
+COPYING = {
+    "blumfeld.remote.copied.topics": "t,job-*",
+    "blumfeld.remote.upload.max.lag.ms": "1000",
+    "log.segment.delete.delay.ms": "0",
+    "log.cleaner.backoff.ms": "200",
+}
+COMPACTED = {"remote_storage_enable": False, "cleanup_policy": "compact", "min_cleanable_dirty_ratio": 0}
+
+
+def lost_after(story, properties=COPYING):
+    old = TieredCluster(properties)
+    old.run(story)
+    return old.store.objects
+
+
+def restored(objects, check, mode=RestoreMode.ALL_RECORDS):
+    async def story(lab):
+        await restore(lab, mode)
+        await check(lab)
+
+    TieredCluster(seed=3, objects=dict(objects)).run(story)
+
+
+async def next_point(lab):
+    now_ms = lab.clock.wall_ms()
+    await lab.until(lambda: newest_point(lab.store.objects).taken_ms > now_ms)
+
+
+def copied_bytes(lab):
+    return sum(piece.size for each in newest_point(lab.store.objects).logs.values() for piece in each.pieces)
+
+
+def test_an_exactly_once_job_is_restored_from_any_moment():
+    moments = []
+
+    async def story(lab):
+        job = asyncio.create_task(run_job(lab.client, random.Random(1), pause_s=0.2))
+        # The job commits, deletes and compacts while a point is uploaded.
+        lab.store.weather = StoreWeather(delay_s=(0.003, 0.015))
+        await asyncio.sleep(3)
+        for _ in range(3):
+            await next_point(lab)
+            await asyncio.sleep(0.9)
+            moments.append(dict(lab.store.objects))
+        assert not job.done()
+
+    lost_after(story)
+    positions = [restore_job(each, is_consistent=number != 1) for number, each in enumerate(moments)]
+    assert 0 < positions[0] < positions[-1]
+
+
+def test_a_transaction_that_commits_after_the_point_is_aborted_in_all_its_topics():
+    tiered, moments = TopicPartition("tiered", 0), []
+
+    async def story(lab):
+        await lab.create(**COMPACTED)
+        await lab.create("tiered")
+        producer = lab.client(Producer, transactional_id="a")
+        await producer.begin()
+        for key in (T0, tiered):
+            await lab.write(range(7), key)
+            await lab.write(range(7, 9), key, producer=producer)
+            await lab.write([13], key)
+        await asyncio.sleep(3)
+        await producer.commit()
+        await lab.until(lambda: newest_point(lab.store.objects).logs)
+        moments.append(dict(lab.store.objects))
+
+    async def check(lab):
+        for key in (T0, tiered):
+            await lab.write([20], key)
+            assert await lab.read(key, isolation_level="read_committed") == values([*range(7), 13, 20])
+
+    lost_after(story)
+    restored(moments[0], check, RestoreMode.CONSISTENT)
+
+
+@pytest.mark.parametrize("has_point", [False, True])
+def test_a_group_does_not_stand_beyond_input_whose_output_is_lost(has_point, monkeypatch):
+    monkeypatch.setattr("broker.tiering.state_export.PERIOD_MS", 500)
+    monkeypatch.setattr("broker.tiering.points.taker.FIRST_MS", 2000 if has_point else 60_000)
+    bills = TopicPartition("bills", 0)
+
+    async def story(lab):
+        await lab.create()
+        await lab.create("bills", segment_bytes=1 << 20, local_retention_ms=-1)
+        for end in (10, 20):
+            for key in (T0, bills):
+                await lab.write(range(end - 10, end), key)
+            await lab.admin.alter_group_offsets("billing", {T0: OffsetAndMetadata(end)})
+            await asyncio.sleep(5)
+
+    def has(offset):
+        async def check(lab):
+            assert (await lab.read(), await lab.read(bills)) == (values(range(20)), values(range(10 * has_point)))
+            assert (await lab.admin.list_group_offsets("billing"))[T0].offset == offset
+
+        return check
+
+    objects = lost_after(story, {})
+    restored(objects, has(10 * has_point))
+    if has_point:
+        restored(objects, has(20), RestoreMode.LATEST_OFFSETS)
+    else:
+        with pytest.raises(BackupError, match="has no restore point"):
+            restored(objects, None, RestoreMode.CONSISTENT)
+
+
+def test_a_copy_follows_the_changes_and_shrinks_with_its_log():
+    async def story(lab):
+        await lab.create(**COMPACTED | {"min_cleanable_dirty_ratio": 1})
+        await lab.write(range(70))
+        await next_point(lab)
+        before, size = set(lab.objects(names.COPIES)), copied_bytes(lab)
+        await lab.fail_over()
+        await lab.write([70])
+        await next_point(lab)
+        assert 0 < sum(len(lab.store.objects[name]) for name in set(lab.objects(names.COPIES)) - before) < size / 10
+        await lab.alter(min_cleanable_dirty_ratio=0)
+        await lab.until(lambda: before.isdisjoint(lab.objects(names.COPIES)))
+        assert copied_bytes(lab) < size / 3
+        await lab.admin.delete_topics(["t"])
+        await lab.until(lambda: not lab.objects(names.COPIES))
+        assert len(lab.objects(names.POINTS)) <= 3
+
+    lost_after(story)
+
+
+def test_a_key_stays_deleted_although_its_tombstone_was_never_copied():
+    async def story(lab):
+        await lab.create(**COMPACTED, delete_retention_ms=0)
+        producer = lab.client(Producer)
+        await (await producer.send("t", b"deleted", key=b"k"))
+        await next_point(lab)
+        lab.store.weather = StoreWeather(fails=1.0)
+        await (await producer.send("t", None, key=b"k"))
+        while not lab.replica().log.purge.offset:
+            await lab.write(range(10))
+            await asyncio.sleep(0.5)
+        lab.store.weather = StoreWeather()
+        await next_point(lab)
+
+    async def check(lab):
+        assert set(values(range(3, 10))) <= set(await lab.read()) <= set(values(range(10)))
+        assert lab.replica().log.config.compacted
+
+    restored(lost_after(story), check)
+
+
+def test_compaction_waits_for_a_slow_copy():
+    moments = []
+
+    async def story(lab):
+        await lab.create(**COMPACTED)
+        await lab.write(range(7), batch=1)
+        await lab.until(lambda: lab.objects(names.COPIES))
+        await lab.write(range(7, 40))
+        await lab.until(lambda: newest_point(lab.store.objects).logs)
+        moments.append(dict(lab.store.objects))
+
+    async def check(lab):
+        assert await lab.read() == values(range(7))
+
+    lost_after(story, COPYING | {"remote.log.manager.copy.max.bytes.per.second": "100"})
+    restored(moments[0], check)
+
+
+def test_a_lost_piece_is_named_and_copied_again():
+    async def story(lab):
+        async def losses():
+            bucket = Bucket(lab.store, "s3://simulated", 1000)
+            contents = await read_contents(bucket, await find_cluster(bucket, None), Progress())
+            return await find_losses(bucket, contents, Progress())
+
+        await lab.create(**COMPACTED)
+        await lab.write(range(7))
+        await next_point(lab)
+        lab.store.objects[lab.objects(names.COPIES)[0]] = b""
+        assert "lacks its whole copy" in (await losses())[T0]
+        await next_point(lab)
+        assert not await losses()
+
+    lost_after(story)
+
+
+def test_a_late_point_is_reported_with_its_cause(monkeypatch):
+    monkeypatch.setattr("broker.tiering.points.taker.FAILING_MS", 2000)
+
+    async def story(lab):
+        await lab.create(**COMPACTED, partitions=3, replicas=1)
+        led = {lab.state(key).leader: key for key in (TopicPartition("t", number) for number in range(3))}
+        await next_point(lab)
+        lab.kill(3)
+        await asyncio.sleep(5)
+        assert f"t/{led[3].partition} has no leader" in (await lab.log_dir(led[1])).export_problem
+        lab.start(3)
+        await next_point(lab)
+        await asyncio.sleep(0.2)
+        assert not (await lab.log_dir(led[1])).export_problem
+
+    lost_after(story)
