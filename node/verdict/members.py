@@ -11,7 +11,7 @@ from client.group.coordinator import Coordinator
 from client.testing.groups import EVICTABLE, evict
 from client.testing.topics import TopicAdmin, checked
 from cluster.errors import ErrorCode, KafkaError
-from cluster.wire.codec import decode_versioned, encode_versioned
+from cluster.wire.codec import decode_versioned, encode_versioned, peek_version
 from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
 from cluster.wire.messages.groups import JoinGroupRequest, JoinGroupRequestProtocol, SyncGroupRequest
 from cluster.wire.messages.streams_groups import StreamsGroupHeartbeatRequest
@@ -58,10 +58,10 @@ class GroupAdmin(TopicAdmin):
             # The program stays the group's leader unless it has left.
             if response.error_code or response.leader == member_id:
                 return False
-            await self._ask(
-                SyncGroupRequest(group_id=join.group_id, generation_id=response.generation_id, member_id=member_id)
-            )
-            return True
+            sync = SyncGroupRequest(group_id=join.group_id, generation_id=response.generation_id, member_id=member_id)
+            sync.protocol_type, sync.protocol_name = response.protocol_type, response.protocol_name
+            # A cooperative member may have begun its second round already.
+            return (await self._ask(sync)).error_code in (ErrorCode.NONE, ErrorCode.REBALANCE_IN_PROGRESS)
         finally:
             # The connection may still be waiting for the JoinGroup response. The next eviction then removes the member.
             with suppress(KafkaError):
@@ -103,4 +103,6 @@ def _without_partitions(protocol: JoinGroupRequestProtocol) -> JoinGroupRequestP
     fresh = ConsumerProtocolSubscription(
         topics=given.topics, user_data=b"" if "sticky" in protocol.name else given.user_data
     )
-    return JoinGroupRequestProtocol(name=protocol.name, metadata=encode_versioned(fresh, 0))
+    # librdkafka's cooperative assignor crashes on version 0, which lacks the owned partitions.
+    version = min(peek_version(protocol.metadata), fresh.versions[-1])
+    return JoinGroupRequestProtocol(name=protocol.name, metadata=encode_versioned(fresh, version))

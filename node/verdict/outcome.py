@@ -175,8 +175,8 @@ async def _undisturbed(
 async def finish(trial: Trial, reference: Reference) -> Finding:
     """Feed the rest of the input, and judge. A record is lost only if a further start does not ask for it again."""
     outcome, profile, plan = Outcome(trial), trial.profile, trial.stage.plan
-    # Where doubles are allowed, no later request can turn a whole output into a failure.
-    enough = reference if reference.is_distinct and not (plan.exactly_once or plan.check) else None
+    # Where doubles are allowed, a whole output ends the scenario: the last input follows all that is read again.
+    enough = reference if trial.unfed and reference.is_distinct and not (plan.exactly_once or plan.check) else None
     # A program may keep committed work in an outbox, and send it some time after its next start.
     patience_s = _QUIET_S if profile.has_lost else profile.pause_s + _USUAL_PAUSE_S
     await trial.start()

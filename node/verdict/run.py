@@ -106,7 +106,9 @@ class _Series:
             reason = f"two runs without faults have only {len(reference.records)} records in common"
             return Result(REFERENCE, Finding(Verdict.UNDECIDED, f"{reason} -> empty all buffers at SIGTERM"))
         compared = [
-            f"; {topic} by {', '.join(names)}" for topic, names in reference.fields.items() if VALUE not in names
+            f"; {topic} compared by {', '.join(names)}"
+            for topic, names in reference.fields.items()
+            if VALUE not in names
         ]
         reason = f"{count(reference.input_count, 'record')} in, {len(reference.records)} out{''.join(compared)}"
         return Result(REFERENCE, Finding(Verdict.RIGHT, reason))

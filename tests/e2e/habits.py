@@ -22,6 +22,7 @@ def main(habits):
             "auto.offset.reset": "latest" if "latest" in habits else "earliest",
             "isolation.level": "read_uncommitted" if "uncommitted" in habits else "read_committed",
         }
+        | ({"partition.assignment.strategy": "cooperative-sticky"} if "cooperative" in habits else {})
     )
     is_transactional = "transactions" in habits
     name = str(uuid.uuid4()) if "random-id" in habits else "billing"

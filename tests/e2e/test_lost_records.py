@@ -37,12 +37,17 @@ def test_the_page_lists_the_scenarios():
     ("habits", "options", "verdicts", "code"),
     [
         (
-            "transactions offsets-outside new-protocol",
+            "transactions offsets-outside cooperative",
             "--exactly-once",
             {"ack-lost": "right", "commits-held": "doubled", "rebalance": "right"},
             12,
         ),
-        ("database latest", "--check 'cat rows' --reset ': > rows'", {"ack-lost": "skipped", "backlog": "lost"}, 11),
+        (
+            "database latest new-protocol",
+            "--check 'cat rows' --reset ': > rows'",
+            {"ack-lost": "skipped", "backlog": "lost"},
+            11,
+        ),
     ],
 )
 def test_a_habit_fails_only_its_scenario(tmp_path, habits, options, verdicts, code):
