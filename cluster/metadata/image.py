@@ -109,6 +109,8 @@ class PartitionImage:
     is_automatic_move: bool = False
     #: None unless the partition is or was tiered.
     remote: RemoteLog | None = None
+    #: While there is no leader, the broker that led last. Snapshots of earlier releases lack it.
+    last_leader: int | None = None
 
     @property
     def is_tiered(self) -> bool:
@@ -125,10 +127,12 @@ class PartitionImage:
 
     def changed(self, record: PartitionChangeRecord) -> "PartitionImage":
         automatic, next_epoch = record.is_automatic_move, max(self.leader_epoch + 1, record.leader_epoch_min)
+        leader = self.leader if record.leader is None else record.leader
+        last_leader = self.last_leader if self.leader == NO_LEADER else self.leader
         return PartitionImage(
             replicas=self.replicas if record.replicas is None else record.replicas,
             isr=self.isr if record.isr is None else record.isr,
-            leader=self.leader if record.leader is None else record.leader,
+            leader=leader,
             leader_epoch=self.leader_epoch if record.leader is None else next_epoch,
             partition_epoch=self.partition_epoch + 1,
             elr=self.elr if record.elr is None else record.elr,
@@ -138,6 +142,7 @@ class PartitionImage:
             recovery_state=self.recovery_state if record.recovery_state is None else record.recovery_state,
             is_automatic_move=self.is_automatic_move if automatic is None else automatic,
             remote=self.remote,
+            last_leader=last_leader if leader == NO_LEADER else None,
         )
 
 

@@ -406,7 +406,7 @@ class BrokerImage(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., directory_id: _Optional[bytes] = ..., directory_epoch: _Optional[int] = ..., machine_name: _Optional[str] = ...) -> None: ...
 
 class PartitionImage(_message.Message):
-    __slots__ = ("replicas", "isr", "leader", "leader_epoch", "partition_epoch", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state", "is_automatic_move", "remote")
+    __slots__ = ("replicas", "isr", "leader", "leader_epoch", "partition_epoch", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state", "is_automatic_move", "remote", "last_leader")
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     ISR_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
@@ -419,6 +419,7 @@ class PartitionImage(_message.Message):
     RECOVERY_STATE_FIELD_NUMBER: _ClassVar[int]
     IS_AUTOMATIC_MOVE_FIELD_NUMBER: _ClassVar[int]
     REMOTE_FIELD_NUMBER: _ClassVar[int]
+    LAST_LEADER_FIELD_NUMBER: _ClassVar[int]
     replicas: _containers.RepeatedScalarFieldContainer[int]
     isr: _containers.RepeatedScalarFieldContainer[int]
     leader: int
@@ -431,7 +432,8 @@ class PartitionImage(_message.Message):
     recovery_state: int
     is_automatic_move: bool
     remote: RemoteLog
-    def __init__(self, replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., elr: _Optional[_Iterable[int]] = ..., last_known_elr: _Optional[_Iterable[int]] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., recovery_state: _Optional[int] = ..., is_automatic_move: bool = ..., remote: _Optional[_Union[RemoteLog, _Mapping]] = ...) -> None: ...
+    last_leader: int
+    def __init__(self, replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., elr: _Optional[_Iterable[int]] = ..., last_known_elr: _Optional[_Iterable[int]] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., recovery_state: _Optional[int] = ..., is_automatic_move: bool = ..., remote: _Optional[_Union[RemoteLog, _Mapping]] = ..., last_leader: _Optional[int] = ...) -> None: ...
 
 class TopicImage(_message.Message):
     __slots__ = ("topic_id", "name", "partitions")

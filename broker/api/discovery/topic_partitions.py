@@ -128,6 +128,7 @@ def _partition(
         replica_nodes=partition.replicas,
         isr_nodes=partition.isr,
         eligible_leader_replicas=partition.elr,
-        last_known_elr=partition.last_known_elr,
+        # Kafka names the last leader here, as long as there is none.
+        last_known_elr=partition.last_known_elr if partition.last_leader is None else (partition.last_leader,),
         offline_replicas=[replica for replica in partition.replicas if is_offline(image, replica, listener)],
     )

@@ -6,6 +6,7 @@ import pytest
 
 from cluster.errors import ErrorCode
 from cluster.metadata.image import PartitionImage
+from cluster.metadata.records import PartitionChangeRecord
 from cluster.wire.messages.topic_partitions import (
     Cursor,
     DescribeTopicPartitionsRequest,
@@ -110,3 +111,11 @@ def test_eligible_leader_replicas_and_unavailable_leaders_are_reported(tmp_path:
     assert (first.error_code, first.leader_id) == (ErrorCode.LEADER_NOT_AVAILABLE, -1)
     assert (first.eligible_leader_replicas, first.last_known_elr, first.offline_replicas) == ((3,), (2,), [2, 3])
     assert (second.error_code, second.leader_id, second.leader_epoch) == (ErrorCode.LISTENER_NOT_FOUND, -1, 5)
+
+
+def test_the_last_leader_is_named_until_there_is_a_new_one(tmp_path):
+    broker, partition = Broker(tmp_path), partition_image(leader=2)
+    for change, expected in (({"leader": -1}, (2,)), ({"elr": (3,)}, (2,)), ({"leader": 3}, ())):
+        partition = partition.changed(PartitionChangeRecord(topic_id=topic_id("a"), partition=0, **change))
+        broker.controller.image = cluster_image({"a": [partition]})
+        assert broker.ask(DescribeTopicPartitionsRequest(), 0).topics[0].partitions[0].last_known_elr == expected
