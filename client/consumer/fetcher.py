@@ -36,6 +36,7 @@ RESET_TARGETS: Final[Mapping[str, int | None]] = {
 #: The last Fetch version that identifies topics by name.
 _VERSION_WITH_NAMES: Final = 12
 _NO_OFFSET: Final = -1
+_DENIALS: Final = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,7 +118,7 @@ class _Partition:
         self.in_flight = False
         self.paused = False
         self.retry_at_ms = 0
-        #: An error that persists until the application seeks.
+        #: An error that persists until the application seeks. A denial persists until it has been raised.
         self.error: KafkaError | None = None
         self.high_watermark = _NO_OFFSET
         self.last_stable_offset = _NO_OFFSET
@@ -155,6 +156,7 @@ class Fetcher:
 
     def __init__(self, settings: FetcherSettings) -> None:
         self._settings = settings
+        self._has_raised_denial = False
         #: A partition moves to the end when it returns records, so that partitions are served round-robin.
         self._partitions: dict[TopicPartition, _Partition] = {}
 
@@ -234,7 +236,7 @@ class Fetcher:
         due = {
             partition
             for partition, state in self._partitions.items()
-            if state.needs_committed and not state.resolving and now_ms >= state.retry_at_ms
+            if state.needs_committed and state.error is None and not state.resolving and now_ms >= state.retry_at_ms
         }
         for partition in due:
             self._partitions[partition].resolving = True
@@ -258,7 +260,7 @@ class Fetcher:
         state.resolving = False
         state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
         if not error.code.retriable and error.code is not ErrorCode.STALE_MEMBER_EPOCH:
-            state.error, state.needs_committed = error, False
+            state.error = error
 
     def resets_due(self, now_ms: int) -> dict[TopicPartition, int]:
         """Return the ListOffsets lookups to make and mark them as pending.
@@ -268,7 +270,7 @@ class Fetcher:
         due = {
             partition: state.reset
             for partition, state in self._partitions.items()
-            if state.reset is not None and not state.resolving and now_ms >= state.retry_at_ms
+            if state.reset is not None and state.error is None and not state.resolving and now_ms >= state.retry_at_ms
         }
         for partition in due:
             self._partitions[partition].resolving = True
@@ -291,7 +293,7 @@ class Fetcher:
         state.resolving = False
         state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
         if error.code not in TRANSIENT_OR_UNKNOWN_TOPIC and error.code is not ErrorCode.REQUEST_TIMED_OUT:
-            state.reset, state.error = None, error
+            state.error = error
 
     # Fetching.
 
@@ -400,11 +402,18 @@ class Fetcher:
         """Return up to `records_max` records, in order within each partition.
 
         Once a failed partition's buffered records have been returned, every call raises its KafkaError until the
-        application seeks, pauses or unassigns it. No records of other partitions are returned meanwhile.
+        application seeks, pauses or unassigns it. No records of other partitions are returned meanwhile. A denial is
+        raised once, and the next call lets the denied requests be sent again, as the permission may have been granted.
         """
+        if self._has_raised_denial:
+            self._has_raised_denial = False
+            for state in self._partitions.values():
+                if state.error is not None and state.error.code in _DENIALS:
+                    state.error = None
         taken: list[ConsumerRecord] = []
         for state in self._partitions.values():
             if state.error is not None and not state.buffer and not state.paused:
+                self._has_raised_denial = state.error.code in _DENIALS
                 raise state.error
         for partition, state in list(self._partitions.items()):
             if state.buffer and not state.paused and len(taken) < records_max:

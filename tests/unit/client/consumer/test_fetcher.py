@@ -216,9 +216,9 @@ def test_a_failed_offset_lookup_is_retried_unless_the_error_is_fatal() -> None:
     made.on_offset_failed(A, LATEST, failure(ErrorCode.LEADER_NOT_AVAILABLE), 0)
     assert (made.resets_due(99), made.next_event_ms(0)) == ({}, 100)
     assert made.resets_due(100) == {A: LATEST}
-    made.on_offset_failed(A, LATEST, failure(ErrorCode.TOPIC_AUTHORIZATION_FAILED), 100)
+    made.on_offset_failed(A, LATEST, failure(ErrorCode.UNSUPPORTED_VERSION), 100)
     for _ in range(2):
-        with pytest.raises(KafkaError, match="TOPIC_AUTHORIZATION_FAILED"):
+        with pytest.raises(KafkaError, match="UNSUPPORTED_VERSION"):
             made.take(10)
     with pytest.raises(KafkaError):
         made.position(A)
@@ -289,6 +289,26 @@ def test_a_fatal_error_is_raised_after_the_preceding_records() -> None:
     assert values(made.take(10)) == [(0, "a")]
     with pytest.raises(KafkaError, match="orders/0: this user is not authorized for this operation on the topic"):
         made.take(10)
+
+
+def test_a_denied_partition_is_read_once_the_permission_is_granted() -> None:
+    made, denied = fetcher(), ErrorCode.TOPIC_AUTHORIZATION_FAILED
+
+    def check_raised_once():
+        assert not made.resets_due(10**6)
+        with pytest.raises(KafkaError, match=denied.name):
+            made.take(10)
+        assert made.take(10) == []
+
+    made.assign([A])
+    made.resets_due(0)
+    made.on_offset_failed(A, LATEST, failure(denied), 0)
+    check_raised_once()
+    assert made.resets_due(100) == {A: LATEST}
+    made.on_offset(A, LATEST, 0)
+    made.on_response(ask(made), answer(A, error_code=denied), 100)
+    check_raised_once()
+    assert made.fetchable(200) == [(A, None)]
 
 
 def test_a_bad_checksum_stops_the_partition_after_the_valid_batches() -> None:
