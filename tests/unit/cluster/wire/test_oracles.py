@@ -31,7 +31,7 @@ _KAFKA_PYTHON_MODULES = ("admin", "consumer", "metadata", "producer", "sasl")
 #: API keys that kafka-python has no messages for.
 _UNKNOWN_TO_KAFKA_PYTHON = {38, 39, 40, 41, 64, 68, 69, *range(76, 82), *range(83, 93)}
 #: By API key, the first version that is newer than both codecs. `tests/interop` uses Apache Kafka 4.4 for these.
-_FIRST_NEWER_VERSION = {18: 5, 28: 6, 42: 3, 94: 0}
+_FIRST_NEWER_VERSION = {18: 5, 28: 6, 42: 3, 93: 0, 94: 0}
 _TABLES: list[type[Request[Any]] | type[Response]] = [
     message
     for api in APIS.values()
