@@ -7,6 +7,7 @@ import asyncio
 import logging
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -124,9 +125,9 @@ class ObjectCache:
         manifest: RemoteManifest = self._get(_Wanted((name, 0), needed_for, partial(self._load_manifest, name)))
         return manifest
 
-    def page(self, key: TopicIdPartition, page: Page) -> Sequence[Entry]:
+    def page(self, key: TopicIdPartition, offset: int, page: Page) -> Sequence[Entry]:
         place, offsets = page.place, OffsetRange(key, page.base_offset, page.next_offset)
-        wanted = _Wanted((place.name, place.position), offsets, partial(self._load_page, key, page))
+        wanted = _Wanted((place.name, place.position), offsets, partial(self._load_page, key, offset, page))
         entries: Sequence[Entry] = self._get(wanted)
         return entries
 
@@ -221,12 +222,16 @@ class ObjectCache:
         manifest = await self._bucket.read_manifest(name)
         return manifest, _ROW_BYTES * len(manifest.entries)
 
-    async def _load_page(self, key: TopicIdPartition, page: Page) -> tuple[Sequence[Entry], int]:
+    async def _load_page(self, key: TopicIdPartition, offset: int, page: Page) -> tuple[Sequence[Entry], int]:
         try:
             entries = await self._bucket.read_page(page)
         except (ObjectMissing, ObjectCorrupt):
             self.with_lost_page.add(key)
             raise
+        # One load gets the whole path, so that an older partition does not wait for its turn at each level.
+        if isinstance(child := next((each for each in entries if each.next_offset > offset), None), Page):
+            with suppress(StoreError):
+                self._add(child.place[:2], *await self._load_page(key, offset, child))
         return entries, _ROW_BYTES * len(entries)
 
     async def _load_index(self, name: str) -> tuple[SegmentIndex, int]:

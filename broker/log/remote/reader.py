@@ -6,6 +6,7 @@ KafkaError if the store fails or lacks an object. It never skips one.
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import islice
 from typing import NamedTuple, Protocol
 
@@ -50,7 +51,9 @@ class Objects(Protocol):
 
     def manifest(self, needed_for: OffsetRange, name: str) -> RemoteManifest: ...
 
-    def page(self, key: TopicIdPartition, page: Page) -> Sequence[Entry]: ...
+    def page(self, key: TopicIdPartition, offset: int, page: Page) -> Sequence[Entry]:
+        """Also load the pages below it that lead to `offset`."""
+        ...
 
     def index(self, key: TopicIdPartition, segment: RemoteSegment) -> SegmentIndex: ...
 
@@ -169,7 +172,8 @@ class RemoteReader:
     def _all_entries(self, opens: Callable[[Page], bool]) -> Iterator[Entry]:
         """Yield the entries from the log start offset to the local log, with the contents of the chosen pages."""
         offset = self._remote.start_offset
-        for segment in tree.expand(self._entries(), offset, self._page, lambda page: page.hole_end > 0 or opens(page)):
+        load = partial(self._objects.page, self._key, offset)
+        for segment in tree.expand(self._entries(), offset, load, lambda page: page.hole_end > 0 or opens(page)):
             self._check_covered(segment.base_offset <= offset, offset)
             yield segment
             offset = segment.next_offset
@@ -179,7 +183,7 @@ class RemoteReader:
 
     def _segments_from(self, offset: int, count: int) -> Sequence[RemoteSegment]:
         """Return the segment that has `offset`, and up to `count` in all, as far as their pages are cached."""
-        found = tree.segments_from(self._entries(), offset, self._page)
+        found = tree.segments_from(self._entries(), offset, partial(self._objects.page, self._key, offset))
         segments = list(islice(found, 1))
         self._check_covered(bool(segments) and segments[0].base_offset <= offset, offset)
         with suppress(WaitsForStore, KafkaError):
@@ -191,9 +195,6 @@ class RemoteReader:
         remote = self._remote
         needed_for = OffsetRange(self._key, remote.start_offset, remote.end_offset)
         return self._objects.manifest(needed_for, remote.uploaded.manifest).entries
-
-    def _page(self, page: Page) -> Sequence[Entry]:
-        return self._objects.page(self._key, page)
 
     @staticmethod
     def _check_covered(is_covered: bool, offset: int) -> None:
