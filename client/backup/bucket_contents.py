@@ -125,8 +125,8 @@ async def read_contents(
     point = await _read_point(bucket, cluster)
     if mode is RestoreMode.CONSISTENT and not (point and point.taken_ms):
         raise BackupError(
-            f"the cluster {cluster[:-1]} has no restore point: the first is taken a minute after the first tiered or "
-            "copied topic, once all brokers are newer than 0.6.0 -> restore without --consistent"
+            f"the cluster {cluster[:-1]} has no restore point: it was lost before the first one, or had a broker of "
+            "release 0.6.0 -> restore without --consistent"
         )
     metadata = await _read_metadata(bucket, cluster)
     if metadata is None:

@@ -14,11 +14,12 @@ from cluster.bucket import names, points
 from cluster.bucket.points import COPIED_TOPICS, Point, PointLog
 from cluster.metadata.features import PAGES_MIN_LEVEL
 from cluster.seams import Net, StoreError, Unavailable
+from cluster.topic_names import CONSUMER_OFFSETS
 from cluster.wire.messages.backup import HOLD_MS_MAX
 
 log = logging.getLogger(__name__)
 
-#: The first point, and the first copy of a topic, wait no longer than this.
+#: The first point of a cluster with groups, and the first copy of a topic, wait no longer than this.
 FIRST_MS = 60_000
 #: The pause after a failed attempt doubles up to the second value.
 BACKOFF_MS: Final = (500, 30_000)
@@ -123,7 +124,10 @@ class PointTaker:
             for each in topics
         )
         self._new_since_ms = (self._new_since_ms or now_ms) if has_new else None
-        if self._new_since_ms is not None and now_ms - self._new_since_ms >= min(FIRST_MS, self._period_ms):
+        # A point uploads segments that are not full, which is worth doing early only for groups and copies.
+        is_urgent = CONSUMER_OFFSETS in image.topic_ids or not all(each.partitions[0].is_tiered for each in topics)
+        wait_ms = min(FIRST_MS, self._period_ms) if is_urgent else self._period_ms
+        if self._new_since_ms is not None and now_ms - self._new_since_ms >= wait_ms:
             return True
         return (bool(point.logs) or self._has_copies) and abs(self._clock.wall_ms() - point.taken_ms) >= self._period_ms
 
