@@ -236,7 +236,9 @@ class Observer:
             del self._images[next(iter(self._images))]
         try:
             check_image(image)
-            check_step(old, image)
+            # The first image of a world with another one's disks may come from a snapshot, which is many steps.
+            if old.cluster_id:
+                check_step(old, image)
         except AssertionError as error:
             raise Violation(f"S7/S22: {error}") from error
         self._count_brokers(old, image)

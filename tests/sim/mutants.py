@@ -587,6 +587,7 @@ def transactions_may_stay_open_for_ever(patch: Patch) -> None:
 
 _VOTERS: Final = "tests/unit/controller/raft/test_voter_changes.py"
 _TIERED_READS: Final = "tests/sim/test_tiered_reads.py"
+_POINTS: Final = "tests/sim/test_restore_points.py"
 _TIERED_CHANGES: Final = "tests/sim/test_tiered_changes.py"
 _PARTITION: Final = "tests/unit/broker/replication/test_partition.py"
 
@@ -833,6 +834,12 @@ MUTANTS: Final = (
     ),
     Mutant(tiering.the_objects_of_later_commits_count_as_garbage, test="tests/unit/broker/test_tiering_policy.py"),
     Mutant(tiering.the_segments_of_a_manifest_count_as_garbage, ("R",), draw=draw_with_file_faults),
+    Mutant(tiering.a_log_is_compacted_while_it_is_copied, test=f"{_POINTS}::test_compaction_waits_for_a_slow_copy"),
+    Mutant(
+        tiering.every_log_continues_its_copy,
+        test=f"{_POINTS}::test_a_key_stays_deleted_although_its_tombstone_was_never_copied",
+    ),
+    Mutant(tiering.a_restore_point_holds_no_commits, test=f"{_POINTS}::test_no_commit_comes_between_offsets_and_ends"),
     Mutant(tiering.a_deposed_leader_commits_its_upload, test="tests/unit/controller/test_remote_logs.py"),
     Mutant(
         tiering.a_new_leader_keeps_other_records_at_uploaded_offsets,

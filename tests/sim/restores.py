@@ -13,7 +13,7 @@ from tests.sim.tiered_cluster import TieredCluster
 
 
 def restore_job(objects, *, is_consistent, may_lack_objects=False):
-    """Return the offset of the restored job, or None if the store cannot bring it yet. Raises Violation."""
+    """Return the offset of the restored job, or None if the store lacks objects of it. Raises Violation."""
     position = None
 
     async def story(lab):
@@ -31,6 +31,8 @@ def restore_job(objects, *, is_consistent, may_lack_objects=False):
             await work.prepare()
             await work.write()
             position = await stored_job.check_restored(lab, is_consistent=is_consistent)
+            if position != (offset := contents.point.groups[stored_job.GROUP].offsets[0].offset):
+                raise Violation(f"R4: the job was at offset {offset}, and is restored at {position}")
 
     # No scenario has this seed, so the new cluster gets a directory of its own.
     TieredCluster(seed=2**40, objects=dict(objects)).run(story)

@@ -5,6 +5,7 @@ import random
 
 import pytest
 
+from broker.tiering.points.member import PointMember
 from client.backup.bucket_check import find_losses
 from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from client.backup.manifest import BackupError
@@ -70,6 +71,22 @@ def test_an_exactly_once_job_is_restored_from_any_moment():
     lost_after(story)
     positions = [restore_job(each, is_consistent=number != 1) for number, each in enumerate(moments)]
     assert 0 < positions[0] < positions[-1]
+
+
+def test_no_commit_comes_between_offsets_and_ends(monkeypatch):
+    take_cut = PointMember._take_cut
+
+    async def late_cut(*arguments):
+        await asyncio.sleep(0.8)
+        await take_cut(*arguments)
+
+    async def story(lab):
+        job = asyncio.create_task(run_job(lab.client, random.Random(1), pause_s=0.2))
+        await lab.until(lambda: newest_point(lab.store.objects).groups)
+        assert not job.done()
+
+    monkeypatch.setattr(PointMember, "_take_cut", late_cut)
+    assert restore_job(lost_after(story), is_consistent=True)
 
 
 def test_a_transaction_that_commits_after_the_point_is_aborted_in_all_its_topics():

@@ -111,6 +111,7 @@ class Tiering:
         self._last_point = None
         #: For each kind of restore, the objects at some moment, and whether writes had gone to another store by then.
         self.moments = {}
+        self._moment_count = 0
 
     def start(self, _injector):
         if self._topics:
@@ -136,6 +137,7 @@ class Tiering:
             raise Violation(f"R3: {timeout_s} s after all faults, {self._unfinished()}")
         for task in self._tasks:
             task.cancel()
+        self._consider_moment()
 
     async def _trouble(self):
         while True:
@@ -159,15 +161,17 @@ class Tiering:
             self._store.objects = self._right
 
     async def _sample(self):
-        """Choose evenly among the moments at which the store has a point with the job's group."""
-        count = 0
         while True:
             await asyncio.sleep(self._random.uniform(0.0, 1.0))
-            if stored_job.GROUP in newest_point(self._right).groups:
-                count += 1
-                for is_consistent in (False, True):
-                    if self._random.random() < 1 / count:
-                        self.moments[is_consistent] = dict(self._right), bool(self._strays)
+            self._consider_moment()
+
+    def _consider_moment(self):
+        """Choose evenly among the moments at which the store has a point with the job's group."""
+        if stored_job.GROUP in newest_point(self._right).groups:
+            self._moment_count += 1
+            for is_consistent in (False, True):
+                if self._random.random() < 1 / self._moment_count:
+                    self.moments[is_consistent] = dict(self._right), bool(self._strays)
 
     def _partitions(self):
         image = self._world.observer.image

@@ -6,6 +6,9 @@ from broker.log.deletion.objects import Unlisted
 from broker.log.remote.reader import RemoteReader
 from broker.replication.tiers import Tiers
 from broker.tiering.leader import TieredLeader
+from broker.tiering.points.copies import LogCopy
+from broker.tiering.points.cut import Cut
+from broker.tiering.points.member import PointMember
 from broker.tiering.store_watch import StoreWatch
 from broker.tiering.upload import Uploader
 from controller import remote_logs
@@ -54,3 +57,27 @@ def a_new_leader_keeps_other_records_at_uploaded_offsets(patch):
 
 def all_replicas_are_assumed_to_have_the_same_store(patch):
     patch.setattr(StoreWatch, "absent", lambda self, brokers: [])
+
+
+def a_log_is_compacted_while_it_is_copied(patch):
+    right = Cut.add
+
+    def add(self, partition, leader):
+        right(self, partition, leader)
+        partition.is_being_copied = False
+
+    patch.setattr(Cut, "add", add)
+
+
+def every_log_continues_its_copy(patch):
+    async def continues(self, earlier, cut):
+        return True
+
+    patch.setattr(LogCopy, "_continues", continues)
+
+
+def a_restore_point_holds_no_commits(patch):
+    async def hold(self, attempt, duration_ms):
+        return 0
+
+    patch.setattr(PointMember, "_hold", hold)
