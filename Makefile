@@ -198,10 +198,10 @@ bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## compare with Apac
 bench-smoke: $(VENV)/development $(MEASURED)/ready ## a quick throughput measurement; COMPILED=1
 	@$(MEASURE) bench/smoke.py
 
-bench-tiered: $(VENV)/development $(MEASURED)/ready ## tiered storage; PICK='write --duration 60 replay distant recover' COMPILED=1
+bench-tiered: $(VENV)/development $(MEASURED)/ready ## tiered storage; PICK='write --duration 60 replay distant recover age' COMPILED=1
 	@tests/interop/install.sh
 	@$(MEASURED)/bin/pip install --quiet --disable-pip-version-check obstore
-	@PYTHONPATH=. $(MEASURE) bench/tiered.py $(or $(PICK),write replay distant recover)
+	@PYTHONPATH=. $(MEASURE) bench/tiered.py $(or $(PICK),write replay distant recover age)
 
 profile: $(VENV)/development $(COMPILED_BUILD)/ready ## CPU profile of the compiled build (needs perf and root); PICK=app-2
 	@BENCH_COMMAND=$(abspath $(COMPILED_BUILD))/bin/blumfeld $(BIN)/python bench/profiles.py $(if $(PICK),--pick $(PICK))

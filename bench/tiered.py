@@ -1,4 +1,4 @@
-"""Measures tiered storage: sustained writes, replays, and the recovery of a broker and of a cluster."""
+"""Measures tiered storage: sustained writes, replays, the recovery of a broker and of a cluster, and old histories."""
 
 import asyncio
 import os
@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
+import ages
 import click
 import clusters
 import load
@@ -247,6 +248,14 @@ def recover(gigabytes: float) -> None:
         rounds = [{title: trial() for title, trial in trials.items()} for _ in range(ROUNDS)]
         for title in trials:
             print_rounds(title, [each[title] for each in rounds], "s")
+
+
+@main.command()
+@click.option("--partitions", default=200, show_default=True)
+@click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="A setting of the nodes.")
+def age(partitions: int, settings: tuple[str, ...]) -> None:
+    """Compare generated histories of ten years and of a month."""
+    ages.compare(partitions, ROUNDS, dict(each.split("=", 1) for each in settings))
 
 
 if __name__ == "__main__":
