@@ -131,8 +131,7 @@ class StateExport:
             await self.save_metadata()
 
     def _stored_topics(self, image: MetadataImage) -> set[str]:
-        asking = {name for name in image.topic_ids if is_set(image.topic_config(name), ENABLE)}
-        return asking | stored_topics(image, tuple(self._properties.list(COPIED_TOPICS)))
+        return stored_topics(image, tuple(self._properties.list(COPIED_TOPICS)))
 
     async def save_metadata(self) -> None:
         if (image := self._replicas.image) is self._seen_image:
@@ -149,7 +148,7 @@ class StateExport:
         defaults = {key: self._configs.default_text(image, key) for key in _PINNED_KEYS}
         pinned = {key: text for key, text in defaults.items() if text != TOPIC_KEYS[key].default}
         configs = dict(exported.configs)
-        for name in sorted(self._stored_topics(image)):
+        for name in sorted(self._stored_topics(image) | (image.topic_ids.keys() & {SCHEMAS})):
             own = image.topic_config(name)
             # A tiered topic ignores a default of compaction.
             inherited = {key: text for key, text in pinned.items() if not (is_set(own, ENABLE) and "compact" in text)}

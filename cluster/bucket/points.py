@@ -15,6 +15,7 @@ from cluster.bucket.documents import ObjectCorrupt, frame
 from cluster.bucket.state import SavedGroup, groups_from
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.remote_log import ENABLE, is_set
 from cluster.seams import ObjectMissing
 from cluster.topic_names import INTERNAL_TOPICS, SCHEMAS
 
@@ -64,12 +65,14 @@ def key_of(text: str) -> TopicIdPartition:
 
 
 def stored_topics(image: MetadataImage, patterns: tuple[str, ...]) -> set[str]:
-    """Return the topics that are tiered or copied. `_schemas` has a copy of its own, which follows each change."""
+    """Return the topics that are tiered or copied. `_schemas` has a copy of its own, which follows each change.
+
+    A new topic may get output before its tiering has begun, and is copied until then.
+    """
     return {
-        topic.name
-        for topic in image.topics.values()
-        if topic.name not in (*INTERNAL_TOPICS, SCHEMAS)
-        if any(each.is_tiered for each in topic.partitions) or any(fnmatchcase(topic.name, each) for each in patterns)
+        name
+        for name in image.topic_ids.keys() - {*INTERNAL_TOPICS, SCHEMAS}
+        if is_set(image.topic_config(name), ENABLE) or any(fnmatchcase(name, each) for each in patterns)
     }
 
 

@@ -6,6 +6,7 @@ import random
 import pytest
 
 from broker.tiering.points.member import PointMember
+from broker.tiering.service import Tiering
 from client.backup.bucket_check import find_losses
 from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from client.backup.manifest import BackupError
@@ -144,6 +145,21 @@ def test_a_group_does_not_stand_beyond_input_whose_output_is_lost(has_point, mon
     else:
         with pytest.raises(BackupError, match="has no restore point"):
             restored(objects, None, RestoreMode.CONSISTENT)
+
+
+def test_a_point_has_the_records_of_a_topic_whose_tiering_has_not_begun(monkeypatch):
+    async def story(lab):
+        await lab.create()
+        await lab.write(range(4))
+        await next_point(lab)
+
+    async def check(lab):
+        assert await lab.read() == values(range(4))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Tiering, "_begin", lambda *_: asyncio.sleep(0))
+        objects = lost_after(story, {"blumfeld.remote.upload.max.lag.ms": "1000"})
+    restored(objects, check)
 
 
 def test_a_copy_follows_the_changes_and_shrinks_with_its_log():
