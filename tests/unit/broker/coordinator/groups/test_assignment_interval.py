@@ -11,12 +11,12 @@ def group_of_one(partitions=2, **options):
     return rig, rig.join("first", "a", **options).member_epoch
 
 
-def test_a_move_waits_for_the_interval_and_the_owner_is_told_to_return_at_its_end():
+def test_a_move_waits_for_the_interval_and_the_owner_is_told_to_return_after_it():
     rig, epoch = group_of_one()
     assert rig.join("second", "a").member_epoch == epoch
     rig.pass_ms(300)
     response = rig.beat("first", epoch)
-    assert (response.assignment, response.heartbeat_interval_ms) == (None, 700)
+    assert (response.assignment, response.heartbeat_interval_ms) == (None, 1000)
     rig.pass_ms(700)
     response = rig.beat("first", epoch)
     assert (assigned(response), response.heartbeat_interval_ms) == (holding(a=[0]), 5000)
