@@ -1,7 +1,8 @@
-"""Removes the groups, topics and subjects that a test has left in a cluster."""
+"""Removes the open transactions, groups, topics and subjects that a test has left in a cluster."""
 
 from collections.abc import Callable
 
+from client.admin.transactions import OPEN_STATES
 from client.mirror.schema_ids import SCHEMAS_TOPIC
 from client.schemas.registry import SchemaRegistry
 from client.testing.groups import EVICTABLE, evict
@@ -29,6 +30,15 @@ async def reset(
             checked(error)
         return None
 
+    async def end_transactions() -> str | None:
+        """An open transaction would block the readers of the next test."""
+        found = await admin.list_transactions(states=OPEN_STATES)
+        ongoing = [each.transactional_id for each in found if each.state == "Ongoing"]
+        for result in (await admin.fence_producers(ongoing)).values():
+            checked(result)
+        return f"{found[0].transactional_id} still has a transaction -> close its producer" if found else None
+
+    await wait_until(end_transactions, timeout_ms)
     await wait_until(delete_groups, timeout_ms)
     known = await admin.topics_of_any_broker()
     doomed = {topic_id: name for topic_id, name in known.items() if name != SCHEMAS_TOPIC}

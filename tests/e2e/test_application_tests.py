@@ -156,6 +156,18 @@ def test_a_reset_leaves_no_group_topic_or_subject(cluster, config):
         assert admin.list_groups() == registry.subjects() == []
 
 
+def test_a_reset_aborts_the_transaction_that_a_test_left_open(cluster):
+    cluster.send("open", "first")
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "left"})
+    producer.init_transactions()
+    producer.begin_transaction()
+    producer.produce("open", "left")
+    producer.flush()
+    cluster.reset(keep_topics=True)
+    cluster.send("open", "next")
+    assert values(cluster.read("open", 1)) == [b"next"]
+
+
 def test_clearing_and_compacting_reach_the_followers_and_keep_the_configs(cluster, config):
     resources = [ConfigResource(ResourceType.TOPIC, "prices")]
     with Admin(config) as admin:
