@@ -127,6 +127,12 @@ class SchemaIds:
             if users:
                 names.add(f"id {each.id} of {each.subject} is {'another schema' if each.id in known else 'unknown'}")
                 affected |= users
+        if misread and "" not in affected and set(topics) - affected:
+            self._note(
+                f"the two registries differ in {some_of({f'id {each.id}' for each in misread})}, and only the first "
+                "and last records of each partition are searched for these ids -> keep the source's registry for "
+                "topics that hold records of other topics, such as dead letters"
+            )
         problem = (
             f"the destination's registry would misread copied records: {some_of(names)} there -> import unknown "
             "schemas with their ids, or keep the source's registry for these topics and add --skip-schemas"

@@ -32,8 +32,8 @@ class Pair:
         if name == "mirror":
             result = CliRunner().invoke(mirror, words)
             assert result.exit_code == 0, result.output
-        else:
-            blumfeld(name, *words)
+            return result.output
+        return blumfeld(name, *words)
 
     def refusal(self, *words):
         result = command(self.old, self.new, "--switch", *words)
@@ -135,7 +135,7 @@ def test_beside_a_registry_in_use_only_topics_without_a_clash_are_switched(pair)
         producer.send("failed", b"\0\0\0\0\2\2").result()
     assert "id 2 of orders-value is another schema" in pair.refusal("--topic", "failed")
     switch = commands_of("The steps")[-1]
-    pair.run(f"{switch} --topic shared")
+    assert "the two registries differ in id 2" in pair.run(f"{switch} --topic shared")
     pair.run(f"{switch} --exclude-topic _schemas --skip-schemas")
     assert pair.is_equal("orders")
 
