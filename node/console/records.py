@@ -12,6 +12,7 @@ from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.network.metadata import NO_LEADER
 from client.offset_search import offsets_at
 from client.positions import AtOffset, Position, Since
+from client.producer.partitioner import partition_by_name
 from client.producer.producer import Producer
 from client.reports.record_filter import RecordFilter
 from client.reports.records import render_json
@@ -239,6 +240,10 @@ async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
     headers = tuple((name, None if each is None else each.encode()) for name, each in arguments.pairs("headers"))
     high = await _partition_count(session, topic) - 1
     partition = arguments.number("partition", high=high) if arguments.has("partition") else None
+    if arguments.flag("tombstone") and key is not None and partition is None:
+        ours, theirs = (partition_by_name(name, key, high + 1) for name in ("murmur2", "consistent"))
+        if ours != theirs:
+            warnings.append(f"librdkafka puts this key in partition {theirs} -> if it wrote the key, send there too")
     written = await _produce(session, topic, partition, key, None if arguments.flag("tombstone") else value, headers)
     return written | ({"warning": "; ".join(warnings)} if warnings else {})
 

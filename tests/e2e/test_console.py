@@ -134,6 +134,14 @@ def test_a_record_of_30_mb_is_shortened(lab):
     assert (record["value"]["size"], len(record["value"]["text"])) == (30_000_000, 16 * 1024)
 
 
+def test_a_tombstone_names_the_partition_that_librdkafka_has_for_its_key(lab):
+    cluster, console = lab
+    blumfeld("topic", "create", "hashed", "--partitions", "3", "-b", cluster.bootstrap)
+    sent = console.post("records/send", topic="hashed", key="a", tombstone=True)
+    assert sent["partition"] == 1
+    assert "partition 0" in sent["warning"]
+
+
 def test_reading_or_writing_a_missing_topic_does_not_create_it(lab):
     cluster, console = lab
     console.post("records/search", 404, topic="missing")

@@ -147,6 +147,12 @@ def cat(
             )
         except FormatError as error:
             raise click.BadParameter(str(error), param_hint="-D or -K") from None
+        if (key_delimiter or key) and not (quiet or partitions or "partitioner" in target.settings):
+            click.echo(
+                "warning: keys are hashed as in Java's client, not as in kcat -> for kcat's partitions, add "
+                "-X partitioner=consistent_random; to keep Java's, -X partitioner=murmur2_random",
+                err=True,
+            )
         settings = {"compression.type": compression}
         failures.run(run_produce.produce(target, line_format, record_input, settings, create_topic=True, quiet=quiet))
         return

@@ -150,3 +150,9 @@ def test_a_partitioner_puts_keys_where_librdkafka_does(fake, run, name):
     theirs.flush(30)
     run("cat", "-P", "-t", "t", "-K", ":", "-X", f"partitioner={name}", given=b":v\n".join([*keys, b""]))
     assert {key: number for number, log in enumerate(topic.logs) for key, _ in log.records()} == expected
+
+
+@pytest.mark.parametrize("choice", [(), ("-p", "0"), ("-X", "partitioner=murmur2_random")])
+def test_cat_says_that_it_hashes_keys_unlike_kcat_unless_the_user_chooses(fake, run, choice):
+    fake.add_topic("t", 3)
+    assert ("consistent_random" in run("cat", "-P", "-t", "t", "-K:", *choice, given="k:v\n").stderr) == (not choice)
