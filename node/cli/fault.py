@@ -7,6 +7,7 @@ from typing import Any
 
 import click
 
+from client.cli.failures import EXIT_INTERRUPTED
 from client.cli.options import parse_duration
 from client.wording import count as counted
 from node.cli.commands import directory_option
@@ -65,8 +66,11 @@ def add(directory: Path, **fields: Any) -> None:
 @directory_option
 def wait(directory: Path, **fields: Any) -> None:
     """Wait until fault ID has fired."""
-    with reporting_errors("the wait failed"):
-        click.echo(_describe(call_proxy(load(directory), "fault/wait", fields)))
+    try:
+        with reporting_errors("the wait failed"):
+            click.echo(_describe(call_proxy(load(directory), "fault/wait", fields)))
+    except KeyboardInterrupt:
+        raise click.exceptions.Exit(EXIT_INTERRUPTED) from None
 
 
 @fault.command("list")
