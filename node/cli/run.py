@@ -59,6 +59,15 @@ class _ClusterStartFailed(click.ClickException):
     help="How long writes-held holds writes.",
 )
 @click.option(
+    "--settle",
+    "settle_ms",
+    callback=parse_duration,
+    metavar="DURATION",
+    default="35s",
+    show_default=True,
+    help="How long a program with stored state, such as an outbox, may take to write a missing record.",
+)
+@click.option(
     "--timeout",
     "timeout_ms",
     callback=parse_duration,

@@ -27,6 +27,7 @@ _REQUEST_BYTES_MAX: Final = 128 * 2**20
 _RESPONSE_BYTES_MAX: Final = 2**31
 _HOLD_CHECK_S: Final = 0.02
 _CLOSED: Final = (OSError, asyncio.IncompleteReadError, DecodeError)
+_STORING_APIS: Final = ("Produce", "OffsetCommit", "TxnOffsetCommit", "EndTxn")
 #: The field of a response that lists brokers.
 _ADDRESS_FIELDS: Final = {
     "FindCoordinator": "coordinators",
@@ -50,7 +51,8 @@ class Proxy:
 
     @property
     def has_clients(self) -> bool:
-        return any(each.is_open for each in self._connections)
+        """A client that has gone counts until the broker has handled its last write or commit."""
+        return any(each.is_open or each.is_storing for each in self._connections)
 
     async def port_for(self, broker_port: int, listener: socket.socket | None = None) -> int:
         """Return the port that leads to a broker, and listen there if it is new."""
@@ -76,6 +78,7 @@ class Proxy:
 class _Connection:
     def __init__(self, proxy: Proxy) -> None:
         self.is_open = True
+        self.is_storing = False
         self._proxy = proxy
         self._requests: asyncio.Queue[bytes | None] = asyncio.Queue()
         self._queued_bytes = 0
@@ -167,7 +170,9 @@ class _Connection:
         await self._to_broker.drain()
         if not call.has_response:
             return b""
+        self.is_storing = call.api in _STORING_APIS
         frame = await _read_frame(self._from_broker, _RESPONSE_BYTES_MAX)
+        self.is_storing = False
         if call.api not in _ADDRESS_FIELDS:
             return _sized(frame)
         response = _decoded(call, frame)

@@ -43,6 +43,10 @@ class Finding(NamedTuple):
     reason: str = ""
     records: Sequence[Output] = ()
 
+    @property
+    def is_whole(self) -> bool:
+        return self.verdict in (Verdict.RIGHT, Verdict.DOUBLED)
+
 
 class Difference(NamedTuple):
     missing: list[Output]
@@ -226,6 +230,8 @@ def compare(reference: Reference, found: Sequence[Output]) -> Finding:
             "a few equal records differ in number -> name the topics that count with --output",
             missing or doubled,
         )
+    if reference.is_partial and 0 < len(missing) <= reference.input_count - len(expected):
+        return Finding(Verdict.UNDECIDED, f"{len(missing)} missing, but the runs without faults lack as many", missing)
     if missing and unknown:
         # Where one output stands for many inputs, one unknown record may replace several.
         if len(missing) > len(unknown) and 2 * len(expected) > reference.input_count and not reference.is_totals:
@@ -280,10 +286,24 @@ def _is_mentioned(record: Output, fields: Mapping[str, tuple[str, ...]], others:
     return any(each.topic != record.topic and not values.isdisjoint(fields_of(each).values()) for each in others)
 
 
+def is_beyond_repair(reference: Reference, found: Sequence[Output], reread_count: int, new_count: int) -> bool:
+    """Return whether the input that the last start read again cannot yield the missing records.
+
+    That start has written `new_count` of the `found` records.
+    """
+    if not reread_count:
+        return True
+    # Otherwise it is unknown how many outputs one input has.
+    if reference.is_totals or len(reference.records) != reference.input_count:
+        return False
+    missing, _, unknown = _difference(reference.records, found, reference.fields)
+    return len(missing) - len(unknown) > max(0, reread_count - new_count)
+
+
 def conclude(finding: Finding, *, unfinished: str = "", unfired: str = "") -> Finding:
     """`unfinished` says why the program may write more, and `unfired` which fault did not happen."""
     if unfinished and finding.verdict is not Verdict.DOUBLED:
         return Finding(Verdict.UNDECIDED, ", but ".join(filter(None, (finding.reason, unfinished))))
-    if unfired and finding.verdict in (Verdict.RIGHT, Verdict.DOUBLED):
+    if unfired and finding.is_whole:
         return Finding(Verdict.UNDECIDED, f"the fault did not fire: {unfired}")
     return finding

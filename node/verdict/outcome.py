@@ -2,12 +2,23 @@
 
 import asyncio
 import time
+from collections.abc import Callable
 from typing import Final
 
 from client import ConsumerRecord
 from client.cli.failures import EXIT_LOST, EXIT_VIOLATION
 from cluster.ids import TopicPartition
-from node.verdict.judge import Finding, Output, Reference, Undecided, Verdict, compare, conclude, make_reference
+from node.verdict.judge import (
+    Finding,
+    Output,
+    Reference,
+    Undecided,
+    Verdict,
+    compare,
+    conclude,
+    is_beyond_repair,
+    make_reference,
+)
 from node.verdict.stage import INTERNAL_TOPIC, Stage
 from node.verdict.trial import Profile, Trial, new_trial
 
@@ -32,6 +43,7 @@ class Outcome:
         self._trial, self._stage, self._profile = trial, trial.stage, trial.profile
         self._records: list[ConsumerRecord] = []
         self._rows: list[Output] = []
+        self._writes_read = 0
         self.check_code = 0
 
     @property
@@ -48,6 +60,13 @@ class Outcome:
         if self._stage.plan.check:
             self.check_code, printed = await self._stage.run(["sh", "-c", self._stage.plan.check])
             self._rows = [Output(_CHECK, None, line) for line in sorted(printed.splitlines()) if line.strip()]
+
+    async def _read_news(self) -> None:
+        traffic = self._trial.traffic
+        # A write is seen before the broker has it, so read again for a moment.
+        if self._writes_read != traffic.writes or self._trial.idle_s < _QUIET_S:
+            self._writes_read = traffic.writes
+            self._records = await self._stage.read(set(traffic.written))
 
     async def collect(self) -> None:
         """Read everything, once the program has stopped."""
@@ -79,16 +98,11 @@ class Outcome:
 
     async def run(self, idle_limit_s: float, enough: Reference | None = None) -> bool:
         """Keep the program running until it has committed all, or written `enough`. Return False if it idles before."""
-        trial, writes = self._trial, -1
+        trial = self._trial
         deadline = time.monotonic() + _BUSY_TIMEOUTS_MAX * trial.timeout_s
         while time.monotonic() < deadline:
-            # A write is seen before the broker has it, so read once more.
-            if writes != trial.traffic.writes or trial.idle_s < 3 * _LOOK_S:
-                writes = trial.traffic.writes
-                self._records = await self._stage.read(set(trial.traffic.written))
-                if enough and self.finding(enough).verdict in (Verdict.RIGHT, Verdict.DOUBLED):
-                    return True
-            if await self.is_committed():
+            await self._read_news()
+            if (enough and self.finding(enough).is_whole) or await self.is_committed():
                 return True
             if trial.is_running:
                 if trial.idle_s > (idle_limit_s if trial.is_reading else trial.timeout_s):
@@ -99,20 +113,29 @@ class Outcome:
             await asyncio.sleep(_LOOK_S)
         raise Undecided("the program does not finish its input -> use fewer records, or raise --timeout")
 
-    async def linger(self, quiet_s: float) -> float:
-        """Wait until the output stops growing, as work may follow a commit. Return for how long it grew."""
+    async def linger(self, quiet_s: Callable[[], float]) -> float:
+        """Wait until the output has not grown for `quiet_s()`, as work may follow a commit. Return the longest gap."""
         trial, started = self._trial, time.monotonic()
-        changed = started
+        changed, gap_s = started, 0.0
         await self.check()
-        while trial.is_running and time.monotonic() < changed + quiet_s:
-            if time.monotonic() > started + quiet_s + trial.timeout_s:
+        while trial.is_running and time.monotonic() < changed + quiet_s():
+            if changed > started + gap_s + trial.timeout_s:
                 raise Undecided("the program keeps writing after its input -> name the topics that count with --output")
-            before = trial.traffic.writes, len(self._rows)
-            await asyncio.sleep(quiet_s / 3)
+            before = self._writes_read, len(self._rows)
+            await asyncio.sleep(min(quiet_s(), _QUIET_S) / 2)
+            await self._read_news()
             await self.check()
-            if before != (trial.traffic.writes, len(self._rows)):
-                changed = time.monotonic()
-        return changed - started
+            if before != (self._writes_read, len(self._rows)):
+                changed, gap_s = time.monotonic(), max(gap_s, time.monotonic() - changed)
+        return gap_s
+
+    @property
+    def patience_s(self) -> float:
+        """How long to wait for a missing record. Only a program with state, such as an outbox, can still have it."""
+        traffic, stage = self._trial.traffic, self._stage
+        has_state = stage.has_state or any(key.topic in traffic.written for key in traffic.life.last_fetch)
+        settle_s = stage.plan.settle_ms / 1000
+        return settle_s if has_state else min(settle_s, _USUAL_PAUSE_S)
 
 
 async def take_reference(stage: Stage) -> tuple[Reference, Profile]:
@@ -151,17 +174,25 @@ async def _undisturbed(
         await trial.start()
         # What is written before any input, such as an announcement of the start, is not an output.
         profile.ignored |= traffic.written - named
-        # The two runs get different batches, so that an output which depends on them differs.
-        for share in (0.13, 0.3, 1) if expected else (1,):
-            await trial.feed(share)
-            await asyncio.sleep(_LOOK_S)
+        if expected:
+            # Other batches, and another order of the partitions, so that an output which depends on them differs.
+            trial.unfed.sort(key=lambda each: -each.partition)
+            for share in (0.13, 0.3):
+                await trial.feed(share)
+                await trial.until(lambda: trial.has_fetched_all, _QUIET_S)
+        await trial.feed()
+
+        def quiet_s() -> float:
+            size = len(outcome.outputs)
+            if outcome.check_code or size < expected or not (size or stage.plan.check):
+                return profile.linger_s + outcome.patience_s
+            # In the first run, fewer outputs than inputs may be the work of a filter.
+            return _LOOK_S if expected or size >= len(stage.records) else _USUAL_PAUSE_S
+
         profile.needs_stop = not await outcome.run(idle_limit_s)
         profile.pause_s = max(profile.pause_s, trial.longest_pause_s)
         if not profile.needs_stop:
-            await outcome.check()
-            is_whole = len(outcome.outputs) >= (expected or len(stage.records)) and not outcome.check_code
-            grew_s = await outcome.linger(profile.linger_s + (_LOOK_S if is_whole else _USUAL_PAUSE_S))
-            profile.linger_s = max(profile.linger_s, grew_s)
+            profile.linger_s = max(profile.linger_s, await outcome.linger(quiet_s))
         await trial.stop()
         await outcome.collect()
         if outcome.check_code:
@@ -177,22 +208,27 @@ async def finish(trial: Trial, reference: Reference) -> Finding:
     outcome, profile, plan = Outcome(trial), trial.profile, trial.stage.plan
     # Where doubles are allowed, a whole output ends the scenario: the last input follows all that is read again.
     enough = reference if trial.unfed and reference.is_distinct and not (plan.exactly_once or plan.check) else None
-    # A program may keep committed work in an outbox, and send it some time after its next start.
-    patience_s = _QUIET_S if profile.has_lost else profile.pause_s + _USUAL_PAUSE_S
+
+    def quiet_s() -> float:
+        if outcome.finding(reference).is_whole:
+            return 2 * profile.linger_s if plan.exactly_once or not reference.is_distinct else 0
+        return max(2 * profile.linger_s, 0 if not number else _QUIET_S if profile.has_lost else outcome.patience_s)
+
     await trial.start()
     await trial.feed()
     for number in range(_ROUNDS_MAX):
+        earlier_count = len(outcome.outputs)
         await outcome.run(profile.pause_s + (_QUIET_S if profile.needs_stop else _USUAL_PAUSE_S) * 2**number, enough)
-        if enough and outcome.finding(reference).verdict in (Verdict.RIGHT, Verdict.DOUBLED):
-            await trial.kill()
-        else:
-            await outcome.linger(2 * profile.linger_s + (patience_s if number else 0))
-            await trial.stop()
+        await outcome.linger(quiet_s)
+        await (trial.kill() if enough and outcome.finding(reference).is_whole else trial.stop())
         await outcome.collect()
         finding = outcome.finding(reference)
-        is_over = number > 0 and trial.has_resumed_at_end and await outcome.is_committed(with_input=False)
-        is_whole = finding.verdict in (Verdict.RIGHT, Verdict.DOUBLED)
-        if is_over or (is_whole and (enough or not plan.exactly_once or await outcome.is_committed())):
+        is_over = (
+            number > 0
+            and is_beyond_repair(reference, outcome.outputs, trial.reread_count, len(outcome.outputs) - earlier_count)
+            and await outcome.is_committed(with_input=False)
+        )
+        if is_over or (finding.is_whole and (not plan.exactly_once or await outcome.is_committed())):
             return conclude(finding, unfired=trial.unfired)
         if number + 1 < _ROUNDS_MAX:
             await trial.start()

@@ -19,4 +19,5 @@ class Plan:
     reset: str | None
     scenarios: tuple[str, ...]
     hold_ms: int
+    settle_ms: int
     timeout_ms: int

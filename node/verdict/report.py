@@ -1,5 +1,6 @@
 """Turns the results of scenarios into text, an exit code and JUnit XML. No I/O."""
 
+import re
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -12,6 +13,7 @@ from node.verdict.judge import Finding, Output, Verdict
 REFERENCE: Final = "reference"
 _RECORDS_MAX: Final = 5
 _WIDTH_MAX: Final = 200
+_COLOR: Final = re.compile(r"\x1b\[[0-9;]*m")
 
 
 @dataclass(frozen=True)
@@ -45,7 +47,7 @@ def details(result: Result) -> str:
         "fault": [result.fault],
         "records": records,
         "requests": result.requests,
-        "printed": [line[:_WIDTH_MAX] for line in result.log],
+        "printed": [_COLOR.sub("", line)[:_WIDTH_MAX] for line in result.log],
         "likely": [result.habit],
         "repeat": [result.repeat],
     }

@@ -102,9 +102,15 @@ class _Series:
         self.reference = reference
         if not reference.is_distinct and not reference.is_totals:
             self.notes.add("some outputs are equal, so a doubled one can hide a lost one -> give each record an id")
+        if self._stage.plan.check:
+            self.notes.add(
+                "writes to a database cannot be held, so an automatic or asynchronous commit just before a fast write "
+                "can go unnoticed -> commit only after the write"
+            )
         if reference.is_partial:
             reason = f"two runs without faults have only {len(reference.records)} records in common"
-            return Result(REFERENCE, Finding(Verdict.UNDECIDED, f"{reason} -> empty all buffers at SIGTERM"))
+            advice = "empty all buffers at SIGTERM; if the output depends on the order of partitions, use --check"
+            return Result(REFERENCE, Finding(Verdict.UNDECIDED, f"{reason} -> {advice}"))
         compared = [
             f"; {topic} compared by {', '.join(names)}"
             for topic, names in reference.fields.items()

@@ -4,11 +4,12 @@ import asyncio
 import signal
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Final, NamedTuple
 
 from client import Producer
 from client.testing.topics import checked
+from client.testing.waiting import wait_until
 from node.local import faults as node_faults
 from node.proxy.rules import Fault
 from node.verdict.judge import Undecided
@@ -24,6 +25,7 @@ _REACTION_S: Final = 0.3
 _PATIENCE_S: Final = 2.0
 #: In this time a program begins to work on new records.
 _LEAD_S: Final = 0.08
+_SINK_CRASHES: Final = 4
 _HEARTBEATS: Final = ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat")
 
 
@@ -35,7 +37,9 @@ async def _provoke(trial: Trial, has_fired: Callable[[], object], missing: str, 
         await trial.until(
             lambda: has_fired() or trial.has_fetched_all, profile.pause_s + 5 * _PATIENCE_S, restarts=True
         )
-        await trial.until(lambda: has_fired() or trial.idle_s > profile.pause_s + _PATIENCE_S, trial.timeout_s)
+        await trial.until(
+            lambda: has_fired() or trial.idle_s > profile.pause_s + profile.linger_s + _PATIENCE_S, trial.timeout_s
+        )
         if has_fired():
             return
     if profile.needs_stop:
@@ -56,7 +60,15 @@ async def _with_work_in_hand(trial: Trial, *, is_buffered: bool = False) -> None
     """Let the program fetch records, and hold its writes. Return at the first, or while a few records are buffered."""
     held = _on_writes(trial, "hold")
     await trial.feed(_FEW / len(trial.stage.records) if is_buffered else _PART)
-    await trial.until(lambda: _fired(held) or trial.has_fetched_all, _PATIENCE_S)
+
+    def has_work() -> bool:
+        return _fired(held) or trial.has_fetched_all
+
+    if is_buffered:
+        # Some clients fetch again only after their work, so a fetch need not show.
+        await trial.until(has_work, _PATIENCE_S)
+    elif not await trial.until(has_work, trial.timeout_s / 2, restarts=True):
+        trial.unfired = "the program took no records"
     await trial.until(lambda: _fired(held), _PATIENCE_S if held and not is_buffered else _LEAD_S)
 
 
@@ -72,6 +84,18 @@ async def _writes_held(trial: Trial) -> None:
     # The first commit may cover only records that the program filters out.
     await trial.until(lambda: trial.has_offered(_PART / 2), trial.stage.plan.hold_ms / 1000)
     await _crash(trial)
+
+
+async def _one_write_held(trial: Trial) -> None:
+    await trial.start()
+    held = _on_writes(trial, "hold", count=1)
+    await _provoke(trial, lambda: _fired(held), "write")
+    # A few records at a time, so that their outputs reach other brokers and overtake the held write.
+    for _ in range(_FEW):
+        await trial.feed(_PART / _FEW)
+        await asyncio.sleep(_LEAD_S)
+    if await trial.until(lambda: trial.traffic.commits, trial.profile.pause_s + _REACTION_S):
+        await _crash(trial)
 
 
 async def _writes_refused(trial: Trial) -> None:
@@ -99,15 +123,19 @@ async def _commits_held(trial: Trial) -> None:
 
 
 async def _crash_at_commit(trial: Trial) -> None:
-    await trial.start()
-    # Held writes expose an early commit for certain. With a database, the crash has to hit work in progress.
-    is_sink = bool(trial.stage.plan.check)
-    if is_sink and trial.profile.pause_s > _PATIENCE_S and not trial.profile.needs_stop:
-        await _await_periodic_commit(trial)
-    trial.kills_at_commit = True
-    await _provoke(trial, lambda: not trial.kills_at_commit, "commit", 2 * _PART if is_sink else _PART)
-    trial.kills_at_commit = False
-    await _crash(trial)
+    # Held writes expose an early commit for certain. With a database, a crash has to hit work in progress.
+    is_sink = bool(trial.stage.plan.check) and not trial.profile.needs_stop
+    is_periodic = is_sink and trial.profile.pause_s > _PATIENCE_S
+    for share in (2 * _PART,) if is_periodic else (_PART / 2,) * _SINK_CRASHES if is_sink else (_PART,):
+        await trial.start()
+        if is_periodic:
+            await _await_periodic_commit(trial)
+        trial.kills_at_commit = True
+        await _provoke(trial, lambda: not trial.kills_at_commit, "commit", share)
+        trial.kills_at_commit = False
+        await trial.kill()
+        if not trial.unfed:
+            break
 
 
 async def _await_periodic_commit(trial: Trial) -> None:
@@ -219,12 +247,29 @@ async def _leader_killed(trial: Trial) -> None:
     await trial.start()
     stage = trial.stage
     await _with_work_in_hand(trial)
-    topic = min(trial.profile.outputs & trial.traffic.written or stage.plan.inputs)
-    leader = checked((await stage.admin.describe_topics([topic]))[topic]).partitions[0].leader_id
-    await asyncio.to_thread(node_faults.kill, stage.cluster.local.node(leader))
-    trial.traffic.lines.append(f"-- the leader of {topic}/0 is killed")
-    trial.clear_faults()
-    await asyncio.to_thread(stage.cluster.start, leader)
+    topic, partition = trial.traffic.last_hit or min(trial.ends)
+
+    async def leader() -> int:
+        return checked((await stage.admin.describe_topics([topic]))[topic]).partitions[partition].leader_id
+
+    async def obstacle() -> str | None:
+        return f"{topic}/{partition} has no new leader" if await leader() in (node.node_id, -1) else None
+
+    node = stage.cluster.local.node(await leader())
+    # The leader takes the held writes, but no follower copies them.
+    node_faults.cut_off(node)
+    try:
+        await asyncio.sleep(_REACTION_S)
+        trial.clear_faults()
+        await asyncio.sleep(_REACTION_S)
+        await asyncio.to_thread(node_faults.kill, node)
+    finally:
+        node_faults.rejoin(node)
+    trial.traffic.lines.append(f"-- the leader of {topic}/{partition} is cut off and killed")
+    # A topic with one replica has to wait for the same leader.
+    with suppress(TimeoutError):
+        await wait_until(obstacle, stage.plan.timeout_ms // 4)
+    await asyncio.to_thread(stage.cluster.start, node.node_id)
 
 
 class Scenario(NamedTuple):
@@ -243,6 +288,7 @@ def used_features(profile: Profile, nodes: int) -> dict[str, bool]:
     return {
         "": True,
         "output topics": bool(profile.outputs),
+        "writes outside transactions": bool(profile.outputs) and "EndTxn" not in profile.apis,
         "committed offsets": not profile.apis.isdisjoint(("OffsetCommit", "TxnOffsetCommit")),
         "transactions": "EndTxn" in profile.apis,
         "a group": not profile.apis.isdisjoint(("JoinGroup", *_HEARTBEATS)),
@@ -262,6 +308,12 @@ _NO_REWIND: Final = "the consumer goes on after a failed commit or an abort -> s
 
 SCENARIOS: Final = {
     "writes-held": Scenario(_writes_held, "writes get no response, then kill -9", "output topics", _EARLY_COMMIT),
+    "one-write-held": Scenario(
+        _one_write_held,
+        "one write gets no response while others do, then kill -9",
+        "writes outside transactions",
+        "an offset is committed before earlier records are done -> commit only up to the first unfinished record",
+    ),
     "writes-refused": Scenario(
         _writes_refused, "writes fail for a moment", "output topics", f"{_IGNORED_ERROR}; seek back after an abort"
     ),
@@ -311,6 +363,9 @@ SCENARIOS: Final = {
         "aborted records are processed -> set isolation.level=read_committed",
     ),
     "leader-killed": Scenario(
-        _leader_killed, "a leader is killed during writes", "three nodes", f"{_IGNORED_ERROR}; set acks=all"
+        _leader_killed,
+        "a leader is killed before its followers have its last writes",
+        "three nodes",
+        "a write counts as done before it is replicated -> set acks=all, and check each delivery's result",
     ),
 }

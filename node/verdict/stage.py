@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from client import Consumer, ConsumerRecord, NewTopic
+from client.producer.partitioner import partition_for_key
 from client.target import Target
 from client.testing.reset import reset
 from client.testing.waiting import wait_until
@@ -55,6 +56,11 @@ class Stage:
     def _state_directory(self) -> Path:
         return self.cluster.local.directory / "program-state"
 
+    @property
+    def has_state(self) -> bool:
+        """Whether the program may have stored records outside the cluster."""
+        return bool(self.plan.reset or self.plan.check) or any(files for *_, files in os.walk(self._state_directory))
+
     def variables(self, servers: str) -> dict[str, str]:
         # Kafka Streams keeps its state below java.io.tmpdir by default.
         java = f'"-Djava.io.tmpdir={self._state_directory}" {os.environ.get("JAVA_TOOL_OPTIONS", "")}'.strip()
@@ -76,7 +82,9 @@ class Stage:
             if not _RECORDS_MIN <= (size := sum(ends.values())) <= _RECORDS_MAX:
                 raise BadInput(f"an input needs {_RECORDS_MIN} to {_RECORDS_MAX:,} records, and {file} has {size:,}")
             records = await self.read([topic])
-            placed += [(at / size, each._replace(partition=at % len(ends))) for at, each in enumerate(records)]
+            for at, each in enumerate(records):
+                partition = at % len(ends) if each.key is None else partition_for_key(each.key, len(ends))
+                placed.append((at / size, each._replace(partition=partition)))
         self.records = [record for _, record in sorted(placed, key=lambda each: each[0])]
 
     async def reset(self) -> None:

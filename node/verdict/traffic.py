@@ -47,6 +47,8 @@ class Traffic:
         #: The partitions in which a start began after records, although nothing was committed.
         self.skipped: set[TopicPartition] = set()
         self.written: set[str] = set()
+        #: The partition of the last write that a fault has hit.
+        self.last_hit: TopicPartition | None = None
         #: The highest offsets that the program has asked to commit. The broker may not have got or accepted them.
         self.offered: dict[TopicPartition, int] = {}
         #: How many requests have raised an offset in `offered`, or asked to commit a transaction.
@@ -64,17 +66,17 @@ class Traffic:
     def observe(self, call: Call, fault: Fault | None) -> None:
         self.apis.add(call.api)
         self.groups.update(call.groups)
-        if call.body is not None and (details := self._read(call)):
+        if call.body is not None and (details := self._read(call, fault)):
             self.progress += 1
             self.lines.append(f"{call.api} {details}" + (f"  [{_EFFECTS[fault.action]}]" if fault else ""))
 
-    def _read(self, call: Call) -> str:
+    def _read(self, call: Call, fault: Fault | None) -> str:
         body = call.body
         match call.api:
             case "Fetch":
                 self._read_fetch(call)
             case "Produce":
-                return self._read_produce(call)
+                return self._read_produce(call, fault)
             case "OffsetCommit" | "TxnOffsetCommit":
                 return self._read_commit(call)
             case "EndTxn":
@@ -100,7 +102,7 @@ class Traffic:
                 life.last_fetch[key] = offset
                 life.lowest_fetch[key] = min(offset, life.lowest_fetch.get(key, offset))
 
-    def _read_produce(self, call: Call) -> str:
+    def _read_produce(self, call: Call, fault: Fault | None) -> str:
         self.written |= call.topics
         if all(map(self._is_ignored, call.topics)):
             return ""
@@ -114,6 +116,8 @@ class Traffic:
                     header = parse_header(each.records or b"")
                 except KafkaError:
                     continue
+                if fault and fault.topic == topic:
+                    self.last_hit = TopicPartition(topic, each.index)
                 parts.append(f"{topic}/{each.index}: {count(header.record_count, 'record')}")
         return ", ".join(parts)
 

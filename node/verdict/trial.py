@@ -40,7 +40,7 @@ class Profile:
     linger_s: float = 0.0
     #: It does not commit its last records soon, so it is stopped instead of awaited.
     needs_stop: bool = False
-    #: An earlier scenario has shown a loss.
+    #: An earlier scenario has shown a loss, which waiting did not repair.
     has_lost: bool = False
 
 
@@ -106,9 +106,9 @@ class Trial:
         return all(self.traffic.life.last_fetch.get(key, 0) >= end for key, end in self.ends.items())
 
     @property
-    def has_resumed_at_end(self) -> bool:
-        """Whether this start of the program has asked for nothing but what follows the input."""
-        return all(self.traffic.life.lowest_fetch.get(key, -1) >= end for key, end in self.ends.items())
+    def reread_count(self) -> int:
+        """How much of the input this start of the program has asked for."""
+        return sum(max(0, end - self.traffic.life.lowest_fetch.get(key, 0)) for key, end in self.ends.items())
 
     async def until(self, condition: Callable[[], object], limit_s: float, *, restarts: bool = False) -> bool:
         """Wait for `condition`. If the program exits first, start it again or give up."""
@@ -218,7 +218,7 @@ async def send(producer: Producer, records: Sequence[ConsumerRecord]) -> dict[To
             key=each.key,
             headers=each.headers,
             timestamp_ms=each.timestamp,
-            partition=each.partition if each.key is None else None,
+            partition=each.partition,
         )
         for each in records
     ]

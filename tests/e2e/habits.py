@@ -18,50 +18,58 @@ def main(habits):
         | {
             "group.id": "billing",
             "group.protocol": "consumer" if "new-protocol" in habits else "classic",
-            "enable.auto.commit": "auto-commit" in habits,
+            "enable.auto.commit": False,
             "auto.offset.reset": "latest" if "latest" in habits else "earliest",
-            "isolation.level": "read_uncommitted" if "uncommitted" in habits else "read_committed",
+            "fetch.wait.max.ms": 50,
         }
-        | ({"partition.assignment.strategy": "cooperative-sticky"} if "cooperative" in habits else {})
+        | (
+            {"partition.assignment.strategy": "cooperative-sticky", "heartbeat.interval.ms": 200}
+            if "cooperative" in habits
+            else {}
+        )
     )
-    is_transactional = "transactions" in habits
-    name = str(uuid.uuid4()) if "random-id" in habits else "billing"
-    producer = Producer(servers | ({"transactional.id": name} if is_transactional else {}))
+    is_transactional = "offsets-outside" in habits
+    producer = Producer(servers | ({"transactional.id": "billing"} if is_transactional else {}))
     if is_transactional:
         producer.init_transactions()
     stopping, errors = [], []
     signal.signal(signal.SIGTERM, lambda *_: stopping.append(True))
 
     def write(order):
-        bill = json.dumps({"order": order.value().decode(), "id": str(uuid.uuid4()), "at": time.time()})
+        bill = json.dumps({"order": order, "id": str(uuid.uuid4()), "at": time.time()})
         if "database" in habits:
-            time.sleep(0.02)
             with Path("rows").open("a") as rows:
                 print(bill, file=rows)
         else:
             producer.produce("bills", bill, on_delivery=lambda error, _: errors.append(error))
 
+    # What a crash has left in the outbox is sent later than a program without state is awaited.
+    outbox = Path(os.environ["BLUMFELD_STATE_DIR"])
+    left, due = [each.name for each in outbox.iterdir()], time.monotonic() + 9
     consumer.subscribe(["orders"])
     while not stopping:
-        if not (orders := [each for each in consumer.consume(100, 0.05) if not each.error()]):
-            continue
-        if "commit-first" in habits:
+        orders = [each.value().decode() for each in consumer.consume(100, 0.05) if not each.error()]
+        if orders and "outbox" in habits:
+            for order in orders:
+                (outbox / order).touch()
             consumer.commit(asynchronous=False)
+        if time.monotonic() > due:
+            orders, left = orders + left, []
+        if not orders:
+            continue
         if is_transactional:
             producer.begin_transaction()
         for order in orders:
             write(order)
-        producer.flush(1 if "flush-timeout" in habits else -1)
-        if any(errors) and "ignore-errors" not in habits:
+        producer.flush()
+        if any(errors):
             sys.exit("a write failed")
-        if is_transactional and "offsets-outside" not in habits:
-            positions = consumer.position(consumer.assignment())
-            producer.send_offsets_to_transaction(positions, consumer.consumer_group_metadata())
-            producer.commit_transaction()
-            continue
         if is_transactional:
             producer.commit_transaction()
-        if not habits & {"commit-first", "auto-commit"}:
+        if "outbox" in habits:
+            for order in orders:
+                (outbox / order).unlink(missing_ok=True)
+        else:
             consumer.commit(asynchronous=False)
     consumer.close()
 

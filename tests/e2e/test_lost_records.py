@@ -2,9 +2,8 @@
 
 import re
 import shlex
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-
-import pytest
 
 from node.verdict.scenarios import SCENARIOS
 from tests.e2e.test_testing_page import run
@@ -21,38 +20,51 @@ def without_numbers(text):
     return re.sub(r" *\d+", "0", text)
 
 
-@pytest.mark.parametrize(("step", "code"), [(0, 11), (1, 0)], ids=["wrong", "right"])
-def test_the_page_shows_what_is_printed(tmp_path, step, code):
-    (tmp_path / "billing.py").write_text(examples("python")[step])
-    printed = run(tmp_path, "sh", "-c", f"{examples('sh')[0]}test $? = {code}")
-    for piece in re.split(r"\n|\.\.\.", examples("console")[step]):
-        assert without_numbers(piece.strip()) in without_numbers(printed)
+#: The habits of a program, with its options, verdicts and exit code.
+CASES = {
+    "offsets-outside cooperative": (
+        "--exactly-once",
+        {"ack-lost": "right", "commits-held": "doubled", "rebalance": "right"},
+        12,
+    ),
+    "database latest new-protocol": (
+        "--check 'cat rows' --reset ': > rows' --settle 1s",
+        {"ack-lost": "skipped", "backlog": "lost"},
+        11,
+    ),
+    "outbox": ("", {"one-write-held": "right"}, 0),
+}
+
+
+def run_page(directory, step, code):
+    (directory / "billing.py").write_text(examples("python")[step])
+    return run(directory, "sh", "-c", f"{examples('sh')[0]}test $? = {code}")
+
+
+def run_habits(directory, habits):
+    options, verdicts, code = CASES[habits]
+    chosen = " ".join(f"--scenario {name}" for name in verdicts)
+    command = f"blumfeld run -n 1 --chaos --input orders=in --junit out.xml {options} {chosen} -- python {PROGRAM}"
+    return run(directory, "sh", "-c", f"seq 20 > in; {command} {habits}; test $? = {code} && cat out.xml")
+
+
+def test_the_page_shows_what_is_printed(tmp_path_factory):
+    # The runs mostly wait, so they share that time.
+    with ThreadPoolExecutor(2) as pool:
+        runs = [pool.submit(run_page, tmp_path_factory.mktemp("page"), *each) for each in enumerate((11, 0))]
+    for shown, printed in zip(examples("console"), runs, strict=True):
+        for piece in re.split(r"\n|\.\.\.", shown):
+            assert without_numbers(piece.strip()) in without_numbers(printed.result())
 
 
 def test_the_page_lists_the_scenarios():
     assert re.findall(r"^\| `(\w[\w-]+)` \|", PAGE, re.MULTILINE) == list(SCENARIOS)
 
 
-@pytest.mark.parametrize(
-    ("habits", "options", "verdicts", "code"),
-    [
-        (
-            "transactions offsets-outside cooperative",
-            "--exactly-once",
-            {"ack-lost": "right", "commits-held": "doubled", "rebalance": "right"},
-            12,
-        ),
-        (
-            "database latest new-protocol",
-            "--check 'cat rows' --reset ': > rows'",
-            {"ack-lost": "skipped", "backlog": "lost"},
-            11,
-        ),
-    ],
-)
-def test_a_habit_fails_only_its_scenario(tmp_path, habits, options, verdicts, code):
-    chosen = " ".join(f"--scenario {name}" for name in verdicts)
-    command = f"blumfeld run -n 1 --chaos --input orders=in --junit out.xml {options} {chosen} -- python {PROGRAM}"
-    printed = run(tmp_path, "sh", "-c", f"seq 20 > in; {command} {habits}; test $? = {code}")
-    assert dict(re.findall(r"^(\S+) +\d+ s  (\w+)", printed, re.MULTILINE)) == {"reference": "right", **verdicts}
-    assert 'failures="1"' in (tmp_path / "out.xml").read_text()
+def test_a_habit_fails_only_its_scenario(tmp_path_factory):
+    with ThreadPoolExecutor(2) as pool:
+        runs = {habits: pool.submit(run_habits, tmp_path_factory.mktemp("habits"), habits) for habits in CASES}
+    for habits, (_, verdicts, code) in CASES.items():
+        printed = runs[habits].result()
+        assert dict(re.findall(r"^(\S+) +\d+ s  (\w+)", printed, re.MULTILINE)) == {"reference": "right", **verdicts}
+        assert f'failures="{int(code > 0)}"' in printed

@@ -5,7 +5,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from node.verdict.judge import Finding, Output, Undecided, Verdict, compare, conclude, make_reference
+from node.verdict.judge import Finding, Output, Undecided, Verdict, compare, conclude, is_beyond_repair, make_reference
 from node.verdict.report import Result, exit_code, junit
 
 ALL = range(10)
@@ -54,6 +54,20 @@ def test_a_program_that_drops_its_last_buffer_can_fail_but_not_pass():
     assert reference.is_partial
     assert [compare(reference, bills(ids)).verdict for ids in (ALL[4:], [0, *ALL[2:]])] == ["lost", "undecided"]
     assert exit_code([Result("reference", Finding(Verdict.UNDECIDED)), Result("s", Finding(Verdict.RIGHT))]) == 13
+
+
+def test_a_filter_that_depends_on_the_order_is_not_accused_of_what_it_drops_without_faults():
+    reference = make_reference(bills(ALL[1:]), bills(ALL[:-1]), 10)
+    assert compare(reference, bills(ALL[3:-1])).verdict == "undecided"
+
+
+@pytest.mark.parametrize(
+    ("inputs", "reread", "new", "is_lost"),
+    [(10, 2, 0, True), (10, 3, 0, False), (10, 5, 5, True), (10, 5, 2, False), (5, 1, 0, False), (5, 0, 0, True)],
+)
+def test_input_that_each_start_reads_again_excuses_only_as_many_records(inputs, reread, new, is_lost):
+    reference = make_reference(bills(ALL), bills(ALL), inputs)
+    assert is_beyond_repair(reference, bills(ALL[3:]), reread, new) == is_lost
 
 
 @pytest.mark.parametrize("ticks", [0, 1, 3])
