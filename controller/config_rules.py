@@ -23,6 +23,7 @@ from cluster.metadata.mirroring import (
     SWITCH_FORMAT,
 )
 from cluster.metadata.records import ResourceType
+from cluster.metadata.remote_log import COPIED_TOPICS, COPIES_MARK, UNFINISHED_RESTORE
 from controller.rule_versions import (
     COPIED_TOPICS_RULES,
     INTERNAL_KEYS_RULES,
@@ -152,7 +153,7 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
         key = None
     if key is not None and rules < INTERNAL_KEYS_RULES and name == INTERNAL_SEGMENT_BYTES:
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.6.0")
-    if rules < COPIED_TOPICS_RULES and name == "blumfeld.remote.copied.topics":
+    if rules < COPIED_TOPICS_RULES and name in (COPIED_TOPICS, COPIES_MARK, UNFINISHED_RESTORE):
         key = None
     if rules < TIERING_RULES and resource_type is ResourceType.BROKER and name.startswith(_TIERING_PREFIXES):
         key = None

@@ -18,7 +18,7 @@ from typing import Final
 #: - 9: an election after a crash waits for all last eligible replicas.
 #:   The feature `group.version`, the keys of Apache Kafka 4.4, and longer values of configs.
 #: - 10: the feature `metadata.version`, and the key `internal.segment.bytes`.
-#:   The key for copies of topics in the object store.
+#:   The keys for copies of topics in the object store, and for an unfinished restore.
 RULES: Final = 10
 
 # The first version with each of these rules.

@@ -2,15 +2,19 @@
 
 Before the first commit, a leader gives the store a mark: an object with a random name. The name of each manifest ends
 with that mark, so the controllers record which store has the records. Leaders that begin at once write a mark each.
+Copies have no manifest, so the mark of their store is a key of the cluster's config.
 """
 
 from itertools import islice
 from typing import Final
 
-from broker.metadata.commands import Controller
+from broker.metadata.commands import Controller, submit_and_wait
+from broker.tiering.commits import TIMEOUT_MS
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
-from cluster.metadata.remote_log import RemoteLog
+from cluster.metadata.commands import ConfigChange, ConfigChanges, ConfigOperation, IncrementalAlterConfigs
+from cluster.metadata.records import ResourceType
+from cluster.metadata.remote_log import COPIES_MARK, RemoteLog
 from cluster.seams import Rng, StoreError
 
 #: A store of release 0.6.0 has no mark, and is recognized by the objects of one of this many partitions.
@@ -31,6 +35,12 @@ class StoreMarks:
     def _directory(self) -> str:
         return names.cluster_directory(self._controller.image) + names.MARKS
 
+    @property
+    def _of_copies(self) -> str:
+        """Empty without copies. A tool that copies configs may have brought another cluster's, which does not count."""
+        mark = self._controller.image.cluster_value(COPIES_MARK).partition(self._directory)[2]
+        return mark if names.is_mark(mark) else ""
+
     async def check(self, *, refresh: bool = False) -> list[str]:
         """Return the store's marks. Raises StoreError unless it is the store that got the uploaded records."""
         logs: list[RemoteLog] = []
@@ -38,7 +48,7 @@ class StoreMarks:
             remotes = (each.remote for _, _, each in self._controller.image.partitions())
             logs = [each for each in remotes if each is not None and not each.is_empty]
             self._needed = {names.mark_of(each.uploaded.manifest) for each in logs} - {""}
-        needed = self._needed
+        needed = (self._needed | {self._of_copies}) - {""}
         marks = list(filter(names.is_mark, await self._bucket.children(self._directory)))
         missing = sorted(needed.difference(marks))
         if logs and not (needed or marks or await self._has_objects_of(logs)):
@@ -59,6 +69,17 @@ class StoreMarks:
         mark = names.new_mark(self._rng.uuid())
         await self._bucket.write(self._directory + mark, b"")
         return mark
+
+    async def record(self, *, has_copies: bool) -> bool:
+        """Bind the cluster to this store while it has copies there. Return whether the controllers have done so."""
+        if has_copies != bool(self._of_copies):
+            change = ConfigChange(key=COPIES_MARK, operation=ConfigOperation.DELETE)
+            if has_copies:
+                name = self._directory + await self.claim()
+                change = ConfigChange(key=COPIES_MARK, operation=ConfigOperation.SET, value=name)
+            resource = ConfigChanges(resource_type=ResourceType.BROKER, resource_name="", changes=(change,))
+            await submit_and_wait(self._controller, IncrementalAlterConfigs(resources=(resource,)), TIMEOUT_MS)
+        return has_copies == bool(self._of_copies)
 
     async def _has_objects_of(self, logs: list[RemoteLog]) -> bool:
         for remote in islice(logs, _SAMPLES_MAX):

@@ -25,7 +25,7 @@ from broker.tiering.marks import StoreMarks
 from broker.tiering.store_watch import StoreWatch
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
-from cluster.bucket.points import COPIED_TOPICS, Point, render_point, stored_topics
+from cluster.bucket.points import Point, render_point, stored_topics
 from cluster.bucket.state import SavedGroup, render_groups
 from cluster.config.keys import TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
@@ -35,7 +35,7 @@ from cluster.metadata.exports import without_node_secrets
 from cluster.metadata.features import PAGES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
-from cluster.metadata.remote_log import ENABLE, is_set
+from cluster.metadata.remote_log import COPIED_TOPICS, ENABLE, is_set
 from cluster.metadata.snapshot import encode_image
 from cluster.seams import Clock, StoreError
 from cluster.topic_names import CONSUMER_OFFSETS, SCHEMAS
@@ -50,7 +50,13 @@ _READ_BYTES: Final = 256 * 1024
 #: The version of the schemas is their leader epoch times this, plus their end offset.
 _OFFSETS_PER_EPOCH: Final = 10**10
 #: A restored topic keeps these values even if its brokers supplied them. Another default would delete its records.
-_PINNED_KEYS: Final = ("retention.ms", "retention.bytes", "cleanup.policy")
+_PINNED_KEYS: Final = (
+    "retention.ms",
+    "retention.bytes",
+    "cleanup.policy",
+    "min.compaction.lag.ms",
+    "delete.retention.ms",
+)
 
 
 class StateExport:

@@ -1,7 +1,7 @@
 """Checks that the store has the objects which a cluster's manifests list, and says whose they are."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 from client.backup.bucket_contents import BucketContents, RestoreMode, StoredLog, outer_segments
@@ -109,15 +109,6 @@ def _gaps(
         offset = each.next_offset
     if offset < manifest.end_offset:
         yield range(offset, manifest.end_offset)
-
-
-def without_lost_copies(contents: BucketContents, losses: dict[TopicPartition, str]) -> BucketContents:
-    """Leave these partitions empty. A part of a compacted log would bring back old values and deleted keys."""
-    ranges, copies = dict(contents.manifest.partitions), dict(contents.copies)
-    for key, name in user_partitions(contents.manifest.metadata):
-        if name in losses and copies.pop(key, None) is not None:
-            ranges[key] = replace(ranges[key], start_offset=ranges[key].end_offset)
-    return contents._replace(manifest=replace(contents.manifest, partitions=ranges), copies=copies)
 
 
 async def check_topics_are_known(bucket: Bucket, contents: BucketContents) -> None:

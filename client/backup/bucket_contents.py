@@ -1,5 +1,6 @@
 """Reads what a cluster has left in its object store, without any of its records. Raises StoreError and BackupError."""
 
+from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
 from itertools import islice
@@ -15,15 +16,17 @@ from client.backup.manifest import (
     utc_text,
 )
 from client.backup.progress import Progress, work_through
+from client.backup.restore import PRODUCER_ID_MARGIN, some_of
 from cluster.bucket import names, tree
 from cluster.bucket.bucket import Bucket
+from cluster.bucket.documents import ObjectCorrupt
 from cluster.bucket.manifest import RemoteManifest, RemoteSegment
 from cluster.bucket.pages import Pages, walk
 from cluster.bucket.points import Point, PointLog, key_text, list_points, read_point
 from cluster.bucket.state import SavedGroup, parse_groups
 from cluster.ids import TopicIdPartition
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.remote_log import ENABLE, is_compacted, is_set
+from cluster.metadata.remote_log import COPIES_MARK, ENABLE, UNFINISHED_RESTORE, is_compacted, is_set
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import MetadataSnapshot, image_of
 from cluster.records.batch import iterate_batches
@@ -61,7 +64,7 @@ class BucketContents(NamedTuple):
     logs: dict[TopicIdPartition, StoredLog]
     #: The batches of `_schemas`, unless that topic is tiered itself.
     schemas: bytes
-    #: The topics that are neither tiered nor copied, of which the store has nothing.
+    #: The topics that are not tiered, and of which the point has no copy.
     omitted: set[str]
     mode: RestoreMode
     #: The newest one. None for a cluster that was too old to take any.
@@ -70,6 +73,8 @@ class BucketContents(NamedTuple):
     copies: dict[TopicIdPartition, PointLog]
     #: The groups that stand before their latest saved offsets.
     moved_back: set[str]
+    #: A sentence for each loss that is not one partition's.
+    damage: list[str]
 
 
 async def find_cluster(bucket: Bucket, wanted: str | None) -> str:
@@ -90,19 +95,30 @@ async def find_cluster(bucket: Bucket, wanted: str | None) -> str:
 
 async def _describe(bucket: Bucket, cluster: str) -> str:
     """Describe a few partitions of a cluster, enough to tell it from a rehearsal of its restore."""
-    metadata = await _read_metadata(bucket, cluster)
-    if metadata is None or not (topics := sorted(_tiered_topics(metadata))):
-        return "no tiered topics"
-    shown = topics[:_TOPICS_SHOWN]
+    try:
+        metadata = await _read_metadata(bucket, cluster)
+    except ObjectCorrupt as error:
+        return str(error)
+    if metadata is None:
+        return "no metadata"
+    tiered, point = _tiered_topics(metadata), await _read_point(bucket, cluster) or Point()
     segments: list[RemoteSegment] = []
-    for topic in shown:
-        found = await _read_log(bucket, cluster, TopicIdPartition(metadata.topic_ids[topic], 0))
-        segments += await outer_segments(bucket, found.manifest, 1) if found else ()
-    facts = [f"tiered topics: {', '.join(shown)}{' and more' * (topics != shown)}"]
+    for topic in sorted(tiered)[:_TOPICS_SHOWN]:
+        with suppress(ObjectMissing, ObjectCorrupt):
+            found = await _read_log(bucket, cluster, TopicIdPartition(metadata.topic_ids[topic], 0))
+            segments += await outer_segments(bucket, found.manifest, 1) if found else ()
+    facts = [f"tiered topics: {some_of(tiered)}" if tiered else "no tiered topics"]
     if own_uploads_ms := [each.uploaded_ms for each in segments if each.directory.startswith(cluster)]:
         facts.append(f"still uploading at {utc_text(max(own_uploads_ms))}")
-    if origins := sorted({each.directory.partition("/")[0] for each in segments} - {cluster[:-1]}):
+    if copied := _copied_topics(metadata, point):
+        facts.append(f"copies of {utc_text(point.taken_ms)}: {some_of(copied)}")
+    origins = sorted({each.directory.partition("/")[0] for each in segments} - {cluster[:-1]})
+    if metadata.cluster_value(UNFINISHED_RESTORE):
+        facts.append("an unfinished restore")
+    elif origins:
         facts.append(f"restored from {', '.join(origins)}")
+    elif metadata.next_producer_id >= PRODUCER_ID_MARGIN:
+        facts.append("began as a restore or a mirror")
     return "; ".join(facts)
 
 
@@ -125,16 +141,22 @@ async def read_contents(
     point = await _read_point(bucket, cluster)
     if mode is RestoreMode.CONSISTENT and not (point and point.taken_ms):
         raise BackupError(
-            f"the cluster {cluster[:-1]} has no restore point: it was lost before the first one, or had a broker of "
-            "release 0.6.0 -> restore without --consistent"
+            f"the cluster {cluster[:-1]} has no restore point: it was lost before the first one, had a broker of "
+            f"release 0.6.0, or the objects in {names.POINTS} are lost -> restore without --consistent"
         )
     metadata = await _read_metadata(bucket, cluster)
     if metadata is None:
         raise BackupError(f"{bucket.url} has no metadata of the cluster {cluster[:-1]}")
     partitions, tiered = dict(user_partitions(metadata)), _tiered_topics(metadata)
     cuts = {key: (point or Point()).logs.get(key_text(key), PointLog()) for key in partitions}
-    kept = tiered | {partitions[key].topic for key, cut in cuts.items() if cut.is_copy}
-    latest = await _read_groups(bucket, cluster)
+    kept = tiered | _copied_topics(metadata, point or Point())
+    damage = []
+    if metadata.cluster_value(UNFINISHED_RESTORE):
+        damage.append(f"the restore into {cluster[:-1]} had not finished: prefer the source of that restore")
+    if metadata.cluster_value(COPIES_MARK) and not (point and point.taken_ms):
+        damage.append(f"the copies need a restore point, but those in {cluster}{names.POINTS} are missing or corrupt")
+        point = Point()
+    latest = await _read_groups(bucket, cluster, damage)
     ranges = dict.fromkeys(partitions, PartitionCopy())
     logs, copies = dict[TopicIdPartition, StoredLog](), dict[TopicIdPartition, PointLog]()
 
@@ -149,9 +171,9 @@ async def read_contents(
         else:
             if log.manifest.end_offset < cut.start_offset:
                 log = log._replace(manifest=RemoteManifest(cut.start_offset, log.manifest.complete_ms))
-            start_offset, end_offset = log.manifest.start_offset, log.manifest.end_offset
-            end_offset = max(start_offset, min(end_offset, cut.end_offset)) if is_cut else end_offset
-            logs[key] = await _up_to(bucket, log, cut) if is_cut else log
+            logs[key] = log = await _up_to(bucket, log, cut) if is_cut else log
+            start_offset = log.manifest.start_offset
+            end_offset = min(log.tail[-1].next_offset, cut.end_offset) if log.tail else log.manifest.end_offset
         ranges[key] = PartitionCopy(start_offset=start_offset, end_offset=end_offset)
         progress.advance(1, 0)
 
@@ -168,7 +190,7 @@ async def read_contents(
     }
     schemas = b""
     if SCHEMAS in metadata.topic_ids and SCHEMAS not in tiered:
-        schemas = await bucket.read_latest(cluster + names.SCHEMAS) or b""
+        schemas = await _read_state(bucket, cluster + names.SCHEMAS, "the schemas", damage)
         end_offset = max((header.next_offset for _, header in iterate_batches(schemas)), default=0)
         ranges[TopicIdPartition(metadata.topic_ids[SCHEMAS], 0)] = PartitionCopy(end_offset=end_offset)
         kept.add(SCHEMAS)
@@ -180,7 +202,7 @@ async def read_contents(
         groups=groups,
     )
     omitted = metadata.topic_ids.keys() - kept - INTERNAL_TOPICS
-    return BucketContents(only_topics(manifest, kept), logs, schemas, omitted, mode, point, copies, moved_back)
+    return BucketContents(only_topics(manifest, kept), logs, schemas, omitted, mode, point, copies, moved_back, damage)
 
 
 async def _read_point(bucket: Bucket, cluster: str) -> Point | None:
@@ -193,14 +215,19 @@ async def _read_point(bucket: Bucket, cluster: str) -> Point | None:
 
 
 async def _up_to(bucket: Bucket, log: StoredLog, cut: PointLog) -> StoredLog:
-    """The index of a later segment calls a transaction committed that was open at the point."""
-    manifest = await Pages(bucket).resolve(partial(tree.truncated, log.manifest, cut.stable_offset))
-    tail = []
-    async for each in walk(bucket, log.manifest.entries, manifest.end_offset):
-        if max(each.base_offset, manifest.end_offset) >= cut.end_offset:
-            break
-        if isinstance(each, RemoteSegment):
-            tail.append(each)
+    """The index of a later segment calls a transaction committed that was open at the point.
+
+    The log ends before the point if a page on the way there is lost.
+    """
+    below = tuple(each for each in log.manifest.entries if each.next_offset <= cut.stable_offset)
+    manifest, tail = log.manifest._replace(entries=below), list[RemoteSegment]()
+    with suppress(ObjectMissing, ObjectCorrupt):
+        manifest = await Pages(bucket).resolve(partial(tree.truncated, log.manifest, cut.stable_offset))
+        async for each in walk(bucket, log.manifest.entries, manifest.end_offset):
+            if max(each.base_offset, manifest.end_offset) >= cut.end_offset:
+                break
+            if isinstance(each, RemoteSegment):
+                tail.append(each)
     return StoredLog(log.name, manifest, tuple(tail))
 
 
@@ -214,6 +241,10 @@ def _tiered_topics(metadata: MetadataImage) -> set[str]:
     return {name for name, each in configs.items() if is_set(each, ENABLE) and not is_compacted(each)}
 
 
+def _copied_topics(metadata: MetadataImage, point: Point) -> set[str]:
+    return {name.topic for key, name in user_partitions(metadata) if point.logs.get(key_text(key), PointLog()).is_copy}
+
+
 async def _read_log(bucket: Bucket, cluster: str, key: TopicIdPartition) -> StoredLog | None:
     """Return the newest manifest that is known to be committed, or else the newest. Any has only stable records."""
     directory = names.partition_directory(cluster, key) + names.MANIFESTS
@@ -225,17 +256,28 @@ async def _read_log(bucket: Bucket, cluster: str, key: TopicIdPartition) -> Stor
         name = directory + found[-1].rpartition(".")[0]
         try:
             return StoredLog(name, await bucket.read_manifest(name))
+        except ObjectCorrupt:
+            break
         except ObjectMissing:
             if attempt == _ATTEMPTS:
                 raise
     return None
 
 
-async def _read_groups(bucket: Bucket, cluster: str) -> dict[str, SavedGroup]:
+async def _read_state(bucket: Bucket, directory: str, what: str, damage: list[str]) -> bytes:
+    try:
+        return await bucket.read_latest(directory) or b""
+    except ObjectCorrupt as error:
+        damage.append(f"{what} are lost, because {error}")
+        return b""
+
+
+async def _read_groups(bucket: Bucket, cluster: str, damage: list[str]) -> dict[str, SavedGroup]:
     groups: dict[str, SavedGroup] = {}
 
     async def read(directory: str) -> None:
-        groups.update(parse_groups(await bucket.read_latest(cluster + names.GROUPS + directory) or b"{}"))
+        body = await _read_state(bucket, cluster + names.GROUPS + directory, "some groups' latest offsets", damage)
+        groups.update(parse_groups(body or b"{}"))
 
     await work_through(await bucket.children(cluster + names.GROUPS), read)
     return groups

@@ -62,7 +62,7 @@ def group_lines(contents: BucketContents, restored: Manifest, now_ms: int) -> It
         yield "a transaction after the restore point may be incomplete -> --consistent brings only whole ones"
     elif moved:
         yield (
-            f"the cluster had no restore point yet, so groups begin at the start, as their output may be lost: "
+            f"the store has no restore point, so groups begin at the start, as their output may be lost: "
             f"{some_of(moved)} -> --latest-offsets leaves them where they were"
         )
     if groups and (point is None or contents.mode is RestoreMode.LATEST_OFFSETS):

@@ -1,23 +1,29 @@
 """Restores from the object store. The new cluster reads the segments where they are, and is sent the copies."""
 
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from client.admin.admin import ConfigResource, ResourceType
+from client.backup.bucket_check import find_losses
 from client.backup.bucket_contents import BucketContents
 from client.backup.calls import BackupAdmin
 from client.backup.log_restore import from_offset
 from client.backup.manifest import BackupError, user_partitions
 from client.backup.progress import Progress, work_through
-from client.backup.restore import ClusterRestore, RestoreOptions
+from client.backup.restore import ClusterRestore, RestoreOptions, some_of
 from client.backup.survey import LogSurvey
 from cluster.bucket import names
 from cluster.bucket.blocks import parse_blocks
 from cluster.bucket.bucket import Bucket
+from cluster.bucket.documents import ObjectCorrupt
+from cluster.bucket.points import stored_topics
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
-from cluster.metadata.remote_log import ENABLE, is_set
-from cluster.records.batch import NO_TIMESTAMP, iterate_batches, parse_header
+from cluster.metadata.remote_log import COPIED_TOPICS, ENABLE, is_set
+from cluster.records.batch import iterate_batches, parse_header
+from cluster.seams import ObjectMissing
 from cluster.topic_names import SCHEMAS
 
 #: The batches in one request.
@@ -31,29 +37,74 @@ class BucketRestore(ClusterRestore):
         super().__init__(admin, contents.manifest, options, progress)
         self._bucket = bucket
         self._contents = contents
+        #: After `prepare`, a sentence for each partition that lacks records.
+        self.losses: dict[TopicPartition, str] = {}
+        #: The partitions of which an object cannot be downloaded. They get none of their downloads.
+        self._unreadable: set[TopicIdPartition] = set()
 
     async def _survey(self) -> dict[TopicIdPartition, LogSurvey]:
         if not is_set({ENABLE: "true", **self._options.topic_configs}, ENABLE):
             raise BackupError(f"the records stay in the object store, so the topics need {ENABLE}=true")
-        surveys = {key: LogSurvey() for key, _ in user_partitions(self._source)}
-        logs = {key: each for key, each in self._contents.logs.items() if key in surveys}
-        for key, log in logs.items():
-            entries = log.manifest.entries
-            surveys[key].max_timestamp = max((each.max_timestamp for each in entries), default=NO_TIMESTAMP)
-            surveys[key].end_offset = log.manifest.end_offset if entries else 0
-        for log in list(logs.values())[:1]:
+        contents, partitions = self._contents._replace(manifest=self._manifest), dict(user_partitions(self._source))
+        self.losses = await find_losses(self._bucket, contents, self._progress, is_thorough=self._options.is_thorough)
+        self._refuse_losses()
+        for log in list(contents.logs.values())[:1]:
             await self._check_store(log.name)
+        surveys = {key: self._survey_of_segments(key) for key in partitions}
 
         async def survey(key: TopicIdPartition) -> None:
-            async for data in self._batches(key):
-                for _, header in iterate_batches(data):
-                    surveys[key].add(header)
-                self._progress.advance(0, len(data))
+            try:
+                async for data in self._batches(key):
+                    for _, header in iterate_batches(data):
+                        surveys[key].add(header)
+                    self._progress.advance(0, len(data))
+            except (ObjectMissing, ObjectCorrupt) as error:
+                surveys[key] = self._survey_of_segments(key)
+                self._leave_out_downloads(key, partitions[key], str(error))
             self._progress.advance(1, 0)
 
         self._progress.begin("checking the copies", len(surveys))
         await work_through(surveys, survey)
+        self._refuse_losses()
+        await self._note_uncopied_topics()
         return surveys
+
+    def _survey_of_segments(self, key: TopicIdPartition) -> LogSurvey:
+        if (log := self._contents.logs.get(key)) is None or not log.manifest.entries:
+            return LogSurvey()
+        return LogSurvey(log.manifest.end_offset, max(each.max_timestamp for each in log.manifest.entries))
+
+    def _leave_out_downloads(self, key: TopicIdPartition, name: TopicPartition, reason: str) -> None:
+        """A part of a copy would bring back deleted keys, and a part of any log could lack a transaction's marker."""
+        self._unreadable.add(key)
+        copy, label = self._manifest.partitions[key], f"{name.topic}/{name.partition}"
+        if (log := self._contents.logs.get(key)) is None:
+            self.losses[name] = f"{label} lacks its whole copy, because {reason}"
+            emptied = replace(copy, start_offset=copy.end_offset)
+            self._manifest = replace(self._manifest, partitions={**self._manifest.partitions, key: emptied})
+        else:
+            loss = f"{label} gets no records from offset {log.manifest.end_offset} on, because {reason}"
+            self.losses[name] = "; ".join(filter(None, [self.losses.get(name), loss]))
+
+    def _refuse_losses(self) -> None:
+        if (losses := [*self._contents.damage, *self.losses.values()]) and not self._options.allows_missing:
+            cure = "put the objects back, or restore the rest with --allow-missing"
+            raise BackupError("\n".join([f"{self._bucket.url} lacks records -> {cure}:", *losses]))
+
+    async def _note_uncopied_topics(self) -> None:
+        """The old brokers may have had the setting in their files, which no restore brings."""
+        copied = {name.topic for key, name in user_partitions(self._source) if key in self._contents.copies}
+        if not copied:
+            return
+        if not (patterns := self._source.cluster_value(COPIED_TOPICS)):
+            first = min(each.node_id for each in (await self._admin.describe_cluster()).brokers)
+            resource = ConfigResource(ResourceType.BROKER, str(first))
+            entries = (await self._admin.describe_configs([resource], names=[COPIED_TOPICS]))[resource]
+            if isinstance(entries, KafkaError):
+                raise entries
+            patterns = ",".join(each.value or "" for each in entries)
+        if uncopied := copied - stored_topics(self._source, tuple(map(str.strip, patterns.split(",")))):
+            self.notes.append(f"the new cluster keeps no copies of {some_of(uncopied)} -> list them in {COPIED_TOPICS}")
 
     async def _check_store(self, manifest: str) -> None:
         for broker in (await self._admin.describe_cluster()).brokers:
@@ -100,6 +151,8 @@ class BucketRestore(ClusterRestore):
 
     async def _downloads(self, key: TopicIdPartition) -> AsyncIterator[bytes]:
         contents = self._contents
+        if key in self._unreadable:
+            return
         if key in contents.copies:
             for piece in contents.copies[key].pieces:
                 yield await self._bucket.read(piece.name)

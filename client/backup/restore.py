@@ -5,7 +5,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, TypeVar
 
-from client.admin.admin import ConfigChange, ConfigResource, ConfigSource, CreatedTopic, NewTopic, ResourceType
+from client.admin.admin import (
+    AlterOperation,
+    ConfigChange,
+    ConfigResource,
+    ConfigSource,
+    CreatedTopic,
+    NewTopic,
+    ResourceType,
+)
 from client.backup.calls import BackupAdmin
 from client.backup.folder import Folder
 from client.backup.inherited_configs import configs_to_set
@@ -23,6 +31,7 @@ from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
 from cluster.metadata.commands import UserCredential
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import MIRROR_PARTITIONS, MIRROR_SOURCE, MIRROR_SWITCH
+from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE
 
 T = TypeVar("T")
 
@@ -32,7 +41,7 @@ PRODUCER_ID_MARGIN: Final = 10**9
 #: The most topics, ACLs or credentials in one request, and the most partitions unless one topic has more.
 _ITEMS_PER_REQUEST: Final = 100
 _PARTITIONS_PER_REQUEST: Final = 500
-#: These configs name brokers or mirrors of the old cluster, and are not restored.
+#: These configs name brokers or mirrors of the old cluster, or are its state, and are not restored.
 _LOCAL_KEYS: Final = (
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
@@ -41,7 +50,12 @@ _LOCAL_KEYS: Final = (
     MIRROR_PARTITIONS,
     MIRROR_SOURCE,
     MIRROR_SWITCH,
+    COPIES_MARK,
+    UNFINISHED_RESTORE,
 )
+#: The values of UNFINISHED_RESTORE.
+_WHOLE_CLUSTER: Final = "cluster"
+_ADDED_TOPICS: Final = "topics"
 _MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
 _CLUSTER_DEFAULTS: Final = (records.ResourceType.BROKER, "")
 
@@ -55,6 +69,9 @@ class RestoreOptions:
     skip_acls: bool = False
     #: Only add the missing topics, with their groups' offsets, to a cluster that was restored from another source.
     adds_topics: bool = False
+    #: For an object store: go on although records are missing, and list all objects of long histories.
+    allows_missing: bool = False
+    is_thorough: bool = False
 
 
 class ClusterRestore(ABC):
@@ -97,6 +114,7 @@ class ClusterRestore(ABC):
         self._progress.begin("creating topics")
         if not self._options.adds_topics:
             await self._admin.restore_metadata(next_producer_id=self._unused_producer_id() + PRODUCER_ID_MARGIN)
+        await self._set_unfinished(_ADDED_TOPICS if self._options.adds_topics else _WHOLE_CLUSTER)
         await self._set_cluster_defaults()
         await self._create_topics()
         self._admin.cluster.track(self._created)
@@ -110,6 +128,7 @@ class ClusterRestore(ABC):
         for entity, limits in self._source.client_quotas.items():
             names = {part.kind: None if part.is_default else part.name for part in entity.parts}
             await self._admin.alter_client_quotas(names, limits)
+        await self._set_unfinished(None)
         # ACLs come last, because they may take rights from the user who restores.
         for acls in sliced([] if self._options.skip_acls else sorted(self._source.acls)):
             raise_first((await self._admin.create_acls(acls)).values())
@@ -121,6 +140,10 @@ class ClusterRestore(ABC):
     @abstractmethod
     async def _restore_log(self, partition: tuple[TopicIdPartition, TopicPartition]) -> None:
         """Give a partition its records."""
+
+    async def _set_unfinished(self, value: str | None) -> None:
+        change = ConfigChange(UNFINISHED_RESTORE, value, AlterOperation.SET if value else AlterOperation.DELETE)
+        await self._admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [change])
 
     def _unused_producer_id(self) -> int:
         return max([self._source.next_producer_id, *(each.max_producer_id + 1 for each in self._surveys.values())])
@@ -156,6 +179,11 @@ class ClusterRestore(ABC):
 
     async def _check_target(self) -> None:
         _, self._target = await self._admin.export_metadata()
+        if self._target.cluster_value(UNFINISHED_RESTORE) == _WHOLE_CLUSTER:
+            raise BackupError(
+                "the cluster is not new: another restore has not finished, so its topics may lack records -> unless "
+                "that restore still runs, discard this cluster, and restore into a new one"
+            )
         topics = user_topics(self._target)
         # Only a restore skips so many ids. In any other cluster, a producer could have the id of one in the records.
         is_restored = self._target.next_producer_id >= self._unused_producer_id() + PRODUCER_ID_MARGIN // 2

@@ -7,7 +7,7 @@ store has every record below its ends, in segments of a tiered topic or in the p
 import json
 from collections.abc import Mapping
 from fnmatch import fnmatchcase
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
@@ -18,8 +18,6 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import ENABLE, is_set
 from cluster.seams import ObjectMissing
 from cluster.topic_names import INTERNAL_TOPICS, SCHEMAS
-
-COPIED_TOPICS: Final = "blumfeld.remote.copied.topics"
 
 
 class Piece(NamedTuple):

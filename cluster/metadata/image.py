@@ -229,6 +229,10 @@ class MetadataImage:
         values = self.configs.get((kind, name), {})
         return {**values, **self.mirrors[name]} if kind is ResourceType.TOPIC and name in self.mirrors else values
 
+    def cluster_value(self, key: str) -> str:
+        """Return a value of the cluster-wide dynamic config, or an empty string."""
+        return self.configs.get((ResourceType.BROKER, ""), {}).get(key, "")
+
     def broker_config(self, broker_id: int) -> Mapping[str, str]:
         """Return a broker's dynamic config: the cluster-wide defaults, overridden by the broker's own keys."""
         default = self.configs.get((ResourceType.BROKER, ""), {})

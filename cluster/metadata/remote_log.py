@@ -11,6 +11,10 @@ from cluster.value_class import value_class
 ENABLE: Final = "remote.storage.enable"
 COPY_DISABLE: Final = "remote.log.copy.disable"
 DELETE_ON_DISABLE: Final = "remote.log.delete.on.disable"
+#: Keys of the cluster's config. The first is a setting, and the others are state.
+COPIED_TOPICS: Final = "blumfeld.remote.copied.topics"
+COPIES_MARK: Final = "blumfeld.remote.copies.mark"
+UNFINISHED_RESTORE: Final = "blumfeld.restore.unfinished"
 #: The value of local.retention.ms and local.retention.bytes that stands for the limit of both tiers.
 SAME_AS_TOTAL: Final = -2
 #: Only the newest leader epochs are recorded. The epoch of an older offset is reported as unknown.

@@ -19,6 +19,7 @@ from cluster.ids import TopicPartition
 from tests.sim.restores import restore_job
 from tests.sim.store import StoreWeather
 from tests.sim.stored_job import run_job
+from tests.sim.test_store_faults import REFUSAL, lose, restart_all
 from tests.sim.test_tiered_changes import restore
 from tests.sim.tiered_cluster import T0, TieredCluster, values
 from tests.sim.tiering import newest_point
@@ -255,3 +256,53 @@ def test_a_late_point_is_reported_with_its_cause(monkeypatch):
         assert not (await lab.log_dir(led[1])).export_problem
 
     lost_after(story)
+
+
+def test_a_cluster_with_only_copies_refuses_another_store_until_it_is_accepted():
+    async def story(lab):
+        await lab.create(**COMPACTED)
+        await lab.write(range(7))
+        await next_point(lab)
+        await restart_all(lab, lab.store.objects.clear)
+        problem = (await lab.log_dir()).store_problem
+        assert REFUSAL in problem
+        assert not lab.store.objects
+        lab.store.objects[problem.split()[-1]] = b""
+        await next_point(lab)
+
+    async def check(lab):
+        assert await lab.read() == values(range(7))
+
+    restored(lost_after(story), check)
+
+
+def test_a_partition_without_a_copy_does_not_wait_for_the_regular_point(monkeypatch):
+    monkeypatch.setattr("broker.tiering.points.taker.FIRST_MS", 500)
+
+    async def story(lab):
+        def copies():
+            return sum(each.is_copy for each in newest_point(lab.store.objects).logs.values())
+
+        await lab.create()
+        await lab.create("job-a", **COMPACTED)
+        await lab.until(lambda: copies() == 1)
+        await lab.alter(remote_storage_enable=False, remote_log_delete_on_disable=True)
+        await lab.until(lambda: copies() == 2)
+        await lab.admin.create_partitions("t", 2)
+        await lab.until(lambda: copies() == 3)
+
+    lost_after(story, COPYING | {"blumfeld.remote.upload.max.lag.ms": "3600000"})
+
+
+def test_new_points_are_not_deleted_after_the_loss_of_the_old_ones():
+    async def story(lab):
+        await lab.create(**COMPACTED)
+        for _ in range(12):
+            await next_point(lab)
+        lose(lab, names.POINTS)
+        await next_point(lab)
+        for _ in range(80):
+            await asyncio.sleep(0.05)
+            assert lab.objects(names.POINTS)
+
+    lost_after(story, COPYING | {"log.segment.delete.delay.ms": "4000"})

@@ -17,6 +17,7 @@ from cluster.bucket.points import Point, PointLog, key_text, logs_from, stored_t
 from cluster.bucket.state import groups_from
 from cluster.ids import TopicIdPartition
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.remote_log import UNFINISHED_RESTORE
 from cluster.seams import Clock, Unavailable
 from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.backup import HOLD_MS_MAX
@@ -42,7 +43,7 @@ class Attempt:
     async def cut(self) -> Point:
         """Return the point without its logs."""
         image = self._images.image
-        topics, coordinators = stored_topics(image, self._patterns), self._by_leader(image, INTERNAL_TOPICS)
+        topics, coordinators = self._topics(image), self._by_leader(image, INTERNAL_TOPICS)
         # Commits are not held if a leader is missing, a coordinator is loading, or the groups would take too long.
         self._by_leader(image, topics)
         began_ms = self._clock.now_ms()
@@ -60,7 +61,7 @@ class Attempt:
     async def _cut_during_hold(self, coordinators: dict[int, dict[str, int]]) -> Point:
         taken_ms = self._clock.wall_ms()
         await self._ask_all("hold", lambda _: (HOLD_MS_MAX,))
-        topics = stored_topics(image := self._images.image, self._patterns)
+        topics = self._topics(image := self._images.image)
         self._led = self._by_leader(image, topics)
         rows = await self._ask_all("groups", lambda broker: (sorted(topics), coordinators[broker]))
         await self._ask_all("cut", lambda broker: (self._led[broker],))
@@ -68,7 +69,7 @@ class Attempt:
         newest_offset = max(await self._ask_all("hold", lambda _: (0,)))
         for _ in range(HOLD_MS_MAX // _POLL_MS):
             if (image := self._images.image).offset >= newest_offset:
-                now_led = self._by_leader(image, stored_topics(image, self._patterns))
+                now_led = self._by_leader(image, self._topics(image))
                 if (now_led, self._by_leader(image, INTERNAL_TOPICS)) != (self._led, coordinators):
                     break
                 return Point(taken_ms, {}, {name: group for each in rows for name, group in groups_from(each).items()})
@@ -91,6 +92,15 @@ class Attempt:
 
         await _all(map(save_on, self._brokers))
         return {key: logs[key] for led in self._led.values() for key in led}
+
+    def _topics(self, image: MetadataImage) -> set[str]:
+        """A point in the middle of a restore would pass for a whole state of the cluster."""
+        if image.cluster_value(UNFINISHED_RESTORE):
+            raise PointFailed(
+                "`blumfeld restore` is running, or has not finished. To accept the cluster as it is, run "
+                f"`blumfeld cluster config --unset {UNFINISHED_RESTORE}`"
+            )
+        return stored_topics(image, self._patterns)
 
     def _by_leader(self, image: MetadataImage, topics: Collection[str]) -> dict[int, dict[str, int]]:
         led: dict[int, dict[str, int]] = {each: {} for each in self._brokers}

@@ -11,8 +11,11 @@ from broker.tiering.points.attempt import Attempt
 from broker.tiering.points.cut import PointFailed
 from broker.tiering.points.member import METHOD, PointMember
 from cluster.bucket import names, points
-from cluster.bucket.points import COPIED_TOPICS, Point, PointLog
+from cluster.bucket.points import Point, PointLog
+from cluster.ids import TopicIdPartition
 from cluster.metadata.features import PAGES_MIN_LEVEL
+from cluster.metadata.image import TopicImage
+from cluster.metadata.remote_log import COPIED_TOPICS
 from cluster.seams import Net, StoreError, Unavailable
 from cluster.topic_names import CONSUMER_OFFSETS
 from cluster.wire.messages.backup import HOLD_MS_MAX
@@ -119,10 +122,7 @@ class PointTaker:
     def _is_due(self) -> bool:
         image, point, now_ms = self._images.image, self._point, self._clock.now_ms()
         topics = list(filter(None, map(image.topic, points.stored_topics(image, self._patterns))))
-        has_new = any(
-            f"{each.topic_id.hex()}/0" not in point.logs and not (point.logs and each.partitions[0].is_tiered)
-            for each in topics
-        )
+        has_new = any(map(self._is_new, topics))
         self._new_since_ms = (self._new_since_ms or now_ms) if has_new else None
         # A point uploads segments that are not full, which is worth doing early only for groups and copies.
         is_urgent = CONSUMER_OFFSETS in image.topic_ids or not all(each.partitions[0].is_tiered for each in topics)
@@ -131,13 +131,21 @@ class PointTaker:
             return True
         return (bool(point.logs) or self._has_copies) and abs(self._clock.wall_ms() - point.taken_ms) >= self._period_ms
 
+    def _is_new(self, topic: TopicImage) -> bool:
+        """Return whether the topic waits for the cluster's first point, or for the first copy of a partition."""
+        if topic.partitions[0].is_tiered:
+            return not self._point.logs
+        last = TopicIdPartition(topic.topic_id, len(topic.partitions) - 1)
+        return not self._point.logs.get(points.key_text(last), PointLog()).is_copy
+
     async def _read_newest(self) -> int:
         refusals = self._services.marks.refusals
         await self._services.marks.check()
         newest = max(await points.list_points(self._bucket, self._cluster), default=(0, ""))
         if newest != self._newest:
             self._point = (await points.read_point(self._bucket, newest[1]) if newest[0] else None) or Point()
-            self._newest, self._logs = newest, dict(self._point.logs)
+            # After the loss of points, their numbers are used again, and new points would count as superseded.
+            self._newest, self._logs, self._garbage = newest, dict(self._point.logs), None
         self._refusals = refusals
         return newest[0]
 
@@ -146,6 +154,8 @@ class PointTaker:
         attempt = Attempt(unique.hex(), self._patterns, self._call, self._images, self._clock)
         point = await attempt.cut()
         point = point._replace(logs=await attempt.save(number, self._logs))
+        if not await self._services.marks.record(has_copies=any(each.is_copy for each in point.logs.values())):
+            raise PointFailed("the controllers have not recorded the store's mark")
         await self._save_metadata()
         sizes = await points.list_copies(self._bucket, self._cluster)
         await self._services.marks.check()

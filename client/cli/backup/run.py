@@ -15,7 +15,7 @@ from rich.console import Console
 
 from client.admin.health import use_current_broker
 from client.backup.backup import back_up
-from client.backup.bucket_check import Needed, check_topics_are_known, find_losses, needed_by_owner, without_lost_copies
+from client.backup.bucket_check import Needed, check_topics_are_known, find_losses, needed_by_owner
 from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from client.backup.bucket_report import group_lines, partition_lines, point_text
 from client.backup.bucket_restore import BucketRestore
@@ -131,10 +131,10 @@ async def check_store(url: str, cluster_name: str | None, *, lists_needed: bool)
     with _opened(url) as bucket:
         async with _reporting() as progress:
             contents = await read_contents(bucket, await find_cluster(bucket, cluster_name), progress)
-            losses = await find_losses(bucket, contents, progress)
+            losses = [*contents.damage, *(await find_losses(bucket, contents, progress)).values()]
             # Without a manifest, needed objects would look unneeded.
             if losses:
-                raise BackupError("\n".join([f"{url} lacks records -> put the objects back:", *losses.values()]))
+                raise BackupError("\n".join([f"{url} lacks records -> put the objects back:", *losses]))
             await check_topics_are_known(bucket, contents)
             clusters = [name[:-1] for name in await bucket.children("") if names.is_cluster_directory(name)]
             own, owners = contents.manifest.fingerprint, await needed_by_owner(bucket, contents)
@@ -171,14 +171,10 @@ async def restore_from_store(
     with _opened(url) as bucket:
         async with _connected(target) as admin, _reporting() as progress:
             contents = await read_contents(bucket, await find_cluster(bucket, cluster_name), progress, mode)
-            losses = await find_losses(bucket, contents, progress, is_thorough=dry_run)
-            if losses and not allow_missing:
-                cure = "put the objects back, or restore the rest with --allow-missing"
-                raise BackupError("\n".join([f"{url} lacks records -> {cure}:", *losses.values()]))
-            contents = without_lost_copies(contents, losses)
+            options = replace(options, allows_missing=allow_missing, is_thorough=dry_run)
             work = BucketRestore(admin, bucket, contents, options, progress)
             await _carry_out(work, options, dry_run=dry_run)
-    manifest = work.manifest
+    manifest, losses = work.manifest, work.losses
     entries = [
         each for key, log in contents.logs.items() if key in manifest.partitions for each in log.manifest.entries
     ]
@@ -191,11 +187,13 @@ async def restore_from_store(
         echo(line)
     for line in group_lines(contents, manifest, time.time_ns() // 10**6):
         echo(line)
-    if losses:
-        echo("consumers wait at missing offsets, until you give them up with `blumfeld topic delete-records`")
+    for line in contents.damage:
+        echo(f"incomplete: {line}")
+    if any(name in losses and key in contents.logs for key, name in user_partitions(manifest.metadata)):
+        echo("consumers wait at missing segments, until you give them up with `blumfeld topic delete-records`")
     if contents.omitted:
         omitted = some_of(contents.omitted)
-        echo(f"left out, because they were not tiered or copied: {omitted} -> blumfeld restore FOLDER --add")
+        echo(f"left out, because they were not tiered and have no copy: {omitted} -> blumfeld restore FOLDER --add")
     for note in work.notes:
         echo(note)
     for owner in sorted({name for each in entries for name in each.owners}):
