@@ -54,7 +54,7 @@ _FIRST_VERSION_BY_ID: Final = 12
 
 #: The name and id of a requested topic. The name is None for a lookup by id.
 TopicNameOrId = tuple[str | None, Uuid]
-CacheKey = tuple[int, str, bool, bool, tuple[TopicNameOrId, ...] | None, tuple[int, ...]]
+CacheKey = tuple[int, str, bool, bool, bool, tuple[TopicNameOrId, ...] | None, tuple[int, ...]]
 
 
 class MetadataApi:
@@ -157,8 +157,7 @@ class MetadataApi:
 
         librdkafka, which needs them, has the name of whatever program wraps it.
         """
-        is_java = context.software is not None and context.software.name == _JAVA_CLIENT
-        return () if self._failover is None or is_java else self._failover.recently_fenced()
+        return () if self._failover is None or _is_java(context) else self._failover.recently_fenced()
 
     def _cached_response(
         self, request: MetadataRequest, references: tuple[TopicNameOrId, ...] | None, context: RequestContext
@@ -173,6 +172,7 @@ class MetadataApi:
         key = (
             context.api_version,
             context.listener,
+            _is_java(context),
             request.include_cluster_authorized_operations,
             request.include_topic_authorized_operations,
             references,
@@ -217,6 +217,19 @@ def requested_topic(topic: MetadataRequestTopic, version: int) -> TopicNameOrId:
     return topic.name or "", ZERO_UUID
 
 
+def absent_name(context: RequestContext) -> str | None:
+    """Return the name in the entry of a topic id that is unknown or denied.
+
+    Differs from Kafka, which sends null to Java too. The network thread of a consumer with a pattern then fails, and
+    loses the other responses that it has just read: it never fetches from their brokers again.
+    """
+    return "" if _is_java(context) else None
+
+
+def _is_java(context: RequestContext) -> bool:
+    return context.software is not None and context.software.name == _JAVA_CLIENT
+
+
 class _ResponseBuilder:
     """Builds the response to one client from one image."""
 
@@ -234,6 +247,7 @@ class _ResponseBuilder:
         self._listener = context.listener
         self._broker_id = broker_id
         self._listed = listed
+        self._absent_name = absent_name(context)
         self._creation_errors = creation_errors or {}
         self._live = live_brokers(image, context.listener)
         self._reachable = frozenset(address.node_id for address in self._live)
@@ -275,7 +289,9 @@ class _ResponseBuilder:
                 partitions=partitions,
             )
         if name is None:
-            return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=topic_id)
+            return MetadataResponseTopic(
+                error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=self._absent_name, topic_id=topic_id
+            )
         code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if is_legal_name(name) else ErrorCode.INVALID_TOPIC_EXCEPTION
         code = self._creation_errors.get(name, code)
         return MetadataResponseTopic(error_code=code, name=name, is_internal=name in INTERNAL_TOPICS)

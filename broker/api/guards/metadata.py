@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections.abc import Coroutine, Iterable, Sequence
 from typing import Any, Final
 
-from broker.api.discovery.metadata import requested_topic
+from broker.api.discovery.metadata import absent_name, requested_topic
 from broker.api.guards.access import AccessControl
 from broker.api.guards.common import in_steps, map_response, map_response_in_steps
 from broker.api.operations import CLUSTER_OPERATIONS, OPERATIONS_NOT_REQUESTED, TOPIC_OPERATIONS
@@ -126,7 +126,8 @@ def _error_for(
     name = image.topics[topic_id].name if requested_name is None else requested_name
     code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
     if not access.allows(context, AclOperation.DESCRIBE, (_TOPIC, name)):
-        return MetadataResponseTopic(name=requested_name, topic_id=topic_id, error_code=code)
+        shown = absent_name(context) if requested_name is None else requested_name
+        return MetadataResponseTopic(name=shown, topic_id=topic_id, error_code=code)
     if (
         access.creates_topics
         and request.allow_auto_topic_creation
@@ -162,7 +163,7 @@ def _add_topic_operations(
     for item in entry:
         if budget.spend():
             yield
-        if item.name is None or item.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+        if item.name is None or item.error_code in (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.UNKNOWN_TOPIC_ID):
             item.topic_authorized_operations = OPERATIONS_NOT_REQUESTED
         else:
             item.topic_authorized_operations = subject.operations((_TOPIC, item.name)) & TOPIC_OPERATIONS

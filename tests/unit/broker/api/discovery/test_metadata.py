@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from broker.requests.responses import Encoded
+from broker.requests.responses import ClientSoftware, Encoded, RequestContext
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID
 from cluster.metadata.commands import CreateTopics, NewTopic
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.results import CreatedTopic, TopicsCreated
 from cluster.wire.headers import decode_response
-from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from cluster.wire.messages.metadata import METADATA, MetadataRequest, MetadataRequestTopic, MetadataResponse
 from tests.unit.broker.api.rig import (
     CLUSTER_ID,
     Broker,
@@ -333,3 +333,12 @@ async def test_the_defaults_in_the_file_of_a_broker_go_with_an_automatic_creatio
     await broker.await_answer(metadata_request("new"), 12)
     (topic,) = broker.controller.commands[0].topics
     assert (topic.partitions, topic.replication_factor) == expected
+
+
+def test_java_gets_an_empty_name_for_an_unknown_id_because_its_consumer_fails_on_null(tmp_path):
+    handle = broker_with(tmp_path, two_topics()).table[METADATA.key].handle
+    context = RequestContext(12, None, "PLAINTEXT", "here", software=ClientSoftware())
+    for software, name in (("librdkafka", None), ("apache-kafka-java", "")):
+        context.software.name = software
+        body = handle(metadata_request(ids=(topic_id("gone"),)), context).body
+        assert decode_response(MetadataResponse, 12, bytes(4) + body).topics[0].name == name
