@@ -47,6 +47,9 @@ BROKER_LEVEL: Final = 12
 #: Tools show this level as the version of the cluster, and set it with all others (`--release-version`). It changes
 #: nothing here. Kafka calls 29 4.2-IV1, 30 4.3-IV0 and 33 4.4-IV2.
 METADATA_VERSION: Final = "metadata.version"
+#: Level 1 shows the eligible leader replicas (KIP-966) to clients. Differs from Kafka: they are tracked at level 0 too,
+#: because an election after a crash could lose records without them.
+ELR_VERSION: Final = "eligible.leader.replicas.version"
 #: Level 1 enables changes of the voters (KIP-853).
 KRAFT_VERSION: Final = "kraft.version"
 #: The error message for a change of the voters at level 0.
@@ -97,4 +100,5 @@ ADJUSTABLE_FEATURES: Final = {
     KRAFT_VERSION: AdjustableFeature(
         level_initial=1, broker_level_min=VOTER_CHANGES_MIN_LEVEL, first_rules=5, can_be_lowered=False
     ),
+    ELR_VERSION: AdjustableFeature(level_initial=1, broker_level_min=12, first_rules=10, level_unset=1),
 }

@@ -3,8 +3,6 @@
 Versions 0-2. Version 1 adds the upgrade type and `validate_only` (KIP-778); version 2 has one result for all features.
 Version 0 can only raise levels, because Kafka also ignores its downgrade flag. If one update is invalid, none is
 applied.
-
-Only the `ADJUSTABLE_FEATURES` can be changed. Eligible leader replicas (KIP-966) are always tracked.
 """
 
 from dataclasses import replace
@@ -46,11 +44,6 @@ class UpgradeType(IntEnum):
     UNSAFE_DOWNGRADE = 3
 
 
-FIXED_FEATURES: Final = (
-    # Differs from Kafka, where it can be lowered: elections after a crash rely on it.
-    Feature("eligible.leader.replicas.version", 1, 1, 1),
-)
-_FIXED: Final = {feature.name: feature for feature in FIXED_FEATURES}
 #: The prefix of the error message. The first problem is appended to it.
 _ALL_FAILED: Final = "The update failed for all features since the following feature had an error: "
 
@@ -74,7 +67,7 @@ class FeaturesApi:
             if problem:
                 text = f"Invalid update version {update.max_version_level} for feature {update.feature}. {problem}"
                 return _failed(CommandFailed(error_code=ErrorCode.INVALID_UPDATE_VERSION, message=text))
-            if update.feature in ADJUSTABLE_FEATURES and not self._outdated_brokers(update.feature):
+            if not self._outdated_brokers(update.feature):
                 command = UpdateFeature(
                     name=update.feature,
                     level=update.max_version_level,
@@ -102,16 +95,11 @@ class FeaturesApi:
         if update.max_version_level < 0:
             return "A feature version cannot be less than 0."
         adjustable = ADJUSTABLE_FEATURES.get(update.feature)
-        if adjustable is not None:
-            # While a broker is outdated the level is unset, and a tool may ask for that level along with others.
-            is_unset = update.max_version_level == adjustable.level_unset
-            return "" if is_unset else " ".join(map(_lacks_feature, self._outdated_brokers(update.feature)))
-        fixed = _FIXED.get(update.feature)
-        if fixed is None:
+        if adjustable is None:
             return "The cluster does not support this feature."
-        if update.max_version_level != fixed.level:
-            return f"The cluster supports only version {fixed.level}."
-        return ""
+        # While a broker is outdated the level is unset, and a tool may ask for that level along with others.
+        is_unset = update.max_version_level == adjustable.level_unset
+        return "" if is_unset else " ".join(map(_lacks_feature, self._outdated_brokers(update.feature)))
 
     def _outdated_brokers(self, feature: str) -> list[BrokerImage]:
         brokers, needed = self._controller.image.brokers, ADJUSTABLE_FEATURES[feature].broker_level_min

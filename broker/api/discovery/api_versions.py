@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from broker.api.admin.features import FIXED_FEATURES, adjustable_features
+from broker.api.admin.features import adjustable_features
 from broker.metadata.cluster_view import Images
 from broker.requests.registry import VersionRange, served_apis, serves
 from broker.requests.responses import Encoded, HandlerResult, RequestContext, encoded
@@ -75,7 +75,7 @@ class ApiVersionsApi:
         return response
 
     def _response(self, version: int) -> ApiVersionsResponse:
-        features = [*adjustable_features(self._image), *FIXED_FEATURES]
+        features = adjustable_features(self._image)
         return ApiVersionsResponse(
             api_keys=self._api_keys,
             finalized_features_epoch=self._image.offset,

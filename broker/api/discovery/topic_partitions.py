@@ -17,6 +17,7 @@ from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from broker.requests.turns import in_turns
 from cluster.errors import ErrorCode
+from cluster.metadata.features import ELR_VERSION
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import NO_LEADER
 from cluster.steps import Budget, Steps, collect
@@ -120,6 +121,9 @@ def _partition(
     image: MetadataImage, listener: str, number: int, partition: PartitionImage
 ) -> DescribeTopicPartitionsResponsePartition:
     code = leader_error(image, partition, listener)
+    shows_elr = image.feature_level(ELR_VERSION) > 0
+    # Kafka names the last leader here, as long as there is none.
+    last_known = partition.last_known_elr if partition.last_leader is None else (partition.last_leader,)
     return DescribeTopicPartitionsResponsePartition(
         error_code=code,
         partition_index=number,
@@ -127,8 +131,7 @@ def _partition(
         leader_epoch=partition.leader_epoch,
         replica_nodes=partition.replicas,
         isr_nodes=partition.isr,
-        eligible_leader_replicas=partition.elr,
-        # Kafka names the last leader here, as long as there is none.
-        last_known_elr=partition.last_known_elr if partition.last_leader is None else (partition.last_leader,),
+        eligible_leader_replicas=partition.elr if shows_elr else (),
+        last_known_elr=last_known if shows_elr else (),
         offline_replicas=[replica for replica in partition.replicas if is_offline(image, replica, listener)],
     )

@@ -260,7 +260,7 @@ def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
         ("share.version", 0, 2),
         ("streams.version", 0, 1),
         ("kraft.version", 0, 1),
-        ("eligible.leader.replicas.version", 1, 1),
+        ("eligible.leader.replicas.version", 0, 1),
     ]
     for offset, level in ((5, 0), (6, 2), (7, 1)):
         broker.controller.image = replace(
@@ -277,10 +277,7 @@ def test_api_versions_reports_finalized_features(tmp_path: Path) -> None:
 def test_features_with_min_level_0_are_hidden_from_older_clients(tmp_path: Path) -> None:
     """Older clients cannot parse a minimum level of 0 (KAFKA-17011)."""
     response = api_versions(Broker(tmp_path), 3)
-    assert [each.name for each in response.supported_features] == [
-        "metadata.version",
-        "eligible.leader.replicas.version",
-    ]
+    assert [each.name for each in response.supported_features] == ["metadata.version"]
 
 
 @on_loop

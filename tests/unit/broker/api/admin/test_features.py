@@ -67,7 +67,7 @@ async def test_a_controller_rejection_is_returned_with_its_reason(tmp_path: Path
     [
         (wish("nonsense", 1), "does not support this feature"),
         (wish("metadata.version", 33), "Broker 1 does not support"),
-        (wish("eligible.leader.replicas.version", 0, kind=2), "supports only version 1"),
+        (wish("eligible.leader.replicas.version", 0, kind=2), "Broker 1 does not support"),
         (wish(TRANSACTIONS, -1), "cannot be less than 0"),
         (wish(TRANSACTIONS, 1, kind=0), "given upgrade type"),
     ],

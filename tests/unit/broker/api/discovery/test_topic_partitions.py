@@ -1,5 +1,6 @@
 """DescribeTopicPartitions (KIP-966)."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -111,6 +112,15 @@ def test_eligible_leader_replicas_and_unavailable_leaders_are_reported(tmp_path:
     assert (first.error_code, first.leader_id) == (ErrorCode.LEADER_NOT_AVAILABLE, -1)
     assert (first.eligible_leader_replicas, first.last_known_elr, first.offline_replicas) == ((3,), (2,), [2, 3])
     assert (second.error_code, second.leader_id, second.leader_epoch) == (ErrorCode.LISTENER_NOT_FOUND, -1, 5)
+
+
+def test_eligible_leader_replicas_are_hidden_at_level_0(tmp_path):
+    waiting = PartitionImage(
+        replicas=(2, 3), isr=(), leader=-1, leader_epoch=6, partition_epoch=9, elr=(3,), last_known_elr=(2,)
+    )
+    image = replace(cluster_image({"a": [waiting]}), features={"eligible.leader.replicas.version": 0})
+    (partition,) = Broker(tmp_path, image).ask(DescribeTopicPartitionsRequest(), 0).topics[0].partitions
+    assert (partition.eligible_leader_replicas, partition.last_known_elr) == ((), ())
 
 
 def test_the_last_leader_is_named_until_there_is_a_new_one(tmp_path):
