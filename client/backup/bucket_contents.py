@@ -6,7 +6,7 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
-from client.backup.bucket_groups import not_beyond, within_logs
+from client.backup.bucket_groups import behind, not_beyond, within_logs
 from client.backup.manifest import (
     BackupError,
     Manifest,
@@ -183,11 +183,7 @@ async def read_contents(
     groups = newest = within_logs(latest, keys, ranges)
     if point is not None and mode is not RestoreMode.LATEST_OFFSETS:
         groups = within_logs(not_beyond(point.groups, latest, is_exact=mode is RestoreMode.CONSISTENT), keys, ranges)
-    moved_back = {
-        group_id
-        for group_id, group in newest.items()
-        if any(groups[group_id].offsets[key].offset < at.offset for key, at in group.offsets.items())
-    }
+    moved_back = behind(groups, newest)
     schemas = b""
     if SCHEMAS in metadata.topic_ids and SCHEMAS not in tiered:
         schemas = await _read_state(bucket, cluster + names.SCHEMAS, "the schemas", damage)

@@ -26,6 +26,15 @@ def not_beyond(point: Groups, latest: Groups, *, is_exact: bool) -> dict[str, Sa
     return groups
 
 
+def behind(groups: Mapping[str, GroupOffsets], others: Mapping[str, GroupOffsets]) -> set[str]:
+    """Return the groups that have a lower offset in some partition than in `others`."""
+    return {
+        group_id
+        for group_id in groups.keys() & others.keys()
+        if any(at.offset < others[group_id].offsets.get(key, at).offset for key, at in groups[group_id].offsets.items())
+    }
+
+
 def within_logs(
     groups: Groups,
     partitions: Mapping[TopicIdPartition, TopicPartition],

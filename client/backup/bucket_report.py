@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from client.backup.bucket_check import is_sampled
 from client.backup.bucket_contents import BucketContents, RestoreMode
+from client.backup.bucket_groups import behind, within_logs
 from client.backup.manifest import Manifest, user_partitions, utc_text
 from client.backup.restore import some_of
 from client.wording import count
@@ -58,6 +59,12 @@ def group_lines(contents: BucketContents, restored: Manifest, now_ms: int) -> It
             yield (
                 f"groups read again what they have read since {point_text(point, now_ms)}, because later output may "
                 f"be lost: {some_of(moved)} -> --latest-offsets leaves them where they were"
+            )
+        at_point = within_logs(point.groups, dict(user_partitions(restored.metadata)), contents.manifest.partitions)
+        if early := behind(restored.groups, at_point):
+            yield (
+                f"groups stand before the restore point, because their latest saved offsets are lower, and repeat "
+                f"output that is restored: {some_of(early)} -> --consistent puts them at the point"
             )
         yield "a transaction after the restore point may be incomplete -> --consistent brings only whole ones"
     elif moved:

@@ -9,6 +9,7 @@ from broker.tiering.points.member import PointMember
 from broker.tiering.service import Tiering
 from client.backup.bucket_check import find_losses
 from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
+from client.backup.bucket_report import group_lines
 from client.backup.manifest import BackupError
 from client.backup.progress import Progress
 from client.offsets import OffsetAndMetadata
@@ -146,6 +147,27 @@ def test_a_group_does_not_stand_beyond_input_whose_output_is_lost(has_point, mon
     else:
         with pytest.raises(BackupError, match="has no restore point"):
             restored(objects, None, RestoreMode.CONSISTENT)
+
+
+def test_a_group_that_is_restored_before_its_point_is_named(monkeypatch):
+    monkeypatch.setattr("broker.tiering.points.taker.FIRST_MS", 5000)
+
+    async def story(lab):
+        await lab.create(**COMPACTED)
+        await lab.write(range(7))
+        await lab.admin.alter_group_offsets("billing", {T0: OffsetAndMetadata(5)})
+        await next_point(lab)
+        await lab.admin.alter_group_offsets("billing", {T0: OffsetAndMetadata(2)})
+        await asyncio.sleep(1)
+        bucket = Bucket(lab.store, "s3://simulated", 1000)
+        for mode in RestoreMode:
+            contents = await read_contents(bucket, await find_cluster(bucket, None), Progress(), mode)
+            is_named = any("stand before" in each for each in group_lines(contents, contents.manifest, 0))
+            found = contents.manifest.groups["billing"].offsets[T0].offset, is_named
+            assert found == ((5, False) if mode is RestoreMode.CONSISTENT else (2, True))
+
+    monkeypatch.setattr("broker.tiering.state_export.PERIOD_MS", 500)
+    lost_after(story, COPYING | {"blumfeld.remote.upload.max.lag.ms": "3600000"})
 
 
 def test_a_point_has_the_records_of_a_topic_whose_tiering_has_not_begun(monkeypatch):

@@ -143,7 +143,7 @@ class Tiering:
         while True:
             self._store.weather = self._random.choice(_WEATHERS)
             await asyncio.sleep(self._random.uniform(2.0, 8.0))
-            # A cluster without uploaded records accepts any store. Those of the job never expire.
+            # A cluster without uploaded records and copies accepts any store. Those of the job never expire.
             output = self._world.observer.image.topic(stored_job.OUTPUT.topic)
             remote = output and output.partitions[0].remote
             if remote and remote.sequence > 2 and self._random.random() < 0.4:
