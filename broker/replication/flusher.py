@@ -40,7 +40,10 @@ class Flusher:
 
     async def flush(self, partitions: Iterable[Partition]) -> None:
         """Make everything appended so far durable. Raises SyncFailed, or OSError for a failure before the sync."""
-        await asyncio.gather(*(self.flush_log(partition.log) for partition in partitions))
+        # A sync that went on after another's failure would outlive the broker's tasks, and its own failure be lost.
+        results = await asyncio.gather(*(self.flush_log(each.log) for each in partitions), return_exceptions=True)
+        if errors := [each for each in results if each is not None]:
+            raise max(errors, key=lambda each: (not isinstance(each, OSError), isinstance(each, SyncFailed)))
 
     async def flush_log(self, log: PartitionLog, *, sealed_only: bool = False) -> None:
         """Like `flush`. If the log is closed meanwhile, its partition was deleted and it is skipped."""
