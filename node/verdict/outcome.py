@@ -218,7 +218,9 @@ async def finish(trial: Trial, reference: Reference) -> Finding:
     await trial.feed()
     for number in range(_ROUNDS_MAX):
         earlier_count = len(outcome.outputs)
-        await outcome.run(profile.pause_s + (_QUIET_S if profile.needs_stop else _USUAL_PAUSE_S) * 2**number, enough)
+        idle_limit_s = profile.pause_s + (_QUIET_S if profile.needs_stop else _USUAL_PAUSE_S) * 2**number
+        if not await outcome.run(idle_limit_s, enough) and trial.is_running and not profile.needs_stop:
+            trial.doubt = "the program stalled, and its new start can hide a loss -> let it exit on such an error"
         await outcome.linger(quiet_s)
         await (trial.kill() if enough and outcome.finding(reference).is_whole else trial.stop())
         await outcome.collect()

@@ -1,6 +1,7 @@
 """Runs the reference and the scenarios on one cluster, and prints their progress and results."""
 
 import asyncio
+import logging
 import signal
 import time
 from collections.abc import Callable, Mapping
@@ -10,6 +11,7 @@ from typing import IO, Final
 
 import click
 
+from client.network.problem_log import log as client_log
 from client.target import Target
 from client.wording import count
 from cluster.errors import KafkaError
@@ -41,11 +43,14 @@ _SETTINGS: Final = {
         for bound in ("", "min.")
     },
 }
+_ATTEMPTS_MAX: Final = 3
 _NO_VERDICT: Final = (Undecided, KafkaError, ClusterError, OSError)
 
 
 def run_scenarios(plan: Plan, nodes: int, settings: Mapping[str, str], repeat: Callable[[str], str]) -> list[Result]:
     """`repeat` returns the command line for one scenario. Raises ClusterError, BadInput and KeyboardInterrupt."""
+    # Warnings about a node that a scenario has killed would break the table.
+    client_log.setLevel(logging.ERROR)
     with (
         helper_cluster(nodes, _SETTINGS | dict(settings)) as cluster,
         (cluster.local.directory / "program.log").open("a+b") as log,
@@ -123,11 +128,17 @@ class _Series:
         scenario, stage = SCENARIOS[name], self._stage
         if not used_features(self._profile, len(stage.cluster.local.nodes))[scenario.needs]:
             return Result(name, Finding(Verdict.SKIPPED, f"needs {scenario.needs}"))
-        async with new_trial(stage, self._profile) as trial:
-            await scenario.inject(trial)
-            requests = trial.traffic.story()
-            trial.clear_faults()
-            finding = await finish(trial, reference)
+        for _ in range(_ATTEMPTS_MAX):
+            async with new_trial(stage, self._profile) as trial:
+                await scenario.inject(trial)
+                requests = trial.traffic.story()
+                trial.clear_faults()
+                finding = await finish(trial, reference)
+            is_accepted = finding.verdict is Verdict.RIGHT or (finding.is_whole and not stage.plan.exactly_once)
+            if not (trial.doubt and is_accepted):
+                break
+        else:
+            self.notes.add(f"{name}: {trial.doubt}")
         self.notes |= trial.traffic.warnings()
         habit = ""
         if finding.verdict is Verdict.LOST:

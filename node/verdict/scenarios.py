@@ -266,6 +266,8 @@ async def _leader_killed(trial: Trial) -> None:
     finally:
         node_faults.rejoin(node)
     trial.traffic.lines.append(f"-- the leader of {topic}/{partition} is cut off and killed")
+    if trial.traffic.acks != -1:
+        trial.doubt = "the leader may have acknowledged no write while it was cut off -> set acks=all"
     # A topic with one replica has to wait for the same leader.
     with suppress(TimeoutError):
         await wait_until(obstacle, stage.plan.timeout_ms // 4)

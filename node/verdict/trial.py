@@ -55,6 +55,8 @@ class Trial:
         self.unfed = list(stage.records)
         #: Which fault did not happen, if any.
         self.unfired = ""
+        #: Why a pass may be chance, if it may. The scenario is then tried again.
+        self.doubt = ""
         self.kills_at_commit = False
         self.longest_pause_s = 0.0
         self._producer = producer
