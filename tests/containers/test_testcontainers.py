@@ -95,7 +95,7 @@ def test_a_module_starts_a_node_with_transactions_and_groups(install, image, var
 def test_kafka_storage_passes_on_the_first_cluster_id_and_users_unchanged():
     user = "SCRAM-SHA-256=[name=a b,password=$x'*]"
     script = """
-        kafka-storage format -t first --add-scram "$0" && kafka-storage format -t second && ! kafka-storage info &&
+        kafka-storage format -t first --add-scram="$0" && kafka-storage format -t second && ! kafka-storage format -t &&
         . /etc/confluent/docker/formatted && echo "$CLUSTER_ID $KAFKA_BLUMFELD_FIRST_USERS"
     """
     command = ["docker", "run", "--rm", "--network", "none", "blumfeld", "bash", "-c", script, user]
