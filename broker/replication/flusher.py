@@ -41,9 +41,16 @@ class Flusher:
     async def flush(self, partitions: Iterable[Partition]) -> None:
         """Make everything appended so far durable. Raises SyncFailed, or OSError for a failure before the sync."""
         # A sync that went on after another's failure would outlive the broker's tasks, and its own failure be lost.
-        results = await asyncio.gather(*(self.flush_log(each.log) for each in partitions), return_exceptions=True)
-        if errors := [each for each in results if each is not None]:
-            raise max(errors, key=lambda each: (not isinstance(each, OSError), isinstance(each, SyncFailed)))
+        results = await asyncio.gather(*(self._error_of_flush(partition.log) for partition in partitions))
+        if any(results):
+            raise max(filter(None, results), key=lambda each: isinstance(each, SyncFailed))
+
+    async def _error_of_flush(self, log: PartitionLog) -> OSError | None:
+        try:
+            await self.flush_log(log)
+        except OSError as error:
+            return error
+        return None
 
     async def flush_log(self, log: PartitionLog, *, sealed_only: bool = False) -> None:
         """Like `flush`. If the log is closed meanwhile, its partition was deleted and it is skipped."""
