@@ -104,13 +104,13 @@ def test_the_feature_switches_the_consumer_protocol_off_and_on():
     TieredCluster().run(story)
 
 
-def test_a_broker_serves_only_the_configured_group_protocols():
+def test_a_broker_serves_only_the_configured_group_protocols(caplog):
     async def story(cluster):
         ask = await coordinator(cluster)
         for request in (consumer_join(), StreamsGroupHeartbeatRequest(group_id="g")):
             refusal = await ask(request)
             assert refusal.error_code == ErrorCode.UNSUPPORTED_VERSION
-            assert "group.coordinator.rebalance.protocols" in refusal.error_message
+        assert caplog.text.count("to group.coordinator.rebalance.protocols") == 2
 
     TieredCluster({"group.coordinator.rebalance.protocols": "CLASSIC"}).run(story)
 
