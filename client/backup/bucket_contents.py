@@ -186,7 +186,7 @@ async def read_contents(
     moved_back = behind(groups, newest)
     schemas = b""
     if SCHEMAS in metadata.topic_ids and SCHEMAS not in tiered:
-        schemas = await _read_state(bucket, cluster + names.SCHEMAS, "the schemas", damage)
+        schemas = await _read_state(bucket, cluster + names.SCHEMAS, "the schemas", damage, is_required=True)
         end_offset = max((header.next_offset for _, header in iterate_batches(schemas)), default=0)
         ranges[TopicIdPartition(metadata.topic_ids[SCHEMAS], 0)] = PartitionCopy(end_offset=end_offset)
         kept.add(SCHEMAS)
@@ -260,12 +260,17 @@ async def _read_log(bucket: Bucket, cluster: str, key: TopicIdPartition) -> Stor
     return None
 
 
-async def _read_state(bucket: Bucket, directory: str, what: str, damage: list[str]) -> bytes:
+async def _read_state(
+    bucket: Bucket, directory: str, what: str, damage: list[str], *, is_required: bool = False
+) -> bytes:
     try:
-        return await bucket.read_latest(directory) or b""
+        content = await bucket.read_latest(directory)
     except ObjectCorrupt as error:
         damage.append(f"{what} are lost, because {error}")
         return b""
+    if content is None and is_required:
+        damage.append(f"{what} are lost or were never saved: {directory} has no object")
+    return content or b""
 
 
 async def _read_groups(bucket: Bucket, cluster: str, damage: list[str]) -> dict[str, SavedGroup]:

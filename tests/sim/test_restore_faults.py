@@ -68,7 +68,8 @@ async def prepared(lab, mode=RestoreMode.ALL_RECORDS, cluster=None, **options):
         ),
         *((names.SEGMENTS, is_missing, RestoreMode.CONSISTENT) for is_missing in (True, False)),
         *((names.POINTS, is_missing, RestoreMode.ALL_RECORDS) for is_missing in (True, False)),
-        *((kind, False, RestoreMode.ALL_RECORDS) for kind in (names.GROUPS, names.SCHEMAS)),
+        *((names.SCHEMAS, is_missing, RestoreMode.ALL_RECORDS) for is_missing in (True, False)),
+        (names.GROUPS, False, RestoreMode.ALL_RECORDS),
     ],
 )
 def test_damaged_objects_stop_a_restore_unless_it_may_bring_the_rest(kind, is_missing, mode):
