@@ -525,7 +525,7 @@ def measure_metadata(brokers: int, topics: int, partitions: int) -> None:
     shut_down = BeginControlledShutdown(broker_id=3, broker_epoch=epochs[3])
     clocked("a controlled shutdown", lambda: controller.run(shut_down))
     clocked("  it asks again", lambda: controller.run(shut_down))
-    context = SimpleNamespace(api_version=12, listener="PLAINTEXT")
+    context = SimpleNamespace(api_version=12, listener="PLAINTEXT", software=None)
     request = SimpleNamespace(include_topic_authorized_operations=False, include_cluster_authorized_operations=False)
     for what, requested in ((f"{topics} topics", None), ("one topic", [(names[0], Uuid(bytes(16)))])):
         response = clocked(

@@ -1,6 +1,7 @@
 """What operators know from Apache Kafka has its effect in a whole cluster."""
 
 import asyncio
+import logging
 
 import pytest
 
@@ -105,6 +106,8 @@ def test_the_feature_switches_the_consumer_protocol_off_and_on():
 
 
 def test_a_broker_serves_only_the_configured_group_protocols(caplog):
+    logging.disable(logging.NOTSET)
+
     async def story(cluster):
         ask = await coordinator(cluster)
         for request in (consumer_join(), StreamsGroupHeartbeatRequest(group_id="g")):
