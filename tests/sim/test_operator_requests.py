@@ -106,9 +106,8 @@ def test_the_feature_switches_the_consumer_protocol_off_and_on():
 
 
 def test_a_broker_serves_only_the_configured_group_protocols(caplog):
-    logging.disable(logging.NOTSET)
-
     async def story(cluster):
+        logging.disable(logging.NOTSET)
         ask = await coordinator(cluster)
         for request in (consumer_join(), StreamsGroupHeartbeatRequest(group_id="g")):
             refusal = await ask(request)
