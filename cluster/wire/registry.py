@@ -115,6 +115,7 @@ APIS: Final = MappingProxyType(
             share_groups.DESCRIBE_SHARE_GROUP_OFFSETS,
             share_groups.ALTER_SHARE_GROUP_OFFSETS,
             share_groups.DELETE_SHARE_GROUP_OFFSETS,
+            streams_groups.TOPOLOGY_DESCRIPTION_UPDATE,
             quorum.UNREGISTER_CONTROLLER,
             backup.EXPORT_METADATA,
             backup.HOLD_COMMITS,

@@ -23,6 +23,7 @@ from cluster.security.quotas import QuotaEntity, QuotaPart
 from cluster.security.scram import ScramCredential, ScramMechanism
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.topics import CreatableTopicResult
+from cluster.wire.registry import APIS
 from cluster.wire.schema import ArrayOf, Fixed, Struct, Variable, columns
 from controller.decision import Context
 from controller.machine import decide
@@ -215,6 +216,10 @@ def contents(value):
     if isinstance(value, list | tuple):
         return f"[{', '.join(sorted(map(contents, value)))}]"
     return str(bytes(value) if isinstance(value, memoryview) else value)
+
+
+def test_every_served_api_is_known_to_the_decoder_of_headers():
+    assert [api.name for api in GUARDS if APIS.get(api.key) is not api] == []
 
 
 def test_every_api_is_covered_and_every_exception_exists():
