@@ -126,7 +126,7 @@ async def check_topics_are_known(bucket: Bucket, contents: BucketContents) -> No
 class Needed:
     segments: int = 0
     size_bytes: int = 0
-    #: Of segments and of pages, as an ordered set. Only those of other clusters are collected.
+    #: An ordered set of the directories of segments and pages. It is filled only for other clusters.
     directories: dict[str, None] = field(default_factory=dict)
 
 

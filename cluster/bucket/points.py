@@ -35,7 +35,7 @@ class PointLog(NamedTuple):
     end_offset: int = 0
     #: False for a tiered partition, which has none of the fields below.
     is_copy: bool = False
-    #: Of the last batch. They tell whether a log still continues the copy.
+    #: The leader epoch and the checksum of the last batch, which show whether a log still continues the copy.
     last_epoch: int = -1
     last_crc: int = 0
     pieces: tuple[Piece, ...] = ()
