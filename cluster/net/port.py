@@ -86,6 +86,8 @@ class Port:
         for task in tuple(self._tasks):
             task.cancel()
         for each in self._sockets:
+            # A cancelled task stops watching in the next turn only, when another socket may have this descriptor.
+            asyncio.get_running_loop().remove_reader(each.fileno())
             each.close()
         self._sockets.clear()
 

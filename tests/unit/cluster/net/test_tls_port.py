@@ -163,6 +163,15 @@ async def test_the_principal_comes_from_the_client_certificate(cert_dir: Path) -
 
 
 @on_both_loops
+async def test_the_descriptor_of_a_stopped_port_can_be_reused_at_once(cert_dir: Path) -> None:
+    async with TlsRig(cert_dir).open() as other:
+        async with TlsRig(cert_dir).open():
+            await asyncio.sleep(0)
+        # The client's socket gets the lowest free descriptor, which is that of the stopped port.
+        assert (await other.receive(client()))[0] == b"User:ANONYMOUS\n"
+
+
+@on_both_loops
 async def test_invalid_client_certificates_are_rejected_with_a_reason(cert_dir: Path) -> None:
     async with TlsRig(cert_dir, ClientAuth.REQUIRED).open() as rig:
         assert "it presented no certificate, but ssl.client.auth=required" in await rig.refused(client())
