@@ -33,7 +33,7 @@ UNTIMED  := $(addprefix tests/unit/,broker/coordinator broker/log broker/mainten
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-smoke bench-tiered profile proto docs site coverage lock format clean
+.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -194,6 +194,9 @@ helm: $(VENV)/development $(DEFAULT_BUILD)/ready $(KUBERNETES)/ready ## install,
 bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## compare with Apache Kafka; QUICK=1, PICK=app,latency ROUNDS=n DURATION=s WARM_UP=s ONLY=blumfeld ADD=1 COMPILED=1 PAGE=1
 	@$(MEASURE) bench/compare.py $(if $(QUICK),--quick) $(if $(PICK),--pick $(PICK)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(DURATION),--duration $(DURATION)) $(if $(WARM_UP),--warm-up $(WARM_UP)) $(if $(ONLY),--only $(ONLY)) $(if $(ADD),--add) $(if $(PAGE),--page)
+
+bench-counts: $(VENV)/development $(MEASURED)/ready ## system calls for each record, beside nodes without logic (needs perf and root); COMPILED=1
+	@$(MEASURE) bench/counts.py
 
 bench-smoke: $(VENV)/development $(MEASURED)/ready ## a quick throughput measurement; COMPILED=1
 	@$(MEASURE) bench/smoke.py

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import tools
-from clusters import Cluster
+from clusters import Reachable
 
 TIMEOUT_S = 120
 
@@ -24,7 +24,7 @@ class Done(NamedTuple):
 
 
 @contextmanager
-def connected(cluster: Cluster, topic: str, *options: str) -> Iterator[Callable[[], Done]]:
+def connected(cluster: Reachable, topic: str, *options: str) -> Iterator[Callable[[], Done]]:
     """Like `started`, for application.go."""
     with started(tools.APPLICATION, cluster, topic, options, TIMEOUT_S) as work:
         yield lambda: Done(**work())
@@ -32,7 +32,7 @@ def connected(cluster: Cluster, topic: str, *options: str) -> Iterator[Callable[
 
 @contextmanager
 def started(
-    program: Path, cluster: Cluster, topic: str, options: Sequence[str], timeout_s: float
+    program: Path, cluster: Reachable, topic: str, options: Sequence[str], timeout_s: float
 ) -> Iterator[Callable[[], dict[str, Any]]]:
     """Start a client and yield a function that runs its workload. Both raise RuntimeError if the client fails."""
     command = [str(program), f"-brokers={cluster.bootstrap}", f"-topic={topic}", *options]

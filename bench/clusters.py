@@ -38,22 +38,26 @@ _JAVA = (
 )  # fmt: skip
 
 
-class Cluster(Protocol):
+class Reachable(Protocol):
+    """What a client needs to connect."""
+
+    @property
+    def bootstrap(self) -> str: ...
+
+    @property
+    def authority(self) -> Path | None:
+        """The CA certificate that clients trust; None for a cluster without TLS."""
+        ...
+
+
+class Cluster(Reachable, Protocol):
     """Three nodes, each a controller and a broker. A node's process group has the id of its first process."""
 
     @property
     def name(self) -> str: ...
 
     @property
-    def bootstrap(self) -> str: ...
-
-    @property
     def folder(self) -> Path: ...
-
-    @property
-    def authority(self) -> Path | None:
-        """The CA certificate that clients trust; None for a cluster without TLS."""
-        ...
 
     @property
     def formatting_s(self) -> float:

@@ -15,8 +15,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).parent.parent
 TOOLS = ROOT / ".tools"
-KAFKA_VERSION = "4.3.1"
-#: Shared with `make interop`, which fetches the same jars into the same folder.
+KAFKA_VERSION = "4.4.0"
+#: Shared with `make interop`, which fetches the same jars, except for the connectors, into the same folder.
 KAFKA = TOOLS / f"kafka-{KAFKA_VERSION}"
 _JARS = ROOT / "tests" / "interop" / "java" / "pom.xml"
 _JAVA_OLDEST = 17
@@ -151,13 +151,14 @@ def _fetch_librdkafka() -> None:
 
 
 def _has_kafka() -> bool:
-    return any(KAFKA.glob("kafka_*.jar"))
+    return any(KAFKA.glob("connect-mirror-*.jar"))
 
 
 def _fetch_kafka() -> None:
     partial = KAFKA.with_name(f"{KAFKA.name}.partial")
     shutil.rmtree(partial, ignore_errors=True)
-    _run(["mvn", "-q", "-B", "-f", str(_JARS), "dependency:copy-dependencies", f"-DoutputDirectory={partial}"], ROOT)
+    options = (f"-Dkafka.version={KAFKA_VERSION}", f"-DoutputDirectory={partial}")
+    _run(["mvn", "-q", "-B", "-f", str(_JARS), "dependency:copy-dependencies", *options], ROOT)
     shutil.rmtree(KAFKA, ignore_errors=True)
     partial.rename(KAFKA)
 

@@ -10,7 +10,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from statistics import median
@@ -24,7 +24,7 @@ import tools
 import transactions
 import usage
 from application import Done
-from clusters import Cluster
+from clusters import Cluster, Reachable
 from confluent_kafka.admin import AdminClient
 from load import Records, Settings
 from readers import readers
@@ -82,15 +82,16 @@ class Application:
     @contextmanager
     def prepared(self, cluster: Cluster, seconds: float) -> Iterator[Callable[[], Done]]:
         """Set up a run and yield the function that is measured."""
+        with new_topic(cluster, self.partitions) as topic, self.connected(cluster, topic, seconds) as work:
+            yield work
+
+    def connected(self, cluster: Reachable, topic: str, seconds: float) -> AbstractContextManager[Callable[[], Done]]:
+        """Like `prepared`, for a topic that exists."""
         # Every codec compresses these records to less than half their size.
         stored_mb = _STORED_MB_MAX if "-codec=none" in self.options else 2 * _STORED_MB_MAX
         limits = (f"-seconds={seconds}", f"-max-bytes={stored_mb * 10**6}")
         untimed = f"-untimed={_UNTIMED_RECORDS * self.partitions}"
-        with (
-            new_topic(cluster, self.partitions) as topic,
-            application.connected(cluster, topic, *limits, untimed, *self.options) as work,
-        ):
-            yield work
+        return application.connected(cluster, topic, *limits, untimed, *self.options)
 
 
 @dataclass(frozen=True, slots=True)
