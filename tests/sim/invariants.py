@@ -127,6 +127,7 @@ class Observer:
     def __init__(self) -> None:
         self.committed: dict[TopicIdPartition, Committed] = {}
         self.image = MetadataImage()
+        self.checks_partitions = True
         self.coverage: dict[str, int] = {}
         #: The replicas whose files were harmed, by node. Only they may be found damaged.
         self.rotted: set[tuple[int, TopicPartition]] = set()
@@ -242,7 +243,7 @@ class Observer:
         except AssertionError as error:
             raise Violation(f"S7/S22: {error}") from error
         self._count_brokers(old, image)
-        for topic, number, state in image.partitions():
+        for topic, number, state in image.partitions() if self.checks_partitions else ():
             before = old.partition(topic.topic_id, number)
             if state != before and (before is None or replace(before, remote=state.remote) != state):
                 self._on_partition_change(TopicIdPartition(topic.topic_id, number), before, state)
@@ -382,11 +383,9 @@ class Observer:
 
     def on_broker_step(self, broker: WatchedBroker) -> None:
         replicas = broker.server._replicas
-        if replicas is None:
+        if replicas is None or not self.checks_partitions:
             return
-        dies_in_step = broker.process.dies_in_step
-        for key in broker.replicas.keys() - replicas._partitions.keys():
-            del broker.replicas[key]
+        dies_in_step, watched_count = broker.process.dies_in_step, 0
         for key, partition in replicas._partitions.items():
             if partition.topic in self.lossy_topics:
                 self._on_lossy_step(broker, partition)
@@ -398,9 +397,10 @@ class Observer:
             if watched is None or watched.partition is not partition:
                 self._check_undamaged(broker, log)
                 watched = broker.replicas[key] = self._on_opened(broker, key, partition)
+            watched_count += 1
             if (
                 watched.end != log.log_end_offset
-                or watched.high_watermark != partition.high_watermark
+                or watched.high_watermark != log.high_watermark
                 or watched.role is not role
                 or watched.generation != log.generation
             ):
@@ -411,6 +411,9 @@ class Observer:
                 for follower, progress in role.followers.items():
                     if progress.disconnected_since_ms is not None:
                         self._check_gone(broker, partition, follower, progress.broker_epoch)
+        if watched_count != len(broker.replicas):
+            for key in broker.replicas.keys() - replicas._partitions.keys():
+                del broker.replicas[key]
 
     def _on_lossy_step(self, broker: WatchedBroker, partition: Partition) -> None:
         log, role = partition.log, partition.role

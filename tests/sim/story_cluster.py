@@ -19,7 +19,7 @@ class StoryCluster:
         self.world = World(replace(draw(seed, 1.0), weather=Weather(), sync_s=(0.001, 0.002), properties=properties))
         self.clock = SimClock(self.world.loop)
         # The checks after each step know only the simulation's own workloads.
-        self.world.observer.on_broker_step = self.world.observer._on_partition_change = lambda *_: None
+        self.world.observer.checks_partitions = False
 
     def run(self, story):
         async def main():
