@@ -30,7 +30,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
     "Stability": {
         "fenced": "brokers fenced",
         "leader_changes": "changes of leader",
-        "table_mb": "MB of the compacted topic at the end",
+        "table_mb": "MB of the compacted topic",
     },
     "Start, memory, a killed leader": {
         "first_record_s": "s to the first acknowledged record",

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from statistics import mean
 
 import application
 import clusters
@@ -21,6 +22,7 @@ _TABLE = {"cleanup.policy": "compact", "segment.bytes": "8000000"}
 _COLD_MB_S, _COLD_MB_MAX = 20, 1000
 #: The limit for writing the cold log, and for reading it once.
 _PASS_S_MAX = 100
+_SAMPLE_S = 0.5
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,13 +43,14 @@ class Sustained:
             quiet = stack.enter_context(new_topic(cluster, 3))
             options = (f"-table={table}", f"-quiet={quiet}", f"-mb-s={self.mb_s}", f"-seconds={seconds}")
             with (
-                ThreadPoolExecutor(1) as beside,
+                ThreadPoolExecutor(2) as beside,
                 application.started(tools.SUSTAINED, cluster, bulk, options, seconds + application.TIMEOUT_S) as write,
             ):
                 used = CpuUsage(cluster)
                 replayed = beside.submit(replay)
-                figures = {**write(), "table_mb": clusters.size_mb(cluster, table), COMPILING: used.compiling_share()}
-                return {**figures, **replayed.result()}
+                table_mb = beside.submit(_mean_size_mb, cluster, table, seconds)
+                figures = {**write(), COMPILING: used.compiling_share()}
+                return {**figures, "table_mb": table_mb.result(), **replayed.result()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +73,16 @@ WORKLOADS = (
     Sustained("replay-max", "writing flat out while a cold log is read", 0, replays=True),
     ColdRead("cold-read", "reading a log that is not in the page cache"),
 )
+
+
+def _mean_size_mb(cluster: Cluster, topic: str, seconds: float) -> float:
+    """Sample the second half of a run. A single size would depend on when the last compaction ended."""
+    time.sleep(seconds / 2)
+    deadline, sizes = time.monotonic() + seconds / 2, []
+    while time.monotonic() < deadline:
+        sizes.append(clusters.size_mb(cluster, topic))
+        time.sleep(_SAMPLE_S)
+    return mean(sizes)
 
 
 @contextmanager
