@@ -1,17 +1,23 @@
-"""Compacts the logs that are due, one at a time, the one with the highest dirty ratio first."""
+"""Compacts the logs that are due, those with the highest dirty ratio first.
 
+On a busy disk, a short pass spends most of its time waiting for syncs. So a few short passes run together: one works
+while the others wait for the disk. Together they get the memory and the share of the event loop of a single pass.
+"""
+
+import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
 
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
-from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.cleaner.offset_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner.policy import DirtyPart
 from broker.log.integrity import lacks_derived_state
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.retention import AgreedTime
+from broker.log.storage.steps import Step, SyncDue
 from broker.maintenance.pacing import Pacer
 from broker.maintenance.peer_clocks import PeerClocks
 from broker.replication.cached_reads import when_cached
@@ -27,6 +33,8 @@ from cluster.wakeup import Wakeup
 log = logging.getLogger(__name__)
 
 RETRY_MS = 600_000
+#: Each pass occupies one of the disk's threads for syncs, and one thread must remain for appends.
+PASSES_MAX = 3
 
 #: See `Compactor.request`.
 RequestCompaction = Callable[[Partition, int], int]
@@ -59,6 +67,9 @@ class Compactor:
         self._failed: dict[PartitionLog, int] = {}
         self._requested: dict[Partition, int] = {}
         self._wakeup = Wakeup()
+        #: Held by the pass that uses `_pacer`.
+        self._working = asyncio.Lock()
+        self._pacer = Pacer(clock)
 
     def request(self, partition: Partition, offset: int) -> int:
         """Try once to compact below `offset`, whatever the dirty ratio. Return the end of the compacted part."""
@@ -72,8 +83,15 @@ class Compactor:
 
     async def run(self) -> None:
         while self._properties.boolean("log.cleaner.enable"):
-            due = await self._next_requested() or await self._dirtiest()
-            if due is None or not await self._compact(*due):
+            map_bytes = self._properties.integer("log.cleaner.dedupe.buffer.size")
+            if (requested := await self._next_requested()) is not None:
+                completed = [await self._compact(*requested, map_bytes)]
+            else:
+                chosen = await self._dirtiest(map_bytes)
+                completed = await asyncio.gather(
+                    *(self._compact_if_due(each, map_bytes // len(chosen)) for each in chosen)
+                )
+            if not any(completed):
                 await self._wakeup.wait_at_most(self._clock, self._properties.integer("log.cleaner.backoff.ms"))
 
     async def _next_requested(self) -> _Due | None:
@@ -83,20 +101,25 @@ class Compactor:
                 return due
         return None
 
-    async def _dirtiest(self) -> _Due | None:
-        due: list[tuple[float, Partition]] = []
+    async def _dirtiest(self, map_bytes: int) -> list[Partition]:
+        """Return the partitions to compact next: several only if the keys of each fit into a share of the map."""
+        due: list[_Due] = []
         pacer, now_ms = Pacer(self._clock), self._clock.now_ms()
         self._failed = {each: retry_ms for each, retry_ms in self._failed.items() if retry_ms > now_ms}
         for partition in self._replicas.partitions():
             if partition.log.config.compacted and len(partition.log.segments) > 1 and partition.log not in self._failed:
                 found = await self._due_part(partition)
-                due += [] if found is None else [(found.dirty.ratio, partition)]
+                due += [] if found is None else [found]
                 await pacer.step()
-        if not due:
-            return None
-        _, partition = max(due, key=lambda entry: entry[0])
+        due = sorted(due, key=lambda each: -each.dirty.ratio)[:PASSES_MAX]
+        if any(each.dirty.offset_count * ENTRY_BYTES * len(due) > map_bytes for each in due):
+            del due[1:]
+        return [each.partition for each in due]
+
+    async def _compact_if_due(self, partition: Partition, map_bytes: int) -> bool:
         # The log may have changed while the others were looked at.
-        return await self._due_part(partition)
+        due = await self._due_part(partition)
+        return due is not None and await self._compact(*due, map_bytes)
 
     async def _due_part(self, partition: Partition, requested: int = 0) -> _Due | None:
         if (time := await self._peer_clocks.agreed_time(partition)) is None:
@@ -118,21 +141,17 @@ class Compactor:
             self._on_unexpected_error(partition.log)
         return None
 
-    async def _compact(self, partition: Partition, dirty: DirtyPart, time: AgreedTime) -> bool:
+    async def _compact(self, partition: Partition, dirty: DirtyPart, time: AgreedTime, map_bytes: int) -> bool:
         """Compact one log, and return whether the compaction completed."""
         if self._replicas.is_disk_full:
             return False
         partition_log = partition.log
-        latest = OffsetMap.of_size(self._properties.integer("log.cleaner.dedupe.buffer.size"))
+        latest = OffsetMap.of_size(map_bytes)
         compaction = CompactionPass(partition_log, dirty, latest, time, partition.purge_limit)
-        started_ms, pacer = self._clock.now_ms(), Pacer(self._clock)
+        started_ms, steps = self._clock.now_ms(), compaction.steps()
         try:
-            for step in compaction.steps():
-                if step is None:
-                    await pacer.step()
-                else:
-                    await self._flusher.sync(step)
-                    pacer.restart()
+            while (sync := await self._work_until_sync(steps)) is not None:
+                await self._flusher.sync(sync)
             if not compaction.completed:
                 return False
         except OSError as error:
@@ -157,6 +176,16 @@ class Compactor:
             self._clock.now_ms() - started_ms,
         )
         return True
+
+    async def _work_until_sync(self, steps: Iterator[Step]) -> SyncDue | None:
+        """Return None at the end of `steps`."""
+        async with self._working:
+            self._pacer.restart()
+            for step in steps:
+                if step is not None:
+                    return step
+                await self._pacer.step()
+        return None
 
     def _on_failure(self, partition_log: PartitionLog, error: OSError) -> None:
         if error.errno in FULL:
