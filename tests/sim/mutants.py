@@ -451,11 +451,9 @@ def a_removed_voter_gets_its_removal_at_once(patch: Patch) -> None:
 
 
 def commits_are_taken_of_any_generation(patch: Patch) -> None:
-    def check_commit(
-        self: ClassicGroup, _caller: Any, member_id: str, instance_id: str | None, _: int, _commits: Any, **_more: Any
-    ) -> None:
+    def check_commit(self: ClassicGroup, commit: Any) -> None:
         if self.members:
-            self.members.lookup(member_id, instance_id)
+            self.members.lookup(commit.member_id, commit.instance_id)
 
     patch.setattr(ClassicGroup, "check_commit", check_commit)
 

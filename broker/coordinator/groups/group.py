@@ -7,7 +7,7 @@ KIP-62, KIP-211 (offset expiration), KIP-496 (subscribed topics), KIP-848 (group
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from broker.coordinator.effects import Caller, Effects, Now, Record
 from broker.coordinator.groups.classic.records import group_tombstone
@@ -69,6 +69,19 @@ class GroupContext:
     consumer: ConsumerConfig = field(default_factory=ConsumerConfig)
     share: ShareConfig = field(default_factory=ShareConfig)
     streams: StreamsConfig = field(default_factory=StreamsConfig)
+
+
+class CommitAttempt(NamedTuple):
+    """Who wants to commit which offsets."""
+
+    caller: Caller
+    member_id: str
+    instance_id: str | None
+    #: The member epoch in KIP-848 groups. -1 with an empty `member_id` is a client that is not a member.
+    generation: int
+    offsets: Collection[OffsetRef]
+    #: A transactional commit is allowed during a rebalance.
+    transactional: bool = False
 
 
 class Group(Protocol):
@@ -133,21 +146,8 @@ class Group(Protocol):
         """Return the DescribeGroups entry. Raises GROUP_ID_NOT_FOUND unless this is a classic group."""
         ...
 
-    def check_commit(
-        self,
-        caller: Caller,
-        member_id: str,
-        instance_id: str | None,
-        generation: int,
-        commits: Collection[OffsetRef],
-        *,
-        transactional: bool = False,
-    ) -> None:
-        """Check that the member may commit all of `commits`. Raises KafkaError with OffsetCommit's error codes.
-
-        `generation` is the member epoch in KIP-848 groups. -1 with an empty `member_id` is a client that is not a
-        member. A transactional commit is allowed during a rebalance. Nothing is modified.
-        """
+    def check_commit(self, commit: CommitAttempt) -> None:
+        """Check that the commit is allowed, and modify nothing. Raises KafkaError with OffsetCommit's error codes."""
         ...
 
     def on_commit(self, now: Now, member_id: str) -> None:
@@ -220,18 +220,9 @@ class OffsetsOnlyGroup:
     def describe(self) -> DescribedGroup:
         return DescribedGroup(group_id=self.group_id, group_state=EMPTY)
 
-    def check_commit(
-        self,
-        caller: Caller,
-        member_id: str,
-        instance_id: str | None,
-        generation: int,
-        commits: Collection[OffsetRef],
-        *,
-        transactional: bool = False,
-    ) -> None:
+    def check_commit(self, commit: CommitAttempt) -> None:
         # As in Kafka, a member id is ignored unless the request has a generation.
-        if generation >= 0:
+        if commit.generation >= 0:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"group {self.group_id} has no members")
 
     def on_commit(self, now: Now, member_id: str) -> None:

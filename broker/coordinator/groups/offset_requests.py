@@ -8,7 +8,7 @@ from typing import Final
 
 from broker.coordinator.effects import Caller, Effects, Now, Record, Reply, Waiter, size_bytes
 from broker.coordinator.groups.directory import GroupDirectory, is_replaceable
-from broker.coordinator.groups.group import Group, OffsetsOnlyGroup
+from broker.coordinator.groups.group import CommitAttempt, Group, OffsetsOnlyGroup
 from broker.coordinator.groups.offsets import (
     NONE,
     CommittedOffset,
@@ -112,7 +112,7 @@ class OffsetRequests:
                 generation,
                 ErrorCode.GROUP_ID_NOT_FOUND if supports_not_found else ErrorCode.ILLEGAL_GENERATION,
             )
-            group.check_commit(caller, request.member_id, request.group_instance_id, generation, commits)
+            group.check_commit(CommitAttempt(caller, request.member_id, request.group_instance_id, generation, commits))
             records = self._records_of(commits)
             for ref, committed in commits.items():
                 self._offsets.put(ref, committed)
@@ -359,7 +359,9 @@ def _check_member(
     """
     try:
         group.check_commit(
-            caller, request.member_id, request.group_instance_id, request.generation_id, commits, transactional=True
+            CommitAttempt(
+                caller, request.member_id, request.group_instance_id, request.generation_id, commits, transactional=True
+            )
         )
     except KafkaError as error:
         if error.code is ErrorCode.STALE_MEMBER_EPOCH and caller.api_version < _FIRST_TXN_COMMIT_VERSION_BY_ID:

@@ -5,7 +5,6 @@ generations are in `lifecycle`. No I/O or clock. Source: KIP-62, KIP-345 (static
 KIP-394 (member ids), KIP-559 (protocol type and name), KIP-800 (reasons), KIP-814 (static leaders).
 """
 
-from collections.abc import Collection
 from typing import Final, assert_never
 
 from broker.coordinator.effects import Caller, Effects, Now, Record, Reply, Waiter
@@ -20,8 +19,7 @@ from broker.coordinator.groups.classic.lifecycle import CONSUMER_PROTOCOL, Lifec
 from broker.coordinator.groups.classic.members import Member, Members
 from broker.coordinator.groups.classic.records import group_tombstone
 from broker.coordinator.groups.classic.states import CompletingRebalance, Dead, Empty, PreparingRebalance, Stable
-from broker.coordinator.groups.group import CLASSIC, GroupContext
-from broker.coordinator.groups.offsets import OffsetRef
+from broker.coordinator.groups.group import CLASSIC, CommitAttempt, GroupContext
 from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.groups import (
@@ -122,25 +120,17 @@ class ClassicGroup:
             history=self._lifecycle.history.to_wire(),
         )
 
-    def check_commit(
-        self,
-        caller: Caller,
-        member_id: str,
-        instance_id: str | None,
-        generation: int,
-        commits: Collection[OffsetRef],
-        *,
-        transactional: bool = False,
-    ) -> None:
+    def check_commit(self, commit: CommitAttempt) -> None:
+        member_id, generation = commit.member_id, commit.generation
         self._lifecycle.check_alive()
         if generation < 0 and isinstance(self._lifecycle.state, Empty):
             return
-        if generation < 0 and not member_id and instance_id is None:
+        if generation < 0 and not member_id and commit.instance_id is None:
             raise KafkaError(
                 ErrorCode.UNKNOWN_MEMBER_ID, f"group {self.group_id} has members, and only members may commit"
             )
-        self._lifecycle.current_member(member_id, instance_id, generation)
-        if isinstance(self._lifecycle.state, CompletingRebalance) and not transactional:
+        self._lifecycle.current_member(member_id, commit.instance_id, generation)
+        if isinstance(self._lifecycle.state, CompletingRebalance) and not commit.transactional:
             raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, "the group is waiting for its new assignment")
 
     def check_fetch(self, member_id: str | None, member_epoch: int) -> None:

@@ -5,16 +5,14 @@ its next heartbeat. Differs from Kafka: target assignments are not stored. A new
 members' current assignments. Source: KIP-932.
 """
 
-from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Final
 
 from broker.coordinator.effects import Caller, Effects, Now, Record, size_bytes
 from broker.coordinator.groups import member_epochs
 from broker.coordinator.groups.consumer.subscriptions import metadata_hash, topics_of
-from broker.coordinator.groups.group import EMPTY, RAISE_BATCH_LIMIT, SHARE, GroupContext
+from broker.coordinator.groups.group import EMPTY, RAISE_BATCH_LIMIT, SHARE, CommitAttempt, GroupContext
 from broker.coordinator.groups.member_epochs import JOIN_EPOCH, LEAVE_EPOCH, MemberTimeouts
-from broker.coordinator.groups.offsets import OffsetRef
 from broker.coordinator.groups.share.assignor import ASSIGNOR_NAME, ShareAssignment, assign
 from broker.coordinator.groups.share.topics import GroupTopics, by_topic, partitions_of, topics_from_record
 from cluster.errors import ErrorCode, KafkaError
@@ -366,16 +364,7 @@ class ShareGroup:
 
     # A share group has no committed offsets.
 
-    def check_commit(
-        self,
-        caller: Caller,
-        member_id: str,
-        instance_id: str | None,
-        generation: int,
-        commits: Collection[OffsetRef],
-        *,
-        transactional: bool = False,
-    ) -> None:
+    def check_commit(self, commit: CommitAttempt) -> None:
         self.check_offset_delete()
 
     def check_offset_delete(self) -> None:

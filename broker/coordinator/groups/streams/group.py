@@ -7,14 +7,12 @@ tasks until its session ends, for the next member with its instance id. Source: 
 """
 
 import zlib
-from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from broker.coordinator.effects import Caller, Effects, Now, Record, size_bytes
 from broker.coordinator.groups import member_epochs
-from broker.coordinator.groups.group import EMPTY, RAISE_BATCH_LIMIT, STREAMS, GroupContext
+from broker.coordinator.groups.group import EMPTY, RAISE_BATCH_LIMIT, STREAMS, CommitAttempt, GroupContext
 from broker.coordinator.groups.member_epochs import JOIN_EPOCH, LEFT_EPOCH, MemberTimeouts
-from broker.coordinator.groups.offsets import OffsetRef
 from broker.coordinator.groups.rebalance_history import LOADED, Cause, RebalanceHistory, format_log_line
 from broker.coordinator.groups.settings import GroupSetting
 from broker.coordinator.groups.streams import views
@@ -147,25 +145,17 @@ class StreamsGroup:
 
     # Offsets and deletion.
 
-    def check_commit(
-        self,
-        caller: Caller,
-        member_id: str,
-        instance_id: str | None,
-        generation: int,
-        commits: Collection[OffsetRef],
-        *,
-        transactional: bool = False,
-    ) -> None:
+    def check_commit(self, commit: CommitAttempt) -> None:
+        member_id, generation = commit.member_id, commit.generation
         if generation < 0 and self.is_empty:
             return
         current = self._assignment_of_member(member_id)
-        if not transactional:
-            member_epochs.check_commit_version(self.group_id, caller)
+        if not commit.transactional:
+            member_epochs.check_commit_version(self.group_id, commit.caller)
         if generation == current.epoch:
             return
         # A member that has not received its new epoch yet may commit for tasks that it has had since its old epoch.
-        tasks = (Task(self.stored.readers.get(ref.topic, ""), ref.partition) for ref in commits)
+        tasks = (Task(self.stored.readers.get(ref.topic, ""), ref.partition) for ref in commit.offsets)
         if generation > current.epoch or any(
             current.assigned_epochs.get(t, generation + 1) > generation for t in tasks
         ):

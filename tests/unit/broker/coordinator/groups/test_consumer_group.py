@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from broker.coordinator.effects import Caller, Record
+from broker.coordinator.groups.group import CommitAttempt
 from broker.coordinator.groups.offsets import OffsetRef
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.records import ResourceType
@@ -396,7 +397,7 @@ class TestOffsets:
 
     def test_a_member_commits_with_an_epoch_at_which_it_had_the_partitions(self) -> None:
         group = one_member().group()
-        group.check_commit(self.CALLER, "m1", None, 2, [OffsetRef(GROUP, "a", 0)])
+        group.check_commit(CommitAttempt(self.CALLER, "m1", None, 2, [OffsetRef(GROUP, "a", 0)]))
         for member_id, epoch, code in (
             ("m1", 1, ErrorCode.STALE_MEMBER_EPOCH),
             ("m1", 3, ErrorCode.STALE_MEMBER_EPOCH),
@@ -405,7 +406,7 @@ class TestOffsets:
             ("", -1, ErrorCode.UNKNOWN_MEMBER_ID),
         ):
             with pytest.raises(KafkaError) as caught:
-                group.check_commit(self.CALLER, member_id, None, epoch, [OffsetRef(GROUP, "a", 0)])
+                group.check_commit(CommitAttempt(self.CALLER, member_id, None, epoch, [OffsetRef(GROUP, "a", 0)]))
             assert caught.value.code is code
 
     @pytest.mark.parametrize("moved", [False, True])
@@ -420,15 +421,15 @@ class TestOffsets:
             rig.fail_over()
         group = rig.group()
         # While a partition is being revoked, the member still reads it and commits its offset.
-        group.check_commit(self.CALLER, "m1", None, first, [kept, given_up])
+        group.check_commit(CommitAttempt(self.CALLER, "m1", None, first, [kept, given_up]))
         second = rig.beat("m1", first, owned=holding(a=[0])).member_epoch
         assert second > first
         if moved:
             rig.fail_over()
         group = rig.group()
-        group.check_commit(self.CALLER, "m1", None, first, [kept])
+        group.check_commit(CommitAttempt(self.CALLER, "m1", None, first, [kept]))
         with pytest.raises(KafkaError) as caught:
-            group.check_commit(self.CALLER, "m1", None, first, [given_up])
+            group.check_commit(CommitAttempt(self.CALLER, "m1", None, first, [given_up]))
         assert caught.value.code is ErrorCode.STALE_MEMBER_EPOCH
 
     def test_a_partition_assigned_again_rejects_commits_from_its_earlier_assignment(self) -> None:
@@ -442,8 +443,10 @@ class TestOffsets:
         back = rig.beat("m1", second.member_epoch, owned=holding(a=[0]))
         assert back.assignment is not None
         with pytest.raises(KafkaError):
-            rig.group().check_commit(self.CALLER, "m1", None, second.member_epoch, [OffsetRef(GROUP, "a", 1)])
-        rig.group().check_commit(self.CALLER, "m1", None, back.member_epoch, [OffsetRef(GROUP, "a", 1)])
+            rig.group().check_commit(
+                CommitAttempt(self.CALLER, "m1", None, second.member_epoch, [OffsetRef(GROUP, "a", 1)])
+            )
+        rig.group().check_commit(CommitAttempt(self.CALLER, "m1", None, back.member_epoch, [OffsetRef(GROUP, "a", 1)]))
 
     def test_assignments_without_epochs_default_to_the_member_epoch(self) -> None:
         """Older records have no assignment epochs. A commit with the current member epoch is still accepted."""
@@ -456,19 +459,19 @@ class TestOffsets:
                     row.assignment_epochs = []
                 rig.log[position] = Record(key, encode_versioned(old, 0))
         rig.fail_over()
-        rig.group().check_commit(self.CALLER, "m1", None, 2, [OffsetRef(GROUP, "a", 0)])
+        rig.group().check_commit(CommitAttempt(self.CALLER, "m1", None, 2, [OffsetRef(GROUP, "a", 0)]))
         with pytest.raises(KafkaError):
-            rig.group().check_commit(self.CALLER, "m1", None, 1, [OffsetRef(GROUP, "a", 0)])
+            rig.group().check_commit(CommitAttempt(self.CALLER, "m1", None, 1, [OffsetRef(GROUP, "a", 0)]))
 
     def test_a_version_without_epochs_cannot_commit(self) -> None:
         with pytest.raises(KafkaError) as caught:
-            one_member().group().check_commit(Caller("client", "/127.0.0.1", 8), "m1", None, 2, ())
+            one_member().group().check_commit(CommitAttempt(Caller("client", "/127.0.0.1", 8), "m1", None, 2, ()))
         assert caught.value.code is ErrorCode.UNSUPPORTED_VERSION
 
     def test_any_client_may_commit_for_an_empty_group(self) -> None:
         rig = one_member()
         rig.beat("m1", -1)
-        rig.group().check_commit(self.CALLER, "", None, -1, ())
+        rig.group().check_commit(CommitAttempt(self.CALLER, "", None, -1, ()))
 
     def test_members_read_offsets_with_their_epoch_and_tools_without(self) -> None:
         group = one_member().group()

@@ -7,6 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from broker.coordinator.effects import Caller, size_bytes
+from broker.coordinator.groups.group import CommitAttempt
 from broker.coordinator.groups.offsets import OffsetRef
 from broker.coordinator.groups.streams.config import StreamsConfig
 from broker.coordinator.groups.streams.tasks import Tasks, tasks_from_wire, tasks_to_wire
@@ -146,11 +147,11 @@ def test_an_old_epoch_may_commit_only_for_tasks_that_the_member_had_at_that_epoc
     second.heartbeat(epoch=-1)
     first.heartbeat()
     rig.fail_over()
-    rig.group().check_commit(CALLER, "a", None, old_epoch, [OffsetRef(GROUP, "in", kept.partition)])
-    rig.group().check_commit(CALLER, "a", None, first.epoch, [OffsetRef(GROUP, "in", gained.partition)])
+    rig.group().check_commit(CommitAttempt(CALLER, "a", None, old_epoch, [OffsetRef(GROUP, "in", kept.partition)]))
+    rig.group().check_commit(CommitAttempt(CALLER, "a", None, first.epoch, [OffsetRef(GROUP, "in", gained.partition)]))
     for epoch, task in ((old_epoch, gained), (first.epoch + 1, kept)):
         with pytest.raises(KafkaError, match="STALE_MEMBER_EPOCH"):
-            rig.group().check_commit(CALLER, "a", None, epoch, [OffsetRef(GROUP, "in", task.partition)])
+            rig.group().check_commit(CommitAttempt(CALLER, "a", None, epoch, [OffsetRef(GROUP, "in", task.partition)]))
 
 
 def test_endpoints_are_sent_only_when_they_have_changed_also_after_a_failover():
