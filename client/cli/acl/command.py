@@ -5,6 +5,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, format_option, target_options
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -83,7 +84,6 @@ def add(style: str, target: Target, **options: Any) -> None:
       blumfeld acl add --allow-principal carol --operation describe --topic tmp- --resource-pattern-type prefixed
       blumfeld acl add --deny-principal '*' --deny-host 10.0.0.0/8 --operation delete --topic '*'
     """
-    from client.cli import failures
     from client.cli.acl import run
     from client.cli.acl.rules import RuleError, new_entries
 
@@ -109,7 +109,6 @@ def list_entries(style: str, target: Target, **options: Any) -> None:
       blumfeld acl list --principal alice
       blumfeld acl list --topic orders --resource-pattern-type match        all entries that affect this topic
     """
-    from client.cli import failures
     from client.cli.acl import run
     from client.cli.acl.rules import RuleError, build_filters
 
@@ -142,7 +141,6 @@ def remove(dry_run: bool, style: str, target: Target, **options: Any) -> None:
       blumfeld acl remove --allow-principal alice --producer --topic orders
       blumfeld acl remove --principal bob        all entries for bob
     """
-    from client.cli import failures
     from client.cli.acl import run
     from client.cli.acl.rules import RuleError, build_filters
     from cluster.security.acls import AclFilter

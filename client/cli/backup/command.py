@@ -5,6 +5,7 @@ from typing import Any
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, parse_assignments, target_options
 
 
@@ -53,7 +54,6 @@ def backup(
     """
     from client.backup.patterns import Patterns
     from client.backup.topic_choice import ALL_TOPICS, TopicChoice
-    from client.cli import failures
     from client.cli.backup import run
 
     if full and check:
@@ -136,7 +136,6 @@ def restore(
     """
     from client.backup.bucket_contents import RestoreMode
     from client.backup.restore import RestoreOptions
-    from client.cli import failures
     from client.cli.backup import run
 
     options = RestoreOptions(replicas=replicas, topic_configs=dict(configs), skip_acls=skip_acls, adds_topics=add)
@@ -178,7 +177,6 @@ def store(url: str, cluster_name: str | None, needed: bool) -> None:
       blumfeld store s3://logs/prod
       blumfeld store file:///mnt/tiered --cluster S1tD --needed
     """
-    from client.cli import failures
     from client.cli.backup import run
 
     failures.run(run.check_store(url, cluster_name, lists_needed=needed))

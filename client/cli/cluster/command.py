@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from client.cli import failures
 from client.cli.options import (
     HELP_OPTIONS,
     Target,
@@ -40,7 +41,6 @@ def status(wait: bool, style: str, target: Target) -> None:
       blumfeld cluster status
       blumfeld cluster status --wait --timeout 60s && ./run-tests
     """
-    from client.cli import failures
     from client.cli.cluster import run
 
     failures.run(run.status(target, wait=wait, style=style))
@@ -60,7 +60,6 @@ def balance(throttle: int, dry_run: bool, target: Target) -> None:
       blumfeld cluster balance --dry-run
       blumfeld cluster balance --throttle 20
     """
-    from client.cli import failures
     from client.cli.cluster import moves
 
     failures.run(moves.balance(target, throttle=throttle, dry_run=dry_run))
@@ -77,7 +76,6 @@ def drain(broker: int, throttle: int, dry_run: bool, target: Target) -> None:
     It works like `balance`. The broker stays registered, and can receive replicas of new topics. Automatic
     balancing moves nothing to it until you run `balance` or `remove`.
     """
-    from client.cli import failures
     from client.cli.cluster import moves
 
     failures.run(moves.drain(target, broker, throttle=throttle, dry_run=dry_run))
@@ -93,7 +91,6 @@ def remove(broker: int, throttle: int, reduce_replicas: bool, target: Target) ->
 
     If the node is also a controller, it remains a voter until `blumfeld quorum remove`.
     """
-    from client.cli import failures
     from client.cli.cluster import moves
 
     failures.run(moves.remove(target, broker, throttle=throttle, reduce_replicas=reduce_replicas))
@@ -112,7 +109,6 @@ def unregister(broker: int, force: bool, target: Target) -> None:
     \b
       blumfeld cluster unregister 4
     """
-    from client.cli import failures
     from client.cli.cluster import run
 
     failures.run(run.unregister(target, broker, force=force))
@@ -140,7 +136,6 @@ def config(
       blumfeld cluster config retention --all --broker 1
       blumfeld cluster config --set num.partitions=6
     """
-    from client.cli import failures
     from client.cli.cluster import run
 
     if changes or removals:
@@ -162,7 +157,7 @@ def reset(keep_topics: bool, yes: bool, target: Target) -> None:
       blumfeld cluster reset                    under blumfeld run
       blumfeld cluster reset --dir demo --keep-topics --yes
     """
-    from client.cli import failures, for_tests
+    from client.cli import for_tests
     from client.registry_target import RegistryTarget
 
     directory = click.get_current_context().meta.get(LOCAL_DIRECTORY_KEY)

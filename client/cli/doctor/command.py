@@ -2,6 +2,7 @@
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, format_option, target_options
 
 
@@ -21,7 +22,6 @@ def doctor(style: str, target: Target) -> None:
       blumfeld doctor -b kafka:9092
       blumfeld doctor -b kafka:9093 -F client.properties
     """
-    from client.cli import failures
     from client.cli.doctor import run
 
     failures.run(run.doctor(target, style))

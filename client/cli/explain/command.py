@@ -2,6 +2,7 @@
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, format_option, target_options
 
 
@@ -33,7 +34,6 @@ def explain(words: tuple[str, ...], at: str | None, limit: int, style: str, targ
     """
     from datetime import datetime
 
-    from client.cli import failures
     from client.cli.explain import run
     from client.cli.explain.arguments import parse_subject, parse_time
 

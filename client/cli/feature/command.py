@@ -2,6 +2,7 @@
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, format_option, target_options
 
 
@@ -23,7 +24,6 @@ def list_features(style: str, target: Target) -> None:
     \b
       blumfeld feature list
     """
-    from client.cli import failures
     from client.cli.feature import run
 
     failures.run(run.list_features(target, style))
@@ -42,7 +42,6 @@ def update(name: str, level: int, downgrade: bool, dry_run: bool, target: Target
       blumfeld feature update transaction.version 2
       blumfeld feature update transaction.version 1 --downgrade
     """
-    from client.cli import failures
     from client.cli.feature import run
 
     failures.run(run.update(target, name, level, downgrade=downgrade, dry_run=dry_run))

@@ -4,6 +4,7 @@ from typing import Final
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options
 
 _STATES: Final = (
@@ -36,7 +37,6 @@ def list_groups(states: tuple[str, ...], style: str, target: Target) -> None:
       blumfeld group list
       blumfeld group list --state Empty --format kafka
     """
-    from client.cli import failures
     from client.cli.group import run
 
     failures.run(run.list_groups(target, states, style))
@@ -53,7 +53,6 @@ def describe(names: tuple[str, ...], style: str, target: Target) -> None:
       blumfeld group describe billing
       blumfeld group describe billing --format kafka      as kafka-consumer-groups.sh prints it
     """
-    from client.cli import failures
     from client.cli.group import run
 
     failures.run(run.describe(target, names, style))
@@ -70,7 +69,6 @@ def lag(names: tuple[str, ...], style: str, target: Target) -> None:
       blumfeld group lag billing
       blumfeld group lag billing --format json | jq .total_lag
     """
-    from client.cli import failures
     from client.cli.group import run
 
     failures.run(run.lag(target, names, style))
@@ -105,7 +103,6 @@ def seek(name: str, where: str, topics: tuple[str, ...], share: bool, dry_run: b
       blumfeld group seek billing --to 42 -t orders:0
       blumfeld group seek workers --to beginning -t jobs --share
     """
-    from client.cli import failures
     from client.cli.group import run
     from client.positions import PositionError, parse_position
     from cluster.host.clock import SystemClock
@@ -137,7 +134,6 @@ def config(name: str, changes: tuple[tuple[str, str], ...], resets: tuple[str, .
       blumfeld group config workers
       blumfeld group config workers --set share.auto.offset.reset=earliest
     """
-    from client.cli import failures
     from client.cli.group import run
 
     failures.run(run.config(target, name, dict(changes), resets))
@@ -154,7 +150,6 @@ def redrive(name: str, dry_run: bool, target: Target) -> None:
       blumfeld group redrive workers --dry-run
       blumfeld group redrive workers
     """
-    from client.cli import failures
     from client.cli.group import redriving
 
     failures.run(redriving.redrive(target, name, dry_run=dry_run))
@@ -169,7 +164,6 @@ def delete(names: tuple[str, ...], target: Target) -> None:
     \b
       blumfeld group delete billing
     """
-    from client.cli import failures
     from client.cli.group import run
 
     failures.run(run.delete(target, names))
@@ -190,7 +184,7 @@ def wait(name: str, members: int | None, consumed: bool, topics: tuple[str, ...]
       blumfeld group wait billing --members 2
       blumfeld group wait billing --consumed -t orders
     """
-    from client.cli import failures, for_tests
+    from client.cli import for_tests
 
     if consumed and members is not None:
         raise click.UsageError("--members and --consumed cannot be combined")
@@ -210,7 +204,7 @@ def evict(name: str, members: tuple[str, ...], target: Target) -> None:
       blumfeld group evict billing              all members
       blumfeld group evict billing worker-1     by member id, group.instance.id or client.id
     """
-    from client.cli import failures, for_tests
+    from client.cli import for_tests
 
     failures.run(for_tests.evict(target, name, members))
 

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, parse_assignments, read_client_file, target_options
 from client.security.settings import canonical_name
 
@@ -108,7 +109,6 @@ def mirror(
       blumfeld mirror --from kafka-1:9092 -b new-1:9092 --switch
     """
     from client.backup.patterns import Patterns
-    from client.cli import failures
     from client.cli.mirror import run
     from client.mirror.options import MirrorOptions
 

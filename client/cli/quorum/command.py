@@ -2,6 +2,7 @@
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, format_option, target_options
 
 _CONTROLLER = click.argument("controller", type=click.IntRange(0, 2**31 - 1))
@@ -17,7 +18,6 @@ def quorum() -> None:
 @target_options
 def status(style: str, target: Target) -> None:
     """List the voters and the observers, which copy the metadata but do not vote."""
-    from client.cli import failures
     from client.cli.quorum import run
 
     failures.run(run.status(target, style))
@@ -35,7 +35,6 @@ def add(controller: int, listener: str | None, target: Target) -> None:
     \b
       blumfeld quorum add 4
     """
-    from client.cli import failures
     from client.cli.quorum import run
 
     failures.run(run.add(target, controller, listener))
@@ -46,7 +45,6 @@ def add(controller: int, listener: str | None, target: Target) -> None:
 @target_options
 def remove(controller: int, target: Target) -> None:
     """Remove CONTROLLER, which may be down, from the voters. It stays an observer until you stop it."""
-    from client.cli import failures
     from client.cli.quorum import run
 
     failures.run(run.remove(target, controller))

@@ -5,6 +5,7 @@ from typing import Any, TypeVar
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, format_option, target_options
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -75,7 +76,6 @@ def set_quota(limits: tuple[str, ...], removals: tuple[str, ...], dry_run: bool,
       blumfeld quota set request_percentage=50 --user-defaults
       blumfeld quota set --unset producer_byte_rate --user alice
     """
-    from client.cli import failures
     from client.cli.quota import run
 
     selected = _entity(**entity)
@@ -98,7 +98,6 @@ def list_quotas(style: str, target: Target, **entity: Any) -> None:
       blumfeld quota list
       blumfeld quota list --user alice
     """
-    from client.cli import failures
     from client.cli.quota import run
 
     failures.run(run.list_quotas(target, _entity(**entity), style))

@@ -8,6 +8,7 @@ from typing import IO, Final
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, target_options
 
 _SINCE: Final = re.compile(r"s@(\d+)")
@@ -116,7 +117,6 @@ def cat(
         raise click.UsageError("specify a topic: -t TOPIC")
     partitions = () if partition is None or partition < 0 else (partition,)
     if is_producing:
-        from client.cli import failures
         from client.cli.records import run_produce
         from client.cli.records.record_format import FormatError, unescape
 
@@ -204,14 +204,12 @@ def _literal(text: str) -> str:
 
 
 def _list(target: Target, topic: str | None, *, as_json: bool) -> None:
-    from client.cli import failures
     from client.cli.records import run_cat
 
     failures.run(run_cat.list_metadata(target, topic, as_json=as_json))
 
 
 def _query(target: Target, specs: tuple[str, ...]) -> None:
-    from client.cli import failures
     from client.cli.records import run_cat
 
     lookups = []

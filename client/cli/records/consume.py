@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, duration_ms, target_options
 from client.cli.schema.options import registry_options
 from client.registry_target import RegistryTarget
@@ -197,7 +198,6 @@ def start(
 
     With `like_kcat`, error messages use kcat's option names and JSON output uses kcat's fields.
     """
-    from client.cli import failures
     from client.cli.records import run_consume
     from client.cli.records.record_format import (
         FormatError,

@@ -5,6 +5,7 @@ from typing import IO, Final
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, parse_assignments, target_options
 from client.cli.schema.options import registry_options
 from client.registry_target import RegistryTarget
@@ -151,7 +152,6 @@ def produce(
       seq 1000000 | blumfeld produce numbers -z lz4 -X batch.size=262144
       blumfeld produce bills --file bills.txt --transactional-id billing-1         all of the file, or nothing
     """
-    from client.cli import failures
     from client.cli.records import run_produce
     from client.cli.records.documents import CsvSplitter, JsonSplitter
     from client.cli.records.input_records import exported_record, value_record

@@ -5,6 +5,7 @@ from typing import Final
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options, throttle_option
 
 #: The topics that hold the state of the cluster or of its schema registry, and what deleting them costs.
@@ -71,7 +72,6 @@ def create(
       blumfeld topic create ledger --set flush.messages=1      flush before acknowledging
       blumfeld topic create users --set cleanup.policy=compact
     """
-    from client.cli import failures
     from client.cli.topic import run
 
     failures.run(run.create(target, name, partitions, replication_factor, dict(configs), if_not_exists, style))
@@ -88,7 +88,6 @@ def list_topics(internal: bool, style: str, target: Target) -> None:
       blumfeld topic list
       blumfeld topic list --format kafka | xargs blumfeld topic describe
     """
-    from client.cli import failures
     from client.cli.topic import run
 
     failures.run(run.list_topics(target, internal, style))
@@ -105,7 +104,6 @@ def describe(names: tuple[str, ...], style: str, target: Target) -> None:
       blumfeld topic describe orders
       blumfeld topic describe orders --format kafka       as kafka-topics.sh prints it
     """
-    from client.cli import failures
     from client.cli.topic import run
 
     failures.run(run.describe(target, names, style))
@@ -132,7 +130,6 @@ def alter(
       blumfeld topic alter orders --set retention.ms=3600000 --unset max.message.bytes
       blumfeld topic alter orders --replicas 3
     """
-    from client.cli import failures
     from client.cli.topic import run
 
     if not configs and not removals and replicas is None:
@@ -167,7 +164,6 @@ def add_partitions(name: str, total: int, target: Target) -> None:
     \b
       blumfeld topic add-partitions orders -p 12
     """
-    from client.cli import failures
     from client.cli.topic import run
 
     failures.run(run.add_partitions(target, name, total))
@@ -183,7 +179,6 @@ def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
     \b
       blumfeld topic delete orders payments
     """
-    from client.cli import failures
     from client.cli.topic import run
 
     loss = "; ".join(f"{name} holds {_INTERNAL[name]}" for name in names if name in _INTERNAL)
@@ -203,7 +198,7 @@ def clear(names: tuple[str, ...], target: Target) -> None:
     \b
       blumfeld topic clear orders payments
     """
-    from client.cli import failures, for_tests
+    from client.cli import for_tests
 
     for name in names:
         if name in _INTERNAL:
@@ -220,7 +215,7 @@ def compact(name: str, target: Target) -> None:
     \b
       blumfeld topic compact prices
     """
-    from client.cli import failures, for_tests
+    from client.cli import for_tests
 
     failures.run(for_tests.compact(target, name))
 
@@ -254,7 +249,6 @@ def delete_records(name: str, partitions: tuple[int, ...], before: str, target: 
       blumfeld topic delete-records orders --before end
       blumfeld topic delete-records orders -p 0 --before 1000
     """
-    from client.cli import failures
     from client.cli.topic import run
     from client.positions import PositionError, parse_position
     from cluster.host.clock import SystemClock
@@ -284,7 +278,6 @@ def give_up(name: str, partitions: tuple[int, ...], force: bool, dry_run: bool, 
       blumfeld topic give-up orders --dry-run
       blumfeld topic give-up orders -p 0
     """
-    from client.cli import failures
     from client.cli.topic import damage
 
     failures.run(damage.give_up(target, name, partitions, force=force, dry_run=dry_run))
@@ -311,7 +304,6 @@ def reassign(name: str | None, partitions: tuple[int, ...], replicas: str | None
       blumfeld topic reassign
       blumfeld topic reassign orders --cancel
     """
-    from client.cli import failures
     from client.cli.topic import run
 
     if name is None:
@@ -346,7 +338,6 @@ def elect(name: str, partitions: tuple[int, ...], unclean: bool, dry_run: bool, 
       blumfeld topic elect orders --unclean --dry-run
       blumfeld topic elect orders -p 0 --unclean
     """
-    from client.cli import failures
     from client.cli.topic import run
 
     if dry_run and not unclean:

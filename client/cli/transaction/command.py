@@ -4,6 +4,7 @@ from typing import Final
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, duration_ms, format_option, parse_duration, target_options
 
 _STATES: Final = ("Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Empty")
@@ -36,7 +37,6 @@ def list_transactions(
       blumfeld transaction list --open-for 1m             transactions that may block consumers
       blumfeld transaction list --like 'billing-.*' --format json
     """
-    from client.cli import failures
     from client.cli.transaction import run
 
     min_duration_ms = None if open_for is None else duration_ms(open_for)
@@ -55,7 +55,6 @@ def describe(names: tuple[str, ...], style: str, target: Target) -> None:
     \b
       blumfeld transaction describe billing-1
     """
-    from client.cli import failures
     from client.cli.transaction import run
 
     failures.run(run.describe(target, names, style))
@@ -83,7 +82,6 @@ def abort(
       blumfeld transaction abort billing-1
       blumfeld transaction abort -t orders -p 0 --start-offset 4711
     """
-    from client.cli import failures
     from client.cli.transaction import run
 
     is_set = [each is not None for each in (topic, partition, start_offset)]
@@ -117,7 +115,6 @@ def hanging(topics: tuple[str, ...], silent_ms: int, style: str, target: Target)
       blumfeld transaction hanging
       blumfeld transaction hanging orders --silent-for 1m
     """
-    from client.cli import failures
     from client.cli.transaction import run
 
     failures.run(run.hanging(target, topics, silent_ms, style))

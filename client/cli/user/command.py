@@ -4,6 +4,7 @@ from pathlib import Path
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, format_option, target_options
 
 _MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
@@ -59,7 +60,6 @@ def create(
       blumfeld user create alice --password-file alice.password
       openssl rand -hex 16 | tee bob.password | blumfeld user create bob
     """
-    from client.cli import failures
     from client.cli.password import read_password
     from client.cli.user import run
 
@@ -76,7 +76,6 @@ def list_users(style: str, target: Target) -> None:
     \b
       blumfeld user list
     """
-    from client.cli import failures
     from client.cli.user import run
 
     failures.run(run.list_users(target, style))
@@ -93,7 +92,6 @@ def delete(names: tuple[str, ...], target: Target) -> None:
     \b
       blumfeld user delete alice bob
     """
-    from client.cli import failures
     from client.cli.user import run
 
     failures.run(run.delete(target, names))

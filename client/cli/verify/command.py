@@ -4,6 +4,7 @@ from pathlib import Path
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, format_option, parse_duration, target_options
 
 
@@ -59,7 +60,6 @@ def verify(
     """
     import secrets
 
-    from client.cli import failures
     from client.cli.verify import run
     from client.verify.workload import RECORDS_MAX, WorkloadSettings
 

@@ -2,6 +2,7 @@
 
 import click
 
+from client.cli import failures
 from client.cli.options import HELP_OPTIONS, Target, target_options
 
 
@@ -19,7 +20,6 @@ def watch(topics: tuple[str, ...], once: bool, target: Target) -> None:
       blumfeld watch
       blumfeld watch orders --once
     """
-    from client.cli import failures
     from client.cli.watch import run
 
     failures.run(run.watch(target, topics, once=once))
