@@ -33,9 +33,8 @@ from tests.unit.broker.log.logs import NOW
 from tests.unit.broker.maintenance.rig import Calls
 from tests.unit.controller.fakes import FakeNet, Hub, Spawner
 
-PROPERTIES = BrokerProperties.of(
-    {"log.cleanup.policy": "compact", "log.segment.bytes": "600", "log.cleaner.backoff.ms": "100"}
-)
+SETTINGS = {"log.cleanup.policy": "compact", "log.segment.bytes": "600", "log.cleaner.backoff.ms": "100"}
+PROPERTIES = BrokerProperties.of(SETTINGS)
 TOPIC_ID = Uuid(b"t" * 16)
 
 
@@ -153,6 +152,32 @@ def test_a_dirty_log_is_compacted_and_the_progress_is_checkpointed(tmp_path: Pat
         assert log.take_removed_files()
         task.cancel()
         assert (house.errors, house.ends) == ([], [])
+
+    run(scene)
+
+
+@pytest.mark.parametrize(("map_bytes", "together"), [(2**20, 3), (20_000, 1)])
+def test_passes_wait_for_the_disk_together_if_their_keys_fit_the_map(tmp_path, map_bytes, together):
+    async def scene():
+        house = House(tmp_path, BrokerProperties.of(SETTINGS | {"log.cleaner.dedupe.buffer.size": str(map_bytes)}))
+        more = [
+            PartitionRecord(topic_id=TOPIC_ID, partition=number, replicas=(1,), isr=(1,), leader=1, leader_epoch=0)
+            for number in range(1, 5)
+        ]
+        house.replicas.on_image(house.replicas.image.apply(more, 2, 1))
+        logs = []
+        for partition in house.replicas.partitions():
+            house.partition = partition
+            house.fill()
+            logs.append(partition.log)
+        state, house.disk.sync_s = house.state, 10
+        task = asyncio.ensure_future(house.keeper.compactor.run())
+        await asyncio.sleep(5)
+        assert len({path.parent for path in tmp_path.glob("*/*.cleaned")}) == together
+        house.disk.sync_s = 0
+        await asyncio.sleep(10)
+        assert [(each.clean_end_offset > 0, final_state(each)) for each in logs] == [(True, state)] * 5
+        task.cancel()
 
     run(scene)
 
