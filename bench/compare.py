@@ -1,6 +1,6 @@
 """Compares Blumfeld with Apache Kafka: the same clients on the same machine, on each cluster in turn.
 
-    make bench                                    everything, the most important workloads first
+    make bench                                    everything, the published workloads first
     make bench PICK=main                          only those
     make bench PICK=app-2,latency ROUNDS=1        the workloads with these name prefixes, one round of each
     make bench ADD=1                              go on after an interrupted run
@@ -158,8 +158,7 @@ def progress(text: str) -> None:
 
 def descriptions(duration_s: int) -> dict[str, str]:
     """Return the description of each workload, in table order."""
-    workloads = (each for table in plan.TABLES.values() for each in table)
-    return {each.name: each.about + f", for {duration_s} s" * (each.name in _SUSTAINED) for each in workloads}
+    return {each.name: each.about + f", for {duration_s} s" * (each.name in _SUSTAINED) for each in plan.ALL}
 
 
 def describe_run() -> tuple[str, str]:
@@ -209,14 +208,15 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     if options.warm_up < 0:
         parser.error(f"--warm-up is at least 0 seconds, not {options.warm_up}")
     words = [word.strip() for word in options.pick.split(",") if word.strip()]
-    beginnings = tuple(each for word in words for each in (plan.MAIN if word == "main" else (word,)))
+    beginnings = tuple(word for word in words if word != "main")
+    names = plan.MAIN if "main" in words else () if words else plan.ORDER
     unknown = [each for each in beginnings if not any(name.startswith(each) for name in plan.ORDER)]
     if unknown:
         parser.error(f"no workload's name begins with {' or '.join(unknown)}; there are {', '.join(plan.ORDER)}")
     if options.quick:
         options.rounds = options.rounds or 1
-        beginnings = beginnings or tuple(workload.name for workload in ORDINARY)
-    options.picked = [name for name in plan.ORDER if name.startswith(beginnings or "")]
+        names = names if words else [workload.name for workload in ORDINARY]
+    options.picked = [name for name in plan.ORDER if name in names or name.startswith(beginnings)]
     options.clusters = [name for name in (THEIRS, OURS) if name.lower().endswith(options.only or "")]
     return options
 
@@ -247,9 +247,10 @@ def main() -> None:
         print("\n".join(f"{name:18} {descriptions(options.duration)[name]}" for name in plan.ORDER))
         return
     if options.page:
-        tables = {name: [each.name for each in workloads] for name, workloads in plan.TABLES.items()}
-        for page in pages.update(load_earlier(), tables, tools.ROOT):
-            print(f"wrote {page}")
+        try:
+            print("wrote", *pages.update(load_earlier(), plan.PUBLISHED, tools.ROOT))
+        except ValueError as error:
+            sys.exit(f"cannot write the pages: {error}")
         return
     found = first_results(options)
     if options.add and not options.pick:

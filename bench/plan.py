@@ -1,39 +1,50 @@
-"""The workloads of `make bench`: their tables, and the order in which they run."""
+"""The workloads of `make bench`: the order in which they run, and the figures that are published."""
 
-from collections.abc import Mapping
+from typing import NamedTuple
 
 import sustained
-from workloads import LATENCIES, ORDINARY, OTHERS, SHARE_GROUPS, START, WITH_TLS, Start, Workload
+from workloads import LATENCIES, ORDINARY, OTHERS, SHARE_GROUPS, START, WITH_TLS, Workload
 
-#: The tables of docs/performance.md, with their rows.
-TABLES: Mapping[str, tuple[Workload | Start, ...]] = {
-    "applications": (*ORDINARY, *WITH_TLS),
-    "other loads": OTHERS,
-    "latency": LATENCIES,
-    "the start": (START,),
-    "sustained load": sustained.WORKLOADS,
-    "share groups": SHARE_GROUPS,
-}
 
-#: These run first, so that an interrupted run has the README's rows and the lowest ratios. Small requests warm up a
-#: JVM fastest, because they make the most calls, and each later load adds little code to those before it.
-MAIN = (
-    "start",
-    "app-50-callers",
-    "app-1-caller",
-    "app-200b",
-    "app-2kb",
-    "app-zstd",
-    "app-100-partitions",
-    "app-read",
-    "cold-read",
-    "catch-up",
-    "sustained-max",
+class Published(NamedTuple):
+    """A row of docs/performance.md."""
+
+    workload: str
+    figure: str
+    label: str
+    unit: str
+    in_readme: bool = False
+
+
+#: Their workloads run first, in this order. Small requests warm up a JVM fastest, because they make the most calls,
+#: and each later load adds little code to those before it.
+PUBLISHED = (
+    Published("start", "first_record_s", "from the start to the first acknowledged record", "s", in_readme=True),
+    Published("start", "idle_mb", "memory of an idle node", "MB"),
+    Published("start", "loaded_mb", "memory of a node after 1.5 million records", "MB", in_readme=True),
+    Published("start", "silence_s", "pause of writes after their leader is killed", "s", in_readme=True),
+    Published("app-50-callers", "records_s", "50 clients that wait for each response", "records/s", in_readme=True),
+    Published("app-1-caller", "records_s", "one client that waits for each response", "records/s"),
+    Published("app-200b", "records_s", "writing records of 200 B", "records/s", in_readme=True),
+    Published("app-2kb", "records_s", "writing records of 2 KB", "records/s", in_readme=True),
+    Published("large-records", "records_s", "writing records of 64 KB", "records/s"),
+    Published("app-100-partitions", "records_s", "writing records of 200 B into 100 partitions", "records/s"),
+    Published("acks-1", "records_s", "writing records of 200 B with acks=1", "records/s"),
+    Published("java", "mb_s", "writing records of 1 KiB with the Java client", "MB/s"),
+    Published("app-read", "records_s", "reading records of 200 B", "records/s", in_readme=True),
+    Published("cold-read", "cold_mb_s", "reading a log that is not in the page cache", "MB/s"),
+    Published("latency-1000", "acknowledged_p50_ms", "latency at 1,000 records/s with librdkafka, p50", "ms"),
+    Published("latency-1000", "acknowledged_p99_ms", "latency at 1,000 records/s with librdkafka, p99", "ms"),
+    Published("sustained-max", "mb_s", "sustained load: writing", "MB/s"),
+    Published("sustained-max", "quiet_p99_ms", "sustained load: latency in a quiet topic, p99", "ms"),
+    Published("sustained-max", "table_mb", "sustained load: size of a compacted topic", "MB"),
 )
+MAIN = tuple(dict.fromkeys(each.workload for each in PUBLISHED))
 
 #: The workloads that share one cluster of Apache Kafka, in the order in which they run.
 PLAINTEXT: list[Workload] = sorted(
     (*ORDINARY, *LATENCIES, *OTHERS, *sustained.WORKLOADS, *SHARE_GROUPS),
     key=lambda each: MAIN.index(each.name) if each.name in MAIN else len(MAIN),
 )
-ORDER = tuple(each.name for each in (START, *PLAINTEXT, *WITH_TLS))
+ALL = (START, *PLAINTEXT, *WITH_TLS)
+ORDER = tuple(each.name for each in ALL)

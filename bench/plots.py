@@ -7,7 +7,7 @@ from html import escape
 from itertools import pairwise
 from statistics import median
 
-from results import SECTIONS, Results, Row, rows
+from results import UNITS, Results, Row, all_rows
 
 _COLOURS = ("#1f6feb", "#d1742f")
 _GREY = "#8b949e"
@@ -16,29 +16,32 @@ _QUANTILE = re.compile(r"acknowledged_p([\d.]+)_ms")
 
 
 def better(results: Results) -> str:
-    """Draw one bar per figure. A bar to the right shows by what factor Blumfeld is better."""
-    found = [(section, row) for section in SECTIONS for row in rows(results, section) if row.ratio]
-    left, width, line = 430, 420, 20
-    times = [_times(section, row.ratio) for section, row in found if row.ratio]
-    low, high = min([0.5, *times]), max([10.0, *times])
+    """Draw the bars of all figures that have a ratio."""
+    return bars({f"{row.workload}: {UNITS[row.figure]}": row for row in all_rows(results) if row.ratio})
+
+
+def bars(found: Mapping[str, Row]) -> str:
+    """Draw one bar for each label, on a logarithmic axis. A bar to the right shows how much better Blumfeld is."""
+    left, width, line = 330, 380, 20
+    times = [row.advantage for row in found.values()]
+    low, high = min([0.7, *times]), max([4.0, *times])
 
     def x(value: float) -> float:
         return left + width * math.log(min(max(value, low), high) / low) / math.log(high / low)
 
     height = line * (len(found) + 2)
     parts = [
-        _text(x(1), 14, "as good", "middle", _GREY),
+        _text(x(1), 14, "Apache Kafka", "middle", _GREY),
         _line((x(1), 20), (x(1), height - line / 2), _GREY),
     ]
-    for place, (section, row) in enumerate(found):
-        assert row.ratio is not None
-        y, value = line * (place + 1.5), _times(section, row.ratio)
+    for place, (label, row) in enumerate(found.items()):
+        y, value = line * (place + 1.5), row.advantage
         begin, end = sorted((x(1), x(value)))
-        colour = _COLOURS[0] if value >= 1 else _COLOURS[1]
-        parts.append(_text(left - 10, y + 4, _name(results, section, row), "end"))
+        colour = _GREY if row.is_about_equal else _COLOURS[0] if value >= 1 else _COLOURS[1]
+        parts.append(_text(left - 10, y + 4, label, "end"))
         parts.append(f'<rect x="{begin:.1f}" y="{y - 6:.1f}" width="{end - begin:.1f}" height="12" fill="{colour}"/>')
-        parts.append(_text(end + 6, y + 4, f"{value:.2g} x" if value < 100 else f"{value:.0f} x"))
-    return _picture(left + width + 60, height, parts)
+        parts.append(_text(end + 6, y + 4, row.verdict))
+    return _picture(left + width + 120, height, parts)
 
 
 def latencies(results: Results) -> str:
@@ -74,15 +77,6 @@ def latencies(results: Results) -> str:
             if curve:
                 parts.append(_text(left + side, y(curve[-1][1]) - 6, cluster, "end", colour))
     return _picture(gap + len(panels) * (side + gap), top + side + 30, parts)
-
-
-def _times(section: str, ratio: float) -> float:
-    """Convert a ratio to an improvement factor. Higher is better only for throughput."""
-    return ratio if section == "Throughput" else 1 / ratio
-
-
-def _name(results: Results, section: str, row: Row) -> str:
-    return f"{row.workload}: {SECTIONS[section][row.figure]}"
 
 
 def _curves(results: Results, workload: str) -> Mapping[str, Sequence[tuple[float, float]]]:

@@ -1,8 +1,8 @@
 """Benchmark results: medians, ranges and ratios, as a terminal table and as JSON."""
 
 import json
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 
@@ -46,6 +46,8 @@ UNITS = {figure: unit for section in SECTIONS.values() for figure, unit in secti
 COMPILING, COMPILING_MAX = "compiling_share", 0.05
 #: The figure for how long the workload had been repeated before a run.
 WARM_UP_S = "warm_up_s"
+#: A ratio can differ by this factor in another run, so a smaller difference counts as none.
+NOISE = 1.25
 _RATES = SECTIONS["Throughput"]
 _COUNTS = ("fenced", "leader_changes")
 _COST = "nodes_cpu_us_record"
@@ -72,23 +74,12 @@ class Results:
         """Return the figure's value from each round that has it."""
         return [each[figure] for each in self.rounds[workload].get(cluster, []) if figure in each]
 
-    def only(self, workloads: Collection[str]) -> "Results":
-        return replace(self, rounds={name: rounds for name, rounds in self.rounds.items() if name in workloads})
-
     def workloads(self) -> list[str]:
         """Return the workloads that have results, in table order."""
         return [name for name in {**self.about, **self.rounds} if name in self.rounds]
 
     def is_warm(self, workload: str) -> bool:
         return median(self.values(workload, self.clusters[1], COMPILING)) < COMPILING_MAX
-
-    def warm_up(self, workload: str) -> str:
-        """Say how the warm-up of the other cluster ended, if it had one."""
-        seconds, shares = (self.values(workload, self.clusters[1], figure) for figure in (WARM_UP_S, COMPILING))
-        if not seconds:
-            return ""
-        end = "warm" if self.is_warm(workload) else "time limit"
-        return f"{end} after {seconds[0]:.0f} s; compiler {100 * median(shares):.1f} %"
 
     def put(self, workload: str, about: str, rounds: dict[str, list[Figures]], failures: Sequence[str]) -> None:
         """Replace all that is known of a workload."""
@@ -119,6 +110,23 @@ class Row:
         return _ratio(self.ours, self.theirs) if self.is_warmed_up else None
 
     @property
+    def advantage(self) -> float:
+        """Return the factor by which our median is better. Higher is better only for rates."""
+        ratio = median(self.ours) / median(self.theirs)
+        return ratio if self.figure in _RATES else 1 / ratio
+
+    @property
+    def is_about_equal(self) -> bool:
+        return 1 / NOISE < self.advantage < NOISE
+
+    @property
+    def verdict(self) -> str:
+        if self.is_about_equal:
+            return "about equal"
+        factor = self.advantage
+        return f"{rounded(factor)} times better" if factor > 1 else f"{rounded(1 / factor)} times worse"
+
+    @property
     def cost_ratio(self) -> float | None:
         return _ratio(*self.costs)
 
@@ -140,7 +148,12 @@ def rows(results: Results, section: str) -> Iterator[Row]:
             costs = [results.values(workload, each, _COST) if figure in _RATES else [] for each in results.clusters]
             values = [results.values(workload, each, figure) for each in (ours, theirs)]
             if any(values):
-                yield Row(workload, figure, values[0], values[1], (costs[0], costs[1]), bool(results.warm_up(workload)))
+                is_warmed_up = bool(results.values(workload, theirs, WARM_UP_S))
+                yield Row(workload, figure, values[0], values[1], (costs[0], costs[1]), is_warmed_up)
+
+
+def all_rows(results: Results) -> list[Row]:
+    return [row for section in SECTIONS for row in rows(results, section)]
 
 
 def heads(results: Results) -> tuple[str, ...]:
@@ -182,6 +195,11 @@ def number(value: float) -> str:
     if value >= 100:
         return f"{value:,.0f}"
     return f"{value:.1f}" if value >= 10 else f"{value:.2f}" if value >= 0.1 else f"{value:.3f}"
+
+
+def rounded(value: float) -> str:
+    """Format with two significant digits."""
+    return f"{float(f'{value:.2g}'):,.15g}"
 
 
 def save(results: Results, path: Path) -> None:

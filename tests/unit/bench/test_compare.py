@@ -19,11 +19,9 @@ def _no_machine(monkeypatch, tmp_path):
     monkeypatch.setattr(compare.clusters, "servers", lambda *_, **__: nullcontext())
 
 
-def test_the_main_workloads_run_first_and_every_workload_has_a_table():
+def test_the_main_workloads_run_first_and_the_pages_have_their_marks():
     assert compare.parse(["--pick=main"]).picked == list(plan.MAIN) == compare.parse([]).picked[: len(plan.MAIN)]
-    assert sorted(plan.ORDER) == sorted(compare.descriptions(60))
-    assert all(pages.begin(name) in (tools.ROOT / "docs/performance.md").read_text() for name in plan.TABLES)
-    assert pages.begin(pages.SUMMARY) in (tools.ROOT / "README.md").read_text()
+    assert all(pages.BEGIN in (tools.ROOT / page).read_text() for page in ("docs/performance.md", "README.md"))
 
 
 def test_an_interrupted_run_keeps_its_complete_workloads_and_their_failures(monkeypatch):

@@ -6,10 +6,10 @@ import pages
 import plots
 import pytest
 import results
+from plan import Published
 from results import Results, Row, rows
 
 WARM = {"warm_up_s": 40, "compiling_share": 0.031}
-TABLES = {"writes": ["write-1k"], "queues": ["share-1"]}
 
 
 def measured() -> Results:
@@ -40,55 +40,61 @@ def test_a_row_has_medians_spreads_and_cpu_usage() -> None:
     assert row(measured(), "Throughput").cells() == ("400 (300-500)", "80.0 (60.0-100)", "5.00", "5.00 / 20.0", "0.25")
 
 
-def test_a_table_names_its_releases_and_the_warm_up() -> None:
-    assert pages.details(measured().only(["write-1k"])).splitlines() == [
-        "Ours 1 and Theirs 2; 2 rounds; here.",
-        "",
-        "|  |  | Ours | Theirs | ratio | CPU us/record | CPU ratio | Kafka's warm-up |",
-        "| --- | --- | --- | --- | --- | --- | --- | --- |",
-        "| 1 KiB | MB/s | 400 (300-500) | 80.0 (60.0-100) | 5.00 | 5.00 / 20.0 | 0.25 "
-        "| warm after 40 s; compiler 3.1 % |",
-    ]
+@pytest.mark.parametrize(
+    ("figure", "ours", "verdict"),
+    [
+        ("mb_s", 119, "about equal"),
+        ("mb_s", 85, "about equal"),
+        ("mb_s", 153, "1.5 times better"),
+        ("mb_s", 50, "2 times worse"),
+        ("table_mb", 160, "1.6 times worse"),
+        ("read_p50_ms", 8, "12 times better"),
+    ],
+)
+def test_a_verdict_knows_the_noise_and_which_direction_is_better(figure, ours, verdict):
+    assert Row("any", figure, [ours], [100], ([], []), True).verdict == verdict
 
 
-def test_a_warm_up_that_reached_its_limit_is_named() -> None:
-    found = measured()
-    found.put(
-        "write-1k", "", {"Ours": [{"mb_s": 1}], "Theirs": [{"mb_s": 1, "warm_up_s": 603, "compiling_share": 0.07}]}, []
-    )
-    assert "| time limit after 603 s; compiler 7.0 % |" in pages.details(found)
-    assert "time limit after 603 s" in pages.summary(found)
-
-
-def test_there_is_no_ratio_without_a_warm_up() -> None:
-    found = Results(("Ours", "Theirs"))
-    found.put("start", "new", {"Ours": [{"idle_mb": 40}], "Theirs": [{"idle_mb": 400}]}, [])
-    assert pages.details(found).endswith("| new | MB a node, idle | 40.0 | 400 |")
-
-
-def test_the_summary_has_the_headlines_the_lowest_ratio_and_the_start() -> None:
-    found = measured()
-    for name, figure, ours in (("app-2kb", "records_s", 200), ("cold-read", "cold_mb_s", 90)):
-        found.put(name, name, {"Ours": [{figure: ours}], "Theirs": [{figure: 100, **WARM}]}, [])
-    found.put("start", "new", {"Ours": [{"first_record_s": 1}], "Theirs": [{"first_record_s": 12}]}, [])
-    assert pages.summary(found).splitlines()[4:] == [
-        "| writing records of about 2 KB | 200 records/s | 100 records/s | 2.00 |",
-        "| cold-read (the lowest ratio of all measured rates) | 90.0 MB/s | 100 MB/s | 0.90 |",
-        "| from the start to the first acknowledged record | 1.00 s | 12.0 s |  |",
-    ]
-
-
-def test_no_row_of_an_older_run_stays_and_all_other_text_does(tmp_path: Path) -> None:
-    def page(parts):
-        return "".join(f"before\n{pages.begin(name)}\n{text}\n{pages.END}\nbehind\n" for name, text in parts.items())
-
+@pytest.fixture
+def root(tmp_path):
     (tmp_path / "docs").mkdir()
-    (tmp_path / "docs/performance.md").write_text(page(dict.fromkeys(TABLES, "old")))
-    (tmp_path / "README.md").write_text(page({pages.SUMMARY: "old"}))
-    assert [each.read_text() for each in pages.update(measured(), TABLES, tmp_path)] == [
-        page({"writes": pages.details(measured().only(["write-1k"])), "queues": pages.NOT_MEASURED}),
-        page({pages.SUMMARY: pages.summary(measured())}),
+    for page in ("docs/performance.md", "README.md"):
+        (tmp_path / page).write_text(f"before\n{pages.BEGIN}\nold\n{pages.END}\nbehind\n")
+    return tmp_path
+
+
+def test_the_manual_gets_all_rows_rounded_and_the_readme_gets_the_worst_too(root):
+    found = measured()
+    cold = {**WARM, "compiling_share": 0.07}
+    found.put("read", "", {"Ours": [{"records_s": 1_970_329}], "Theirs": [{"records_s": 2_151_000, **cold}]}, [])
+    found.put("start", "", {"Ours": [{"silence_s": 0.143}], "Theirs": [{"silence_s": 9.01}]}, [])
+    published = (
+        Published("write-1k", "mb_s", "writing", "MB/s"),
+        Published("read", "records_s", "reading", "records/s"),
+        Published("start", "silence_s", "pause", "s", in_readme=True),
+    )
+    manual, chart, readme = (each.read_text() for each in pages.update(found, published, root))
+    assert manual.splitlines() == [
+        "before",
+        pages.BEGIN,
+        "Ours 1 and Theirs 2; here.",
+        "",
+        "|  | Ours | Theirs | Ours is |",
+        "| --- | --- | --- | --- |",
+        "| writing | 400 MB/s | 80 MB/s | 5 times better |",
+        "| reading | 2,000,000 records/s | 2,200,000 records/s (still compiling) | about equal |",
+        "| pause | 0.14 s | 9 s | 63 times better |",
+        pages.END,
+        "behind",
     ]
+    assert readme.splitlines()[6:] == manual.splitlines()[7:]
+    assert ">5 times better<" in chart
+
+
+def test_no_page_changes_if_a_cluster_lacks_a_published_figure(root):
+    with pytest.raises(ValueError, match="ADD=1 PICK=latency-1000"):
+        pages.update(measured(), [Published("latency-1000", "acknowledged_p50_ms", "p50", "ms")], root)
+    assert "old" in (root / "README.md").read_text()
 
 
 def test_saved_results_are_read_back(tmp_path: Path) -> None:
