@@ -1,5 +1,7 @@
 """The `blumfeld` command. It imports only the subcommand that is being run."""
 
+import atexit
+import gc
 from importlib import import_module
 from typing import Any
 
@@ -74,6 +76,7 @@ _MODULES = {
 }
 #: "blumfeld." where the packages are installed, "" in a checkout.
 _PREFIX = (__package__ or "").removesuffix("node")
+_GC_THRESHOLD = 20_000
 
 
 def load_command(name: str) -> click.Command:
@@ -91,6 +94,12 @@ def _is_encoding_error(error: ValueError) -> bool:
 
 class LazyGroup(click.Group):
     """A command group that imports a subcommand when it is called, so that each starts fast."""
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        """Run as a program. Garbage collection during the imports and at the exit would slow every short command."""
+        gc.set_threshold(_GC_THRESHOLD)
+        atexit.register(gc.freeze)
+        return super().__call__(*args, **kwargs)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list(COMMANDS)
