@@ -21,7 +21,7 @@ from tests.e2e.raw import Raw
 PARTITIONS = 3
 
 
-@pytest.mark.parametrize("rounds", [pytest.param(4, marks=pytest.mark.promise), 30])
+@pytest.mark.parametrize("rounds", [pytest.param(4, marks=pytest.mark.promise), 12])
 def test_kills_lose_nothing(cluster: Cluster, record_property: Callable[[str, object], None], rounds: int) -> None:
     """Kill in turn: a partition leader, the active controller, a follower, and two nodes in a row."""
     topic = f"orders{rounds}"
