@@ -6,7 +6,7 @@ while the others wait for the disk. Together they get the memory and the share o
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
@@ -17,8 +17,7 @@ from broker.log.integrity import lacks_derived_state
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.retention import AgreedTime
-from broker.log.storage.steps import Step, SyncDue
-from broker.maintenance.pacing import Pacer
+from broker.maintenance.pacing import Pacer, SharedPacer
 from broker.maintenance.peer_clocks import PeerClocks
 from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
@@ -35,6 +34,8 @@ log = logging.getLogger(__name__)
 RETRY_MS = 600_000
 #: Each pass occupies one of the disk's threads for syncs, and one thread must remain for appends.
 PASSES_MAX = 3
+#: The most that a short pass reads. This also limits the disk space for its new segments.
+SHORT_PASS_BYTES = 128 * 2**20
 
 #: See `Compactor.request`.
 RequestCompaction = Callable[[Partition, int], int]
@@ -67,9 +68,7 @@ class Compactor:
         self._failed: dict[PartitionLog, int] = {}
         self._requested: dict[Partition, int] = {}
         self._wakeup = Wakeup()
-        #: Held by the pass that uses `_pacer`.
-        self._working = asyncio.Lock()
-        self._pacer = Pacer(clock)
+        self._pacer = SharedPacer(clock)
 
     def request(self, partition: Partition, offset: int) -> int:
         """Try once to compact below `offset`, whatever the dirty ratio. Return the end of the compacted part."""
@@ -91,7 +90,7 @@ class Compactor:
                 completed = await asyncio.gather(
                     *(self._compact_if_due(each, map_bytes // len(chosen)) for each in chosen)
                 )
-            if not any(completed):
+            if not completed or not all(completed):
                 await self._wakeup.wait_at_most(self._clock, self._properties.integer("log.cleaner.backoff.ms"))
 
     async def _next_requested(self) -> _Due | None:
@@ -102,7 +101,7 @@ class Compactor:
         return None
 
     async def _dirtiest(self, map_bytes: int) -> list[Partition]:
-        """Return the partitions to compact next: several only if the keys of each fit into a share of the map."""
+        """Return the partitions to compact next: several only if all their passes are short."""
         due: list[_Due] = []
         pacer, now_ms = Pacer(self._clock), self._clock.now_ms()
         self._failed = {each: retry_ms for each, retry_ms in self._failed.items() if retry_ms > now_ms}
@@ -112,7 +111,7 @@ class Compactor:
                 due += [] if found is None else [found]
                 await pacer.step()
         due = sorted(due, key=lambda each: -each.dirty.ratio)[:PASSES_MAX]
-        if any(each.dirty.offset_count * ENTRY_BYTES * len(due) > map_bytes for each in due):
+        if not all(_is_short(each.dirty, map_bytes // len(due)) for each in due):
             del due[1:]
         return [each.partition for each in due]
 
@@ -150,7 +149,7 @@ class Compactor:
         compaction = CompactionPass(partition_log, dirty, latest, time, partition.purge_limit)
         started_ms, steps = self._clock.now_ms(), compaction.steps()
         try:
-            while (sync := await self._work_until_sync(steps)) is not None:
+            while (sync := await self._pacer.run_until_wait(steps)) is not None:
                 await self._flusher.sync(sync)
             if not compaction.completed:
                 return False
@@ -177,16 +176,6 @@ class Compactor:
         )
         return True
 
-    async def _work_until_sync(self, steps: Iterator[Step]) -> SyncDue | None:
-        """Return None at the end of `steps`."""
-        async with self._working:
-            self._pacer.restart()
-            for step in steps:
-                if step is not None:
-                    return step
-                await self._pacer.step()
-        return None
-
     def _on_failure(self, partition_log: PartitionLog, error: OSError) -> None:
         if error.errno in FULL:
             # Compaction is optional, so give up and leave the space to appends.
@@ -198,6 +187,11 @@ class Compactor:
         """A pass changes its log only by whole segments, so the log is intact and the broker goes on."""
         self._failed[partition_log] = self._clock.now_ms() + RETRY_MS
         log.exception("%s: compaction failed, and is tried again in %d s", partition_log.partition, RETRY_MS // 1000)
+
+
+def _is_short(dirty: DirtyPart, map_bytes: int) -> bool:
+    keys_max = dirty.end_offset - dirty.start_offset
+    return keys_max * ENTRY_BYTES <= map_bytes and dirty.clean_bytes + dirty.dirty_bytes <= SHORT_PASS_BYTES
 
 
 def _may_compact(partition: Partition) -> bool:

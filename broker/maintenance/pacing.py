@@ -1,8 +1,12 @@
 """Runs long work on the event loop in slices, at a bounded share of its time."""
 
-from typing import Final
+import asyncio
+from collections.abc import Iterator
+from typing import Final, TypeVar
 
 from cluster.seams import Clock
+
+WaitT = TypeVar("WaitT")
 
 #: The shortest pause between two slices.
 PAUSE_MS: Final = 1
@@ -26,6 +30,14 @@ class Pacer:
         self._started_ms = self._clock.now_ms()
         self._steps = 0
 
+    def resume(self, idle_since_ms: int) -> None:
+        """Go on with the slice after a wait. Only a wait that was as long as the due pause begins a new slice."""
+        waited_ms = self._clock.now_ms() - idle_since_ms
+        if waited_ms >= 2 * (idle_since_ms - self._started_ms):
+            self.restart()
+        else:
+            self._started_ms += waited_ms
+
     async def step(self) -> None:
         self._steps += 1
         paused_ms = self._clock.now_ms()
@@ -35,3 +47,27 @@ class Pacer:
             self.restart()
             waited_ms = self._started_ms - paused_ms
             self._slice_ms = min(max(waited_ms - 2 * elapsed_ms + 2, 2) // 2, SLICE_MS_MAX)
+
+
+class SharedPacer:
+    """Gives several tasks together the share of one. They work in turn, each until it has to wait for something."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._pacer = Pacer(clock)
+        self._lock = asyncio.Lock()
+        self._idle_since_ms = clock.now_ms()
+
+    async def run_until_wait(self, steps: Iterator[WaitT | None]) -> WaitT | None:
+        """Return the first step that is not None, or None at the end of `steps`."""
+        async with self._lock:
+            self._pacer.resume(self._idle_since_ms)
+            try:
+                await self._pacer.step()
+                for step in steps:
+                    if step is not None:
+                        return step
+                    await self._pacer.step()
+                return None
+            finally:
+                self._idle_since_ms = self._clock.now_ms()

@@ -40,10 +40,6 @@ class DirtyPart(NamedTuple):
     def ratio(self) -> float:
         return self.dirty_bytes / (self.clean_bytes + self.dirty_bytes)
 
-    @property
-    def offset_count(self) -> int:
-        return self.end_offset - self.start_offset
-
     def is_due(self, config: LogConfig) -> bool:
         return self.overdue or self.ratio > config.min_cleanable_dirty_ratio
 
