@@ -16,7 +16,7 @@ def update(results: Results, published: Sequence[Published], root: Path) -> list
     """Raises ValueError, and changes nothing, if a figure or a page's marks are missing."""
     measured = {(row.workload, row.figure): row for row in all_rows(results) if row.ours and row.theirs}
     if missing := {each.workload for each in published if (each.workload, each.figure) not in measured}:
-        raise ValueError(f"results are missing; run: make bench ADD=1 PICK={','.join(sorted(missing))}")
+        raise ValueError(f"results are missing; repeat make bench with ADD=1 PICK={','.join(sorted(missing))}")
     rows = {each: measured[each.workload, each.figure] for each in published}
     worst = min(rows.values(), key=lambda row: row.advantage)
     summary = {each: row for each, row in rows.items() if each.in_readme or row is worst}
