@@ -35,7 +35,7 @@ _TIMEOUT_S = 900
 _WARM_SHARE = 0.1
 _MIRROR_MAKER = (
     "java", "-Xms256m", "-Xmx2g", "-XX:+UseG1GC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
-    "-cp", f"{tools.KAFKA}/*", "org.apache.kafka.connect.mirror.MirrorMaker",
+    "-cp", f"{tools.MIRROR_MAKER}/*", "org.apache.kafka.connect.mirror.MirrorMaker",
 )  # fmt: skip
 
 
@@ -156,7 +156,7 @@ def main() -> None:
     needed_bytes = max(1.1 * each.size_bytes * (1 + each.replicas) for _, each in work)
     if shutil.disk_usage(tempfile.gettempdir()).free < needed_bytes:
         sys.exit(f"{tempfile.gettempdir()} needs {needed_bytes / 1e9:.0f} GB of free space")
-    tools.provide(with_kafka=True, with_librdkafka=False)
+    tools.provide(with_kafka=True, with_librdkafka=False, with_mirror_maker=True)
     with clusters.servers(clusters.Kafka) as kafka:
         clusters.wait_in_sync(kafka)
         for part, workload in work:

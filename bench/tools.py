@@ -16,8 +16,10 @@ from pathlib import Path
 ROOT = Path(__file__).parent.parent
 TOOLS = ROOT / ".tools"
 KAFKA_VERSION = "4.4.0"
-#: Shared with `make interop`, which fetches the same jars, except for the connectors, into the same folder.
+#: Shared with `make interop`, which fetches the same jars into the same folders.
 KAFKA = TOOLS / f"kafka-{KAFKA_VERSION}"
+#: The release that `_JARS` names, with the connectors.
+MIRROR_MAKER = TOOLS / "kafka-4.3.1"
 _JARS = ROOT / "tests" / "interop" / "java" / "pom.xml"
 _JAVA_OLDEST = 17
 #: Its go.mod names the version of franz-go, for `make interop` too.
@@ -58,7 +60,7 @@ class _Tool:
     make: Callable[[], None]
 
 
-def provide(with_kafka: bool, with_librdkafka: bool = True) -> None:
+def provide(with_kafka: bool, with_librdkafka: bool = True, with_mirror_maker: bool = False) -> None:
     """Install the clients and, if `with_kafka`, Apache Kafka. Raises Missing."""
     if not Path("/proc/self/smaps_rollup").exists():
         raise Missing("the nodes' resource use is read from /proc, which only Linux has")
@@ -73,7 +75,9 @@ def provide(with_kafka: bool, with_librdkafka: bool = True) -> None:
             _program(PACE, source, library),
         ]
     if with_kafka:
-        wanted.append(_Tool(f"Apache Kafka {KAFKA_VERSION}", ("mvn",), _has_kafka, _fetch_kafka))
+        wanted.append(_jars(KAFKA, "-P!connectors", f"-Dkafka.version={KAFKA_VERSION}"))
+    if with_mirror_maker:
+        wanted.append(_jars(MIRROR_MAKER))
     absent = [tool for tool in wanted if not tool.is_there()]
     # Report all missing programs at once, before any slow step.
     needs = dict.fromkeys(program for tool in absent for program in tool.needs)
@@ -150,17 +154,16 @@ def _fetch_librdkafka() -> None:
     shutil.rmtree(partial)
 
 
-def _has_kafka() -> bool:
-    return any(KAFKA.glob("connect-mirror-*.jar"))
+def _jars(folder: Path, *options: str) -> _Tool:
+    def fetch() -> None:
+        partial = folder.with_name(f"{folder.name}.partial")
+        shutil.rmtree(partial, ignore_errors=True)
+        goal = ("dependency:copy-dependencies", f"-DoutputDirectory={partial}")
+        _run(["mvn", "-q", "-B", "-f", str(_JARS), *goal, *options], ROOT)
+        shutil.rmtree(folder, ignore_errors=True)
+        partial.rename(folder)
 
-
-def _fetch_kafka() -> None:
-    partial = KAFKA.with_name(f"{KAFKA.name}.partial")
-    shutil.rmtree(partial, ignore_errors=True)
-    options = (f"-Dkafka.version={KAFKA_VERSION}", f"-DoutputDirectory={partial}")
-    _run(["mvn", "-q", "-B", "-f", str(_JARS), "dependency:copy-dependencies", *options], ROOT)
-    shutil.rmtree(KAFKA, ignore_errors=True)
-    partial.rename(KAFKA)
+    return _Tool(folder.name, ("mvn",), lambda: any(folder.glob("kafka_*.jar")), fetch)
 
 
 def _run(command: Sequence[str], directory: Path) -> None:
