@@ -123,7 +123,7 @@ def remaining_rot(world: World) -> list[str]:
     """The files in use that are still damaged.
 
     Producer snapshots are left out, as they are dropped when they are read. So are the index files of active segments,
-    which are rewritten from memory.
+    which are rewritten from memory, and stray logs, which nobody reads or repairs until they are restored.
     """
     found = []
     for machine in world.machines.values():
@@ -132,7 +132,7 @@ def remaining_rot(world: World) -> list[str]:
         unused = {log._segments.active.path(suffix) for log in logs for suffix in _INDEXES}
         for medium in machine.media.values():
             for path, inode in medium.files().items():
-                is_in_use = not any(word in path for word in ("delete", "damaged", names.SNAPSHOT_SUFFIX))
+                is_in_use = not any(word in path for word in ("delete", "damaged", "-stray/", names.SNAPSHOT_SUFFIX))
                 if inode.rot and is_in_use and path not in unused:
                     found.append(f"{path} on {machine.name}")
     return found
