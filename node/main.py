@@ -76,7 +76,6 @@ _MODULES = {
 }
 #: "blumfeld." where the packages are installed, "" in a checkout.
 _PREFIX = (__package__ or "").removesuffix("node")
-_GC_THRESHOLD = 20_000
 
 
 def load_command(name: str) -> click.Command:
@@ -96,8 +95,7 @@ class LazyGroup(click.Group):
     """A command group that imports a subcommand when it is called, so that each starts fast."""
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        """Run as a program. Garbage collection during the imports and at the exit would slow every short command."""
-        gc.set_threshold(_GC_THRESHOLD)
+        """Run as a program. A garbage collection at the exit would slow every short command."""
         atexit.register(gc.freeze)
         return super().__call__(*args, **kwargs)
 
