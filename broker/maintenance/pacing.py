@@ -50,7 +50,7 @@ class Pacer:
 
 
 class SharedPacer:
-    """Gives several tasks together the share of one. They work in turn, each until it has to wait for something."""
+    """Limits several tasks together to the loop time of one `Pacer`. Each task works until it has to wait."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock

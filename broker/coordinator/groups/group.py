@@ -72,7 +72,7 @@ class GroupContext:
 
 
 class CommitAttempt(NamedTuple):
-    """Who wants to commit which offsets."""
+    """The member and the offsets of an OffsetCommit or TxnOffsetCommit request."""
 
     caller: Caller
     member_id: str
