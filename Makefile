@@ -38,7 +38,7 @@ unexport PYTHONDONTWRITEBYTECODE
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
 
-BUILD_INPUTS := pyproject.toml setup.py $(wildcard cluster/*/*.[ch])
+BUILD_INPUTS := pyproject.toml setup.py $(wildcard cluster/*.h cluster/*/*.[ch])
 
 # $(call install,ARGUMENTS OF PIP)
 define install

@@ -2,11 +2,8 @@
  *
  * The bytes come from clients: a header is read only if all of it lies in the buffer, and so is a batch.
  */
-#include <pyconfig.h>
-#ifndef Py_GIL_DISABLED /* Free-threaded Python has no limited API. */
-#define Py_LIMITED_API 0x030B0000
-#endif
-#include <Python.h>
+#include "../_python.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 

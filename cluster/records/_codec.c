@@ -3,8 +3,8 @@
  * Both functions decline what is unusual or malformed. The reference then handles it, or produces the error message.
  * The bytes come from brokers: every read is checked against the end of the record first.
  */
-#define Py_LIMITED_API 0x030B0000
-#include <Python.h>
+#include "../_python.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>

@@ -5,9 +5,8 @@
  * SipHash-2-4 under a secret, so that no producer can choose two keys that collide. The bytes come from clients: every
  * read is checked against the end of the record first.
  */
-#define Py_LIMITED_API 0x030B0000
-#define PY_SSIZE_T_CLEAN
-#include <Python.h>
+#include "../_python.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>

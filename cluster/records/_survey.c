@@ -3,11 +3,8 @@
  * This version only reports whether the records are well-formed. The reference produces the error message.
  * The bytes come from clients: every read is checked against the end of the record first.
  */
-#include <pyconfig.h>
-#ifndef Py_GIL_DISABLED /* Free-threaded Python has no limited API. */
-#define Py_LIMITED_API 0x030B0000
-#endif
-#include <Python.h>
+#include "../_python.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 

@@ -5,11 +5,8 @@
  * fields, too many array elements. The reference then gives the result or the error message.
  * The bytes come from clients: only `take` advances in them, and only `put` writes.
  */
-#include <pyconfig.h>
-#ifndef Py_GIL_DISABLED /* Free-threaded Python has no limited API. */
-#define Py_LIMITED_API 0x030B0000
-#endif
-#include <Python.h>
+#include "../_python.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>

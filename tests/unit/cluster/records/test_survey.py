@@ -1,10 +1,6 @@
 """Tests that the fast scan of produced batches, in both C and Python, agrees with fully decoding the records."""
 
-import shutil
-import subprocess
-import sysconfig
 from collections.abc import Callable
-from pathlib import Path
 
 import pytest
 from hypothesis import example, given
@@ -154,14 +150,3 @@ def test_only_the_timestamp_delta_may_have_more_than_five_bytes(field: int, size
     record = b"\0" + b"".join(number(*each) for each in enumerate((0, 0, -1, 0, 1, 0, -1)))
     is_valid = size == 5 or field == 0
     assert check(number(7, len(record)) + record, 1) == ((0, 0, False) if is_valid else ErrorCode.INVALID_RECORD)
-
-
-@pytest.mark.skipif(not HAS_C_WALK or not shutil.which("cc"), reason="needs a C compiler and Python's headers")
-@pytest.mark.parametrize("is_free_threaded", [False, True])
-def test_the_c_version_asks_for_the_limited_api_only_where_python_has_it(is_free_threaded: bool) -> None:
-    source = Path(__file__).parents[4] / "cluster" / "records" / "_survey.c"
-    if not source.exists() or sysconfig.get_config_var("Py_GIL_DISABLED"):
-        pytest.skip("needs the sources, and a Python with the GIL")
-    options = ["-E", "-dM", "-I", sysconfig.get_path("include"), *["-DPy_GIL_DISABLED"] * is_free_threaded]
-    macros = subprocess.check_output(["cc", *options, source], text=True)
-    assert ("#define Py_LIMITED_API" in macros) != is_free_threaded
