@@ -6,8 +6,10 @@ mutant means that a test is missing.
 """
 
 import logging
+import re
 import subprocess
 import sys
+import textwrap
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -95,6 +97,8 @@ Patch = pytest.MonkeyPatch
 DURATION_S: Final = 25.0
 #: The maximum number of seeds tried per mutant.
 SEEDS: Final = 40
+#: The errors of a patch that no longer fits the code. They fail any test, and so prove nothing.
+_OUTDATED: Final = re.compile(r"AttributeError|TypeError")
 
 
 @dataclass(frozen=True, slots=True)
@@ -328,8 +332,14 @@ def writes_are_acknowledged_at_once(patch: Patch) -> None:
 
 
 def a_leader_that_resigns_acknowledges_what_waits(patch: Patch) -> None:
-    right = Partition._resign
-    patch.setattr(Partition, "_resign", lambda self, _code=None: right(self, ErrorCode.NONE))
+    right = LeaderRole.resign
+
+    def resign(self: LeaderRole) -> None:
+        while self.waiters:
+            self.waiters.popleft().complete(ErrorCode.NONE)
+        right(self)
+
+    patch.setattr(LeaderRole, "resign", resign)
 
 
 def consumers_read_to_the_end_of_the_log(patch: Patch) -> None:
@@ -594,7 +604,7 @@ def a_burst_counts_batches_for_records(patch: Patch) -> None:
     responses = Burst.responses
 
     def miscounted(self: Burst, response: ProduceResponse, version: int) -> bytes:
-        self.record_counts = [1] * len(self.record_counts)
+        self._record_counts = [1] * self.count
         return responses(self, response, version)
 
     patch.setattr(Burst, "responses", miscounted)
@@ -609,7 +619,7 @@ def share_acknowledgements_are_confirmed_before_they_are_stored(patch: Patch) ->
 
 
 def share_writes_omit_the_state_of_records(patch: Patch) -> None:
-    patch.setattr(DeliveryWindow, "unstored_batches", lambda self: [])
+    patch.setattr(DeliveryWindow, "unstored_batches", lambda self, wall_offset_ms: [])
 
 
 def the_share_coordinator_keeps_only_the_latest_write(patch: Patch) -> None:
@@ -913,18 +923,42 @@ MUTANTS: Final = (
 )
 
 
+class _Failures:
+    """A pytest plugin that keeps the messages of failed tests."""
+
+    def __init__(self) -> None:
+        self.messages: list[str] = []
+
+    def pytest_exception_interact(self, call: pytest.CallInfo[Any]) -> None:
+        self.messages.append(call.excinfo.exconly())
+
+
+def _failures(mutant: Mutant) -> Iterator[tuple[str, str]]:
+    """Yield each test or seed that fails, with its message."""
+    if mutant.test:
+        failures = _Failures()
+        options = ["-q", "-x", "-p", "no:cacheprovider", "--no-header", "--no-summary", mutant.test]
+        if pytest.main(options, plugins=[failures]) == pytest.ExitCode.TESTS_FAILED:
+            yield mutant.test, failures.messages[0]
+        return
+    for seed in range(1, SEEDS + 1):
+        if violation := run(mutant.draw(seed, DURATION_S)).violation:
+            yield f"seed {seed}", violation
+
+
 def judge(mutant: Mutant) -> tuple[bool, str]:
-    """Return whether `mutant` is detected, and by what. Call this in a disposable process."""
+    """Return whether `mutant` is detected, and the verdict in words. Call this in a disposable process."""
+    others = ""
     with pytest.MonkeyPatch.context() as patch:
         mutant.mutate(patch)
-        if mutant.test:
-            failed = pytest.main(["-q", "-x", "-p", "no:cacheprovider", "--no-header", "--no-summary", mutant.test])
-            return failed == pytest.ExitCode.TESTS_FAILED, mutant.test
-        for seed in range(1, SEEDS + 1):
-            violation = run(mutant.draw(seed, DURATION_S)).violation
-            if violation is not None:
-                return violation.startswith(mutant.found), f"seed {seed}: {violation}"
-    return False, f"{SEEDS} seeds"
+        for where, message in _failures(mutant):
+            failure = f"{where}: {textwrap.shorten(message, 200)}"
+            if _OUTDATED.search(message):
+                return False, f"IS OUTDATED: {failure}"
+            if mutant.test or message.startswith(mutant.found):
+                return True, f"killed by {failure}"
+            others = others or f", except for other checks, such as {failure}"
+    return False, f"SURVIVES {mutant.test or f'{SEEDS} seeds'}{others}"
 
 
 def main() -> int:
@@ -932,8 +966,8 @@ def main() -> int:
     logging.disable(logging.CRITICAL)
     if len(sys.argv) == 2:
         mutant = next(each for each in MUTANTS if each.mutate.__name__ == sys.argv[1])
-        noticed, who = judge(mutant)
-        print(f"{mutant.name}: {'killed by' if noticed else 'SURVIVES'} {who}")
+        noticed, verdict = judge(mutant)
+        print(f"{mutant.name}: {verdict}")
         return 0 if noticed else 1
     survivors = 0
     for mutant in MUTANTS:
