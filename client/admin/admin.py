@@ -422,8 +422,20 @@ class Admin(
             for item in topic.partitions:
                 if item.error_code == ErrorCode.NONE:
                     return item.low_watermark
-                raise failure(item.error_code, f"{partition.topic}/{partition.partition}")
+                raise _deletion_failure(item.error_code, f"{partition.topic}/{partition.partition}")
         raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, str(partition), "the broker's response is empty")
+
+
+def _deletion_failure(number: int, subject: str) -> ClientError:
+    """Like `failure`. A response to DeleteRecords has no message that could name the policy."""
+    if number != ErrorCode.POLICY_VIOLATION:
+        return failure(number, subject)
+    return ClientError(
+        ErrorCode.POLICY_VIOLATION,
+        "the topic has cleanup.policy=compact, or is a mirror's read-only copy",
+        subject=subject,
+        advice="`blumfeld topic clear` deletes all records of a compacted topic",
+    )
 
 
 def _to_creatable_topic(topic: NewTopic) -> CreatableTopic:

@@ -70,6 +70,16 @@ def is_full(log_dir: LogDir) -> bool:
     return 0 <= log_dir.usable_bytes < FREE_BYTES_MIN
 
 
+def brokers_with_full_disks(log_dirs: Mapping[int, list[LogDir] | KafkaError]) -> list[int]:
+    return sorted(
+        node_id for node_id, dirs in log_dirs.items() if not isinstance(dirs, KafkaError) and any(map(is_full, dirs))
+    )
+
+
+def _disks_of(brokers: Sequence[int]) -> str:
+    return f"{'disks of brokers' if len(brokers) > 1 else 'disk of broker'} {join_ids(brokers)}"
+
+
 def unreadable_offsets(
     topics: Iterable[TopicMetadata], log_dirs: Mapping[int, list[LogDir] | KafkaError]
 ) -> list[DamagedOffsets]:
@@ -242,12 +252,11 @@ class Health:
         ]
 
     def advice(self) -> str | None:
-        """Return what to do first if writes or failovers have stopped, or a disk hangs."""
+        """Return what to do first if writes or failovers have stopped, or a disk hangs or is full."""
         has_stopped = self.has_no_controller or self.stops_writes
         down = sorted({*self.missing_brokers, *self.silent_brokers})
-        if (hung := sorted(self._hung_dirs)) and not (has_stopped and down):
-            disks = "disks of brokers" if len(hung) > 1 else "disk of broker"
-            return f"check the {disks} {join_ids(hung)}; a broker restarts by itself when its disk responds"
+        if (advice := self._disk_advice()) and not (has_stopped and down):
+            return advice
         if not has_stopped:
             return None
         nodes = f"start or reconnect {'nodes' if len(down) > 1 else 'node'} {join_ids(down)}"
@@ -265,6 +274,13 @@ class Health:
                         f"blumfeld topic elect {topic.name} --unclean"
                     )
         return "wait until the replicas have caught up, or see blumfeld explain"
+
+    def _disk_advice(self) -> str | None:
+        if hung := sorted(self._hung_dirs):
+            return f"check the {_disks_of(hung)}; a broker restarts by itself when its disk responds"
+        if full := brokers_with_full_disks(self.log_dirs):
+            return f"enlarge the {_disks_of(full)}, or delete records: blumfeld topic delete-records --help"
+        return None
 
     def _wait_for_replicas(self, down: list[int]) -> str:
         """Name a partition without a leader that has a live replica, and the way to end its wait."""

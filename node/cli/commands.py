@@ -141,7 +141,7 @@ def keys(words: tuple[str, ...]) -> None:
 @click.option(
     "--port",
     type=click.IntRange(1, 65000),
-    help="Port of the first node; the others use the next ports.  [default: 19092]",
+    help="Port of the first node; the others use the next ports, and controllers add 100.  [default: 19092]",
 )
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
 @click.option("--tls", is_flag=True, help="Use mutual TLS between nodes, with certificates generated for this cluster.")
@@ -222,7 +222,7 @@ def up(
 @click.option(
     "--port",
     type=click.IntRange(1, 65000),
-    help="Port of the first node; the others use the next ports.  [default: 19092]",
+    help="Port of the first node; the others use the next ports, and controllers add 100.  [default: 19092]",
 )
 def demo(port: int | None) -> None:
     """Show a failover: run three nodes under load, kill the leader with kill -9, and check for lost records."""

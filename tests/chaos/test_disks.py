@@ -40,6 +40,8 @@ def test_reads_work_while_all_disks_are_full_and_writes_resume_when_there_is_spa
         before = len(trial.load.times)
         time.sleep(2)
         assert len(trial.load.times) == before, "nothing can be written"
+        assert "-> enlarge the disks" in blumfeld("cluster", "status", "-b", lab.bootstrap, check=False).stdout
+        assert blumfeld("consume", TOPIC, "--from", "beginning", "-n", "1", "-b", lab.bootstrap).stdout
 
 
 def test_a_leader_whose_disk_turns_read_only_exits_and_is_replaced(tmp_path: Path) -> None:

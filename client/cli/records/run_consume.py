@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
-from client.cli.failures import CommandFailed
+from client.cli.failures import CommandFailed, format_error
 from client.cli.options import Target
 from client.cli.output import count
 from client.cli.records.deleted_topics import DeletionCheck
@@ -23,7 +23,7 @@ from client.network.client import Cluster
 from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.offset_search import offsets_at
 from client.positions import AtOffset, Beginning, Position
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 
 _POLL_MS: Final = 500
@@ -72,7 +72,7 @@ async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender
         unconfirmed = await confirm_leaders(cluster, wanted.topics)
         if unconfirmed := {key: unconfirmed[key] for key in partitions if key in unconfirmed}:
             echo(f"warning: {describe_unconfirmed(unconfirmed)}", err=True)
-        ends = log_ends = await consumer.end_offsets(partitions)
+        ends = log_ends = await _end_offsets(consumer, partitions, wanted)
         if isinstance(wanted.until, AtOffset):
             ends = {partition: min(end, wanted.until.offset) for partition, end in ends.items()}
         elif wanted.until is not None:
@@ -134,6 +134,22 @@ async def _partitions(consumer: Consumer, options: ConsumeOptions) -> list[Topic
                 )
         partitions += [TopicPartition(topic, number) for number in options.partitions or existing]
     return partitions
+
+
+async def _end_offsets(
+    consumer: Consumer, partitions: list[TopicPartition], options: ConsumeOptions
+) -> dict[TopicPartition, int]:
+    """Return the end offsets, or zeros if a leader withholds one and the options need none. Raises KafkaError."""
+    try:
+        return await consumer.end_offsets(partitions)
+    except KafkaError as error:
+        if error.code is not ErrorCode.OFFSET_NOT_AVAILABLE:
+            raise
+        if options.exit_at_end or not isinstance(options.position, Beginning):
+            advice = "to read the available records, start at the beginning, without -e or --until"
+            raise CommandFailed(f"{format_error(error)}; {advice}") from None
+        echo(f"warning: the newest records may not be readable yet: {format_error(error)}", err=True)
+        return dict.fromkeys(partitions, 0)
 
 
 async def _is_done(

@@ -10,7 +10,7 @@ from client.cli.connection import open_admin
 from client.cli.failures import CommandFailed
 from client.cli.options import Target
 from client.cli.terminal import echo
-from client.cli.topic.run import require_topic
+from client.cli.topic.run import require_topic, use_current_broker_or_warn
 from client.network.retry import Deadline
 from cluster.errors import KafkaError
 from cluster.host.clock import SystemClock
@@ -20,6 +20,7 @@ _CHECK_INTERVAL_MS: Final = 200
 
 async def give_up(target: Target, name: str, partitions: Sequence[int], *, force: bool, dry_run: bool) -> None:
     async with open_admin(target) as admin:
+        await use_current_broker_or_warn(admin)
         await require_topic(admin, name, partitions)
         found = await _damage(admin, name, partitions)
         if not found:

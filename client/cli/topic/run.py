@@ -21,7 +21,7 @@ from client.admin.cluster import ElectionType, LogDir
 from client.admin.health import (
     NO_RESPONSE,
     adding_replicas,
-    is_full,
+    brokers_with_full_disks,
     is_outage,
     try_describe_quorum,
     unreadable_offsets,
@@ -117,10 +117,14 @@ def _default_replication_factor(cluster: ClusterDescription) -> int:
     return min(_REPLICATION_FACTOR, running + len(cluster.fenced) if running > 1 else running)
 
 
+async def use_current_broker_or_warn(admin: Admin) -> None:
+    if is_outage(await use_current_broker(admin, OPTIONAL_TIMEOUT_MS)):
+        echo(_NO_CONTROLLER, err=True)
+
+
 async def list_topics(target: Target, internal: bool, style: str) -> None:
     async with open_admin(target) as admin:
-        if is_outage(await use_current_broker(admin, OPTIONAL_TIMEOUT_MS)):
-            echo(_NO_CONTROLLER, err=True)
+        await use_current_broker_or_warn(admin)
         topics = await admin.list_topics(internal=internal)
         log_dirs = await _log_dirs(admin) if topics and style == "table" else {}
     if style == "json":
@@ -142,14 +146,8 @@ async def _log_dirs(admin: Admin) -> dict[int, list[LogDir] | KafkaError]:
 
 def _broker_problems(log_dirs: Mapping[int, list[LogDir] | KafkaError]) -> tuple[list[int], list[int]]:
     """Return the ids of the brokers that have a full disk, and of those that do not respond."""
-    full, unresponsive = [], []
-    for node_id, dirs in log_dirs.items():
-        if not isinstance(dirs, KafkaError):
-            if any(map(is_full, dirs)):
-                full.append(node_id)
-        elif dirs.code in NO_RESPONSE:
-            unresponsive.append(node_id)
-    return full, unresponsive
+    errors = {node_id: dirs.code for node_id, dirs in log_dirs.items() if isinstance(dirs, KafkaError)}
+    return brokers_with_full_disks(log_dirs), [node_id for node_id, code in errors.items() if code in NO_RESPONSE]
 
 
 async def full_disks(admin: Admin) -> list[int]:
@@ -308,6 +306,7 @@ async def reassign(target: Target, name: str, partitions: Sequence[int], replica
 async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean: bool, dry_run: bool = False) -> None:
     """Elect the preferred leaders or, with `unclean`, a live replica of each leaderless partition."""
     async with open_admin(target) as admin:
+        await use_current_broker_or_warn(admin)
         topic = await require_topic(admin, name, partitions)
         selected = [TopicPartition(name, number) for number in partitions or topic.partitions]
         if unclean:

@@ -276,3 +276,9 @@ def test_nothing_is_taken_from_a_bootstrap_server_that_is_cut_off(fake: FakeClus
     # Later, the client has connections to all brokers, and cannot tell which of them has described the quorum.
     asked = [type(each).api for _, each in fake.requests]
     assert asked.index(DESCRIBE_QUORUM) < asked.index(DESCRIBE_LOG_DIRS)
+
+
+@pytest.mark.parametrize(("leader", "isr"), [(1, (1, 2)), (2, (2,)), (1, (1,)), (-1, ())])
+@pytest.mark.parametrize("needed", [1, 2])
+def test_the_advice_for_a_full_disk_is_neither_to_wait_nor_to_accept_a_loss(leader, isr, needed):
+    assert health(leader, isr, needed, free_bytes=0).advice().startswith("enlarge the disk of broker 1, or delete")

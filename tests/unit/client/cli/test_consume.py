@@ -8,8 +8,9 @@ from client.cli.records import deleted_topics
 from cluster.errors import ErrorCode
 from cluster.records.record import Headers, NewRecord, build_batch
 from cluster.wire.messages.fetch import FETCH, FetchRequest, FetchResponse
+from cluster.wire.messages.list_offsets import LIST_OFFSETS
 from tests.unit.client.cli.conftest import Run
-from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, FakeTopic
+from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, FakeTopic, answer_list_offsets
 
 FROM_BEGINNING = ("--from", "beginning", "-e")
 
@@ -128,3 +129,28 @@ def test_deleting_the_topic_ends_the_command(fake: FakeCluster, run: Run, monkey
     result = run("consume", "orders", "--from", "beginning")
     assert result.exit_code == 3
     assert "orders was deleted while in use" in result.stderr
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("options", "exit_code", "printed"),
+    [
+        ("--from beginning", 0, 5),
+        ("--from beginning -e", 1, 0),
+        ("--from beginning --until 3", 1, 0),
+        ("--from -2", 1, 0),
+        ("", 1, 0),
+    ],
+)
+def test_a_log_whose_end_offset_is_unknown_is_read_only_from_the_beginning(fake, run, options, exit_code, printed):
+    def withhold_the_end(broker, request):
+        response = answer_list_offsets(broker, request)
+        if request.topics[0].partitions[0].timestamp == -1:
+            response.topics[0].partitions[0].error_code = ErrorCode.OFFSET_NOT_AVAILABLE
+        return response
+
+    add_topic_with_records(fake)
+    fake.script(LIST_OFFSETS, *[withhold_the_end] * 10_000)
+    result = run("consume", "orders", "-p", "0", "-n", "5", "--timeout", "1s", "--within", "30s", *options.split())
+    assert (result.exit_code, len(result.stdout.splitlines())) == (exit_code, printed)
+    assert "orders/0: the end offset is unknown" in result.stderr

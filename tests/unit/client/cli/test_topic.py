@@ -6,13 +6,15 @@ import pytest
 
 from client.cli.topic.view import format_list
 from client.network.metadata import PartitionMetadata, TopicMetadata
+from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, format_uuid
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages.configs import DESCRIBE_CONFIGS
 from cluster.wire.messages.list_offsets import LIST_OFFSETS
+from cluster.wire.messages.quorum import DESCRIBE_QUORUM, DescribeQuorumResponse
 from cluster.wire.messages.topics import DELETE_RECORDS
 from tests.unit.client.cli.conftest import Run
-from tests.unit.client.fake_cluster import FakeCluster
+from tests.unit.client.fake_cluster import FakeCluster, answer_delete_records
 
 
 def test_create_defaults_to_three_partitions_and_replicas_and_prints_the_guarantee(fake: FakeCluster, run: Run) -> None:
@@ -302,3 +304,25 @@ def test_a_time_in_another_unit_deletes_nothing(fake, run, time):
     result = run("topic", "delete-records", "t", "--before", time)
     assert result.exit_code == 2
     assert "write @1767225600000\n" in result.stderr
+
+
+@pytest.mark.parametrize(
+    "command", ["list", "describe orders", "elect orders --unclean --dry-run", "give-up orders --dry-run"]
+)
+def test_output_about_leaders_and_replicas_has_a_warning_while_no_controller_is_active(fake, run, command):
+    fake.add_topic("orders")
+    assert "no active controller" not in run("topic", *command.split()).stderr
+    fake.script(DESCRIBE_QUORUM, *[lambda *_: DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT)] * 8)
+    assert "no active controller" in run("topic", *command.split()).stderr
+
+
+def test_a_refused_deletion_of_records_names_the_cleanup_policy(fake, run):
+    def refuse(broker, request):
+        response = answer_delete_records(broker, request)
+        response.topics[0].partitions[0].error_code = ErrorCode.POLICY_VIOLATION
+        return response
+
+    fake.add_topic("prices")
+    fake.script(DELETE_RECORDS, refuse)
+    result = run("topic", "delete-records", "prices", "--before", "end")
+    assert (result.exit_code, "cleanup.policy=compact" in result.stderr) == (4, True)
