@@ -4,7 +4,7 @@ consumer offset.
 Two copiers share a transactional id, so they repeatedly fence each other and return as zombies. After an error, a
 copier reinitializes and resumes from the group's committed offset. read_committed consumers must see each record once
 and in order in both partitions (T1), never see the end offset decrease (T2), and reach the log end once the faults are
-over (T3).
+over (T3). No two starts of a copier may get the same producer id and epoch (T4).
 """
 
 import asyncio
@@ -87,15 +87,24 @@ def _check(error_code: int) -> None:
 
 
 class Copier:
-    """One copier. `on_step` is called with the name of each transaction step before its request is sent."""
+    """One copier. `on_step` is called with the name of each transaction step before its request is sent.
+
+    `granted` is shared by all copiers, and holds each producer id and epoch that InitProducerId has returned.
+    """
 
     def __init__(
-        self, client: Client, source: TopicPartition, plan: CopyingPlan, on_step: Callable[[str], None]
+        self,
+        client: Client,
+        source: TopicPartition,
+        plan: CopyingPlan,
+        granted: set[tuple[int, int]],
+        on_step: Callable[[str], None],
     ) -> None:
         self._client = client
         self._source = source
         #: In protocol v1 the client adds partitions itself and keeps its epoch. In v2 the leaders add them.
         self._adds_partitions = plan.version < _SECOND
+        self._granted = granted
         self._on_step = on_step
         self._producer_id, self._epoch = -1, -1
         self._sequences: dict[TopicPartition, int] = defaultdict(int)
@@ -180,7 +189,11 @@ class Copier:
             return response, response.error_code
 
         response = await self._until_free(ask)
-        self._become(response.producer_id, response.producer_epoch)
+        producer = (response.producer_id, response.producer_epoch)
+        if producer in self._granted:
+            raise Violation(f"T4: two producers got the id and epoch {producer}")
+        self._granted.add(producer)
+        self._become(*producer)
 
     def _become(self, producer_id: int, epoch: int) -> None:
         if (producer_id, epoch) != (self._producer_id, self._epoch):
@@ -419,6 +432,7 @@ class Copying:
         self._watch = watch
         self._plan = world.scenario.copying
         self._strikes: Strikes | None = None
+        self._granted: set[tuple[int, int]] = set()
         self._copiers: list[Copier] = []
         self._tasks: list[asyncio.Task[Any]] = []
 
@@ -438,7 +452,7 @@ class Copying:
         source = TopicPartition(self._world.scenario.topics[0].name, 0)
         for _ in range(_COPIERS):
             client, process = self._new_client()
-            copier = Copier(client, source, plan, self._strikes.on_step)
+            copier = Copier(client, source, plan, self._granted, self._strikes.on_step)
             self._copiers.append(copier)
             self._tasks.append(self._watch(process, copier.run()))
         for target in _TARGETS:
@@ -462,7 +476,8 @@ class Copying:
         await asyncio.gather(*self._tasks)
         client, process = self._new_client()
         source = TopicPartition(self._world.scenario.topics[0].name, 0)
-        await self._watch(process, Copier(client, source, self._plan, lambda _step: None).abandon(timeout_s))
+        last = Copier(client, source, self._plan, self._granted, lambda _step: None)
+        await self._watch(process, last.abandon(timeout_s))
         counts = []
         for target in _TARGETS:
             client, process = self._new_client()

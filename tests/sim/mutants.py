@@ -378,10 +378,8 @@ def nobody_waits_for_a_refused_batch_that_is_written(patch: Patch) -> None:
 def changes_of_the_isr_are_not_compared(patch: Patch) -> None:
     right = isr._validate
 
-    def refusal(
-        leader: int, item: PartitionAlteration, partition: PartitionImage, members: tuple[int, ...]
-    ) -> ErrorCode:
-        code = right(leader, item, partition, members)
+    def refusal(*arguments: Any, **options: Any) -> ErrorCode:
+        code = right(*arguments, **options)
         return ErrorCode.NONE if code is ErrorCode.INVALID_UPDATE_VERSION else code
 
     patch.setattr(isr, "_validate", refusal)
@@ -891,7 +889,7 @@ MUTANTS: Final = (
     Mutant(answers_of_coordinators_do_not_wait_for_the_isr, ("S19",), draw=draw_with_groups),
     Mutant(decisions_die_with_their_coordinator, ("T3",), draw=draw_with_copiers),
     Mutant(one_partition_is_not_told_how_a_transaction_ends, ("T1", "T3"), draw=draw_with_copiers),
-    Mutant(a_new_producer_keeps_the_epoch_of_the_old_one, ("T1", "S15"), draw=draw_with_copiers),
+    Mutant(a_new_producer_keeps_the_epoch_of_the_old_one, ("T4",), draw=draw_with_copiers),
     Mutant(nobody_asks_whether_a_partition_is_in_the_transaction, ("T3",), draw=draw_with_copiers),
     Mutant(open_transactions_are_shown_to_who_wants_committed_records, ("T1",), draw=draw_with_copiers),
     Mutant(aborted_transactions_are_not_told, ("T1",), draw=draw_with_copiers),
