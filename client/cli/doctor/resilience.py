@@ -89,7 +89,7 @@ def _risk(topic: TopicMetadata, min_insync: int) -> Finding | None:
     out_of_sync = sorted({broker for each in at_risk for broker in each.replicas if broker not in each.isr})
     fewest = min(len(partition.isr) for partition in at_risk)
     if out_of_sync:
-        cure = f"start broker {join_ids(out_of_sync)}, or wait until it has caught up"
+        cure = f"see why broker {join_ids(out_of_sync)} is out of sync: blumfeld cluster status"
     elif fewest == 1:
         cure = "add replicas: blumfeld topic reassign --help"
     else:

@@ -145,10 +145,10 @@ async def _end_offsets(
     except KafkaError as error:
         if error.code is not ErrorCode.OFFSET_NOT_AVAILABLE:
             raise
-        if options.exit_at_end or not isinstance(options.position, Beginning):
-            advice = "to read the available records, start at the beginning, without -e or --until"
+        if options.exit_at_end or options.group is not None or not isinstance(options.position, Beginning):
+            advice = "to read the available records, start at the beginning, without a group, -e or --until"
             raise CommandFailed(f"{format_error(error)}; {advice}") from None
-        echo(f"warning: the newest records may not be readable yet: {format_error(error)}", err=True)
+        echo(f"warning: the output may be incomplete: {format_error(error)}", err=True)
         return dict.fromkeys(partitions, 0)
 
 

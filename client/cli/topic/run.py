@@ -117,9 +117,12 @@ def _default_replication_factor(cluster: ClusterDescription) -> int:
     return min(_REPLICATION_FACTOR, running + len(cluster.fenced) if running > 1 else running)
 
 
-async def use_current_broker_or_warn(admin: Admin) -> None:
-    if is_outage(await use_current_broker(admin, OPTIONAL_TIMEOUT_MS)):
+async def use_current_broker_or_warn(admin: Admin) -> bool:
+    """Return whether a broker reaches the active controller."""
+    is_current = not is_outage(await use_current_broker(admin, OPTIONAL_TIMEOUT_MS))
+    if not is_current:
         echo(_NO_CONTROLLER, err=True)
+    return is_current
 
 
 async def list_topics(target: Target, internal: bool, style: str) -> None:
@@ -306,7 +309,7 @@ async def reassign(target: Target, name: str, partitions: Sequence[int], replica
 async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean: bool, dry_run: bool = False) -> None:
     """Elect the preferred leaders or, with `unclean`, a live replica of each leaderless partition."""
     async with open_admin(target) as admin:
-        await use_current_broker_or_warn(admin)
+        is_current = await use_current_broker_or_warn(admin)
         topic = await require_topic(admin, name, partitions)
         selected = [TopicPartition(name, number) for number in partitions or topic.partitions]
         if unclean:
@@ -314,8 +317,9 @@ async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean
                 echo(format_outlook(outlook))
         if dry_run:
             for each in selected:
-                if topic.partitions[each.partition].leader_id >= 0:
-                    echo(f"{name}/{each.partition} needs no election")
+                if (leader := topic.partitions[each.partition].leader_id) >= 0:
+                    verdict = "needs no election" if is_current else f"was last known to be led by broker {leader}"
+                    echo(f"{name}/{each.partition} {verdict}")
             echo("nothing was changed (--dry-run)", err=True)
             return
         results = await admin.elect_leaders(ElectionType.UNCLEAN if unclean else ElectionType.PREFERRED, selected)

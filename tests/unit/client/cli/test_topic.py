@@ -313,7 +313,9 @@ def test_output_about_leaders_and_replicas_has_a_warning_while_no_controller_is_
     fake.add_topic("orders")
     assert "no active controller" not in run("topic", *command.split()).stderr
     fake.script(DESCRIBE_QUORUM, *[lambda *_: DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT)] * 8)
-    assert "no active controller" in run("topic", *command.split()).stderr
+    result = run("topic", *command.split())
+    assert "no active controller" in result.stderr
+    assert "needs no election" not in result.stdout
 
 
 def test_a_refused_deletion_of_records_names_the_cleanup_policy(fake, run):
