@@ -597,10 +597,13 @@ class BrokerServer:
         """Hand over the leaderships, keep applying deletions, and restart when the disk has free space.
 
         Partitions that no other broker can lead stay readable here. A controlled shutdown cannot be cancelled, so the
-        broker can only come back as a new process.
+        broker can only come back as a new process, also after it was fenced.
         """
-        await self._stand_by_until(self._reserve.has_space_to_resume)
-        await self._hand_over_and_restart("the disk has free space again")
+        link = self._images()
+        await self._stand_by_until(lambda: link.is_fenced_for_good or self._reserve.has_space_to_resume())
+        await self._hand_over_and_restart(
+            "it was fenced while its disk was full" if link.is_fenced_for_good else "the disk has free space again"
+        )
 
     async def _watch_disk(self) -> None:
         """Leave the service while the disk hangs, as with a full disk."""

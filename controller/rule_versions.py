@@ -19,7 +19,8 @@ from typing import Final
 #:   The feature `group.version`, the keys of Apache Kafka 4.4, and longer values of configs.
 #: - 10: the feature `metadata.version`, and the key `internal.segment.bytes`.
 #:   The keys for copies of topics in the object store, and for an unfinished restore.
-RULES: Final = 10
+#: - 11: elections also compare the logs of brokers that are shutting down.
+RULES: Final = 11
 
 # The first version with each of these rules.
 SECURITY_RULES: Final = 3
@@ -35,3 +36,4 @@ LAST_ELIGIBLE_RULES: Final = 9
 KAFKA_4_4_RULES: Final = 9
 INTERNAL_KEYS_RULES: Final = 10
 COPIED_TOPICS_RULES: Final = 10
+STOPPING_CANDIDATES_RULES: Final = 11

@@ -12,7 +12,7 @@ from typing import Final
 
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.commands import ElectionType, ElectLeaders
-from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
+from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL, STOPPING_CANDIDATES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.log_ends import BrokerLogs, LogReport
 from cluster.metadata.messages import Heartbeat
@@ -104,6 +104,9 @@ class UncleanElections:
             awaited = awaited_replicas(partition, {sender[0]: reports[sender] for sender in candidates})
             if partition.last_eligible and not awaited:
                 due.setdefault(_ALL_CRASHED, []).append(key)
+            elif not any(image.brokers[broker_id].active for broker_id, _ in candidates):
+                # The whole cluster may be stopping, which must not cause an unclean election.
+                continue
             elif unclean_election_allowed(image, topic.name, self._allowed_by_default):
                 due.setdefault(_UNCLEAN_ALLOWED, []).append(key)
             elif partition.last_eligible:
@@ -164,7 +167,11 @@ class UncleanElections:
 def _candidates(image: MetadataImage, key: TopicIdPartition) -> list[tuple[int, int]]:
     """Return the id and epoch of each broker that could be elected."""
     brokers = map(image.brokers.get, image.topics[key.topic_id].partitions[key.partition].replicas)
-    return [(broker.broker_id, broker.broker_epoch) for broker in brokers if broker is not None and broker.active]
+    return [
+        (broker.broker_id, broker.broker_epoch)
+        for broker in brokers
+        if broker is not None and not broker.fenced and (broker.active or image.supports(STOPPING_CANDIDATES_MIN_LEVEL))
+    ]
 
 
 def _leaderless(image: MetadataImage, command: ElectLeaders) -> list[TopicIdPartition]:

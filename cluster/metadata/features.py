@@ -1,7 +1,7 @@
 """Cluster-wide feature levels (KIP-584) that both controllers and brokers use.
 
 A broker registers with the level of its release, `feature_level_max`: 1 for the first 0.1.0 (66422b8), 4 for the second
-(a4c0d31), 7 for 0.3.0, 8 for 0.4.0, 9 for 0.5.0, 10 for 0.6.0 and 12 for 0.7.0. No release has another level.
+(a4c0d31), 7 for 0.3.0, 8 for 0.4.0, 9 for 0.5.0, 10 for 0.6.0 and 13 for 0.7.0. No release has another level.
 """
 
 from typing import Final, NamedTuple
@@ -41,8 +41,10 @@ LAST_ELIGIBLE_MIN_LEVEL: Final = 11
 GROUP_VERSION_MIN_LEVEL: Final = 11
 #: The lowest `feature_level_max` of a broker that reads the pages of manifests, and takes part in restore points.
 PAGES_MIN_LEVEL: Final = 12
+#: From this level of all brokers on, elections also compare the logs of brokers that are shutting down.
+STOPPING_CANDIDATES_MIN_LEVEL: Final = 13
 #: The `feature_level_max` of this release's brokers. From 9 on, reports of logs include the high watermark.
-BROKER_LEVEL: Final = 12
+BROKER_LEVEL: Final = 13
 
 #: Tools show this level as the version of the cluster, and set it with all others (`--release-version`). It changes
 #: nothing here. Kafka calls 29 4.2-IV1, 30 4.3-IV0 and 33 4.4-IV2.

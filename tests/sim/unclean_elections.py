@@ -165,7 +165,7 @@ class UncleanElections:
         before = before.partitions[0]
         if after.leader_epoch == before.leader_epoch:
             return
-        logs = {node: self._read(node) for node in after.replicas if image.brokers[node].active}
+        logs = {node: self._read(node) for node in after.replicas if not image.brokers[node].fenced}
         ends = {node: (log.epochs[-1][0] if log.epochs else -1, log.end) for node, log in logs.items() if log}
         if after.leader not in ends:
             return

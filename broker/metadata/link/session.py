@@ -68,7 +68,7 @@ class BrokerSession:
         self._submitter = submitter
         #: The epoch of the registration; -1 until the broker is registered.
         self.broker_epoch = -1
-        self._wants_shutdown = False
+        self.wants_shutdown = False
         self._shutdown_allowed = False
         #: When the last heartbeat response arrived.
         self._last_response_ms = context.clock.now_ms()
@@ -84,7 +84,7 @@ class BrokerSession:
         They allow it once all brokers know that its leaderships have moved. When the whole cluster stops, the
         controllers may be gone first; then this returns False without waiting for the full timeout.
         """
-        self._wants_shutdown = True
+        self.wants_shutdown = True
         self._context.notify_change()
         start_ms = self._clock.now_ms()
         while not self._shutdown_allowed:
@@ -157,7 +157,7 @@ class BrokerSession:
             incarnation_id=self._context.identity.incarnation_id,
             broker_epoch=self.broker_epoch,
             applied_offset=self._watch.image.offset,
-            wants_shutdown=self._wants_shutdown,
+            wants_shutdown=self.wants_shutdown,
             is_short_of_space=self._is_short_of_space(),
         )
 
@@ -165,7 +165,7 @@ class BrokerSession:
         """Wait until the next heartbeat is due: the interval has passed, its contents have changed, or the stream
         has broken.
         """
-        is_shutting_down = self._wants_shutdown and not self._shutdown_allowed
+        is_shutting_down = self.wants_shutdown and not self._shutdown_allowed
         interval_ms = self._settings.heartbeat_interval_ms
         await self._context.wait_until(
             lambda: incoming.done() or self._logs.has_reports or self._heartbeat() != sent,

@@ -6,11 +6,11 @@ import pytest
 
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
-from cluster.metadata.commands import ElectionType, ElectLeaders
-from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
+from cluster.metadata.commands import BeginControlledShutdown, ElectionType, ElectLeaders
+from cluster.metadata.features import BROKER_LEVEL, LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.log_ends import BrokerLogs, LogEnd, LogReport
 from cluster.metadata.records import NO_LEADER
-from controller.rule_versions import LAST_ELIGIBLE_RULES, RULES
+from controller.rule_versions import LAST_ELIGIBLE_RULES, RULES, STOPPING_CANDIDATES_RULES
 from tests.unit.controller.world import World, registration
 
 
@@ -176,3 +176,38 @@ def test_the_only_replica_leads_again_without_a_report():
     world.restart(1, 2, clean=False)
     world.unfence(1)
     assert world.partition("t").leader == 1
+
+
+def stopping_world(stopping, rules=RULES, **configs):
+    """Like `leaderless_world`, with brokers that are shutting down, as they are with a full disk."""
+    world = World(level=BROKER_LEVEL, rules=rules)
+    world.start(1, 2, 3)
+    world.create("t", (1, 2, 3), **configs)
+    world.alter("t", (1,))
+    for broker in stopping:
+        world.do(BeginControlledShutdown(broker_id=broker, broker_epoch=world.epoch(broker)))
+    world.fence(1)
+    return world
+
+
+@pytest.mark.parametrize("stopping", [(2,), (3,), (2, 3)])
+@pytest.mark.parametrize("is_allowed", ["true", "false"])
+def test_the_most_complete_log_wins_also_on_a_broker_that_is_shutting_down(stopping, is_allowed):
+    world = stopping_world(stopping, unclean_leader_election_enable=is_allowed)
+    assert_refused(world, election(world, {2: (0, 10)}))
+    world.do(election(world, {2: (0, 10), 3: (0, 11)}))
+    assert world.partition("t").leader == 3
+
+
+def test_a_single_candidate_that_is_shutting_down_is_elected_by_its_report():
+    world = stopping_world((3,))
+    world.fence(2)
+    assert_refused(world, election(world, {}))
+    world.do(election(world, {3: (0, 11)}))
+    assert world.partition("t").leader == 3
+
+
+def test_the_commands_of_earlier_releases_pass_over_a_broker_that_is_shutting_down():
+    world = stopping_world((3,), rules=STOPPING_CANDIDATES_RULES - 1)
+    world.do(election(world, {2: (0, 10), 3: (0, 11)}))
+    assert world.partition("t").leader == 2
