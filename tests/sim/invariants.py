@@ -264,6 +264,7 @@ class Observer:
             self._check_member(key, broker_id)
             joined = before is not None and broker_id not in before.isr
             broker = self.image.brokers[broker_id]
+            # Only an election by logs may put a broker that is shutting down into the ISR, which was empty.
             if joined and not broker.active and (before.isr or broker.fenced):
                 raise Violation(f"S10: broker {broker_id} joined the ISR while {broker}")
         leading = self._current_leader(key, state)

@@ -86,7 +86,7 @@ def test_a_wrong_advertised_address_is_a_problem_whose_fix_names_the_setting(hos
     ("replicas", "isr", "min_insync", "effect", "cure"),
     [
         ((1, 2, 3), (1, 2, 3), 2, None, None),
-        ((1, 2, 3), (1, 2), 2, "writes with acks=all", "start broker 3"),
+        ((1, 2, 3), (1, 2), 2, "writes with acks=all", "why broker 3 is out of sync"),
         ((1, 2, 3), (1, 2, 3), 3, "writes with acks=all", "min.insync.replicas=2"),
         ((1,), (1,), 2, "reads and writes", "add replicas"),
     ],
