@@ -264,8 +264,9 @@ class Observer:
             self._check_member(key, broker_id)
             joined = before is not None and broker_id not in before.isr
             broker = self.image.brokers[broker_id]
-            # Only an election by logs may put a broker that is shutting down into the ISR, which was empty.
-            if joined and not broker.active and (before.isr or broker.fenced):
+            # An election by logs may choose a broker that is shutting down.
+            is_elected = before is not None and not before.isr and not broker.fenced
+            if joined and not broker.active and not is_elected:
                 raise Violation(f"S10: broker {broker_id} joined the ISR while {broker}")
         leading = self._current_leader(key, state)
         if leading is not None:
