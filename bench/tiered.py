@@ -170,7 +170,7 @@ def print_rounds(title: str, figures: list[float], unit: str) -> None:
 @click.group(chain=True, help=__doc__)
 def main() -> None:
     try:
-        tools.provide(with_kafka=True)
+        tools.provide(with_kafka=True, with_store=True)
     except tools.Missing as missing:
         raise click.ClickException(f"cannot measure: {missing}") from None
     # A consumer in Python would take much of the processor time.
@@ -192,9 +192,10 @@ def write(duration_s: float) -> None:
 @click.option("--warm-up", "warm_up_s", default=LIMIT_S, show_default=True, help="The limit in seconds.")
 def replay(gigabytes: float, warm_up_s: float) -> None:
     """Read one partition from a directory, beside Apache Kafka with its LocalTieredStorage."""
+    kafka_settings = KAFKA_SETTINGS | {"remote.log.storage.manager.class.path": str(tools.KAFKA_STORE)}
     with ExitStack() as stack:
         filled = {}
-        for kind, settings, key in ((Kafka, KAFKA_SETTINGS, "rsm.config.dir"), (BlumfeldServers, {}, URL_KEY)):
+        for kind, settings, key in ((Kafka, kafka_settings, "rsm.config.dir"), (BlumfeldServers, {}, URL_KEY)):
             store = stack.enter_context(tempfile.TemporaryDirectory())
             cluster, topic = stack.enter_context(with_topic(kind, settings | {key: store}))
             fill(cluster, topic, gigabytes)

@@ -18,6 +18,8 @@ TOOLS = ROOT / ".tools"
 KAFKA_VERSION = "4.4.0"
 #: Shared with `make interop`, which fetches the same jars into the same folders.
 KAFKA = TOOLS / f"kafka-{KAFKA_VERSION}"
+#: Has LocalTieredStorage, which works only with the jars of its own release.
+KAFKA_STORE = TOOLS / f"kafka-storage-{KAFKA_VERSION}-test-fixtures.jar"
 #: The release that `_JARS` names, with the connectors.
 MIRROR_MAKER = TOOLS / "kafka-4.3.1"
 _JARS = ROOT / "tests" / "interop" / "java" / "pom.xml"
@@ -60,7 +62,9 @@ class _Tool:
     make: Callable[[], None]
 
 
-def provide(with_kafka: bool, with_librdkafka: bool = True, with_mirror_maker: bool = False) -> None:
+def provide(
+    with_kafka: bool, with_librdkafka: bool = True, with_mirror_maker: bool = False, with_store: bool = False
+) -> None:
     """Install the clients and, if `with_kafka`, Apache Kafka. Raises Missing."""
     if not Path("/proc/self/smaps_rollup").exists():
         raise Missing("the nodes' resource use is read from /proc, which only Linux has")
@@ -78,6 +82,8 @@ def provide(with_kafka: bool, with_librdkafka: bool = True, with_mirror_maker: b
         wanted.append(_jars(KAFKA, "-P!connectors", f"-Dkafka.version={KAFKA_VERSION}"))
     if with_mirror_maker:
         wanted.append(_jars(MIRROR_MAKER))
+    if with_store:
+        wanted.append(_Tool(KAFKA_STORE.name, ("mvn",), KAFKA_STORE.exists, _fetch_store))
     absent = [tool for tool in wanted if not tool.is_there()]
     # Report all missing programs at once, before any slow step.
     needs = dict.fromkeys(program for tool in absent for program in tool.needs)
@@ -164,6 +170,11 @@ def _jars(folder: Path, *options: str) -> _Tool:
         partial.rename(folder)
 
     return _Tool(folder.name, ("mvn",), lambda: any(folder.glob("kafka_*.jar")), fetch)
+
+
+def _fetch_store() -> None:
+    artifact = f"-Dartifact=org.apache.kafka:kafka-storage:{KAFKA_VERSION}:jar:test-fixtures"
+    _run(["mvn", "-q", "-B", "-f", str(_JARS), "dependency:copy", artifact, f"-DoutputDirectory={TOOLS}"], ROOT)
 
 
 def _run(command: Sequence[str], directory: Path) -> None:
