@@ -3,7 +3,6 @@
 import asyncio
 import errno
 import math
-from itertools import permutations
 
 import pytest
 
@@ -38,9 +37,7 @@ async def fill_disks(site, **topic):
 
 async def interrupt(site, nodes, way):
     if way == "cut":
-        links = [[f"node-{each}" for each in pair] for pair in permutations(NODES, 2) if set(pair) & set(nodes)]
-        for link in links:
-            site.world.network.cut(*link)
+        links = site.cut_off(*nodes)
         await asyncio.sleep(6)
         for link in links:
             site.world.network.heal(*link)

@@ -57,10 +57,12 @@ class Site(StoryCluster):
             at_s = self.world.loop.time() + self._loading_s
             self.world.network.at(at_s, partial(self.world.start_role, machine, "broker"))
 
-    def cut_off(self, node):
-        for pair in permutations(NODES, 2):
-            if node in pair:
-                self.world.network.cut(*(f"node-{each}" for each in pair))
+    def cut_off(self, *nodes):
+        """Return the links that were cut."""
+        links = [[f"node-{each}" for each in pair] for pair in permutations(NODES, 2) if set(pair) & set(nodes)]
+        for link in links:
+            self.world.network.cut(*link)
+        return links
 
     def shift_clock(self, node, skew_ms):
         for running in self.world.machines[node].running.values():

@@ -14,12 +14,14 @@ from controller.rule_versions import LAST_ELIGIBLE_RULES, RULES, STOPPING_CANDID
 from tests.unit.controller.world import World, registration
 
 
-def leaderless_world(rules=RULES, **configs):
-    """Broker 1 was the only in-sync replica of t/0, and is down."""
-    world = World(level=LOG_REPORTS_MIN_LEVEL, rules=rules)
+def leaderless_world(rules=RULES, level=LOG_REPORTS_MIN_LEVEL, stopping=(), **configs):
+    """Broker 1 was the only in-sync replica of t/0, and is down. The brokers of `stopping` are shutting down."""
+    world = World(level=level, rules=rules)
     world.start(1, 2, 3)
     world.create("t", (1, 2, 3), **configs)
     world.alter("t", (1,))
+    for broker in stopping:
+        world.do(BeginControlledShutdown(broker_id=broker, broker_epoch=world.epoch(broker)))
     world.fence(1)
     return world
 
@@ -178,29 +180,17 @@ def test_the_only_replica_leads_again_without_a_report():
     assert world.partition("t").leader == 1
 
 
-def stopping_world(stopping, rules=RULES, **configs):
-    """Like `leaderless_world`, with brokers that are shutting down, as they are with a full disk."""
-    world = World(level=BROKER_LEVEL, rules=rules)
-    world.start(1, 2, 3)
-    world.create("t", (1, 2, 3), **configs)
-    world.alter("t", (1,))
-    for broker in stopping:
-        world.do(BeginControlledShutdown(broker_id=broker, broker_epoch=world.epoch(broker)))
-    world.fence(1)
-    return world
-
-
 @pytest.mark.parametrize("stopping", [(2,), (3,), (2, 3)])
 @pytest.mark.parametrize("is_allowed", ["true", "false"])
 def test_the_most_complete_log_wins_also_on_a_broker_that_is_shutting_down(stopping, is_allowed):
-    world = stopping_world(stopping, unclean_leader_election_enable=is_allowed)
+    world = leaderless_world(level=BROKER_LEVEL, stopping=stopping, unclean_leader_election_enable=is_allowed)
     assert_refused(world, election(world, {2: (0, 10)}))
     world.do(election(world, {2: (0, 10), 3: (0, 11)}))
     assert world.partition("t").leader == 3
 
 
 def test_a_single_candidate_that_is_shutting_down_is_elected_by_its_report():
-    world = stopping_world((3,))
+    world = leaderless_world(level=BROKER_LEVEL, stopping=(3,))
     world.fence(2)
     assert_refused(world, election(world, {}))
     world.do(election(world, {3: (0, 11)}))
@@ -208,6 +198,6 @@ def test_a_single_candidate_that_is_shutting_down_is_elected_by_its_report():
 
 
 def test_the_commands_of_earlier_releases_pass_over_a_broker_that_is_shutting_down():
-    world = stopping_world((3,), rules=STOPPING_CANDIDATES_RULES - 1)
+    world = leaderless_world(level=BROKER_LEVEL, stopping=(3,), rules=STOPPING_CANDIDATES_RULES - 1)
     world.do(election(world, {2: (0, 10), 3: (0, 11)}))
     assert world.partition("t").leader == 2
