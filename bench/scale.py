@@ -62,7 +62,7 @@ from cluster.metadata.serde import codec
 from cluster.metadata.updates import image_after
 from cluster.records.batch import parse_header, stamp
 from cluster.records.record import NewRecord, build_batch
-from cluster.steps import Steps
+from cluster.tasks.steps import Steps
 from cluster.wire.codec import encode_message
 from cluster.wire.headers import decode_response, encode_request
 from cluster.wire.messages.produce import (

@@ -60,10 +60,10 @@ from broker.tiering.cache import ObjectCache
 from broker.tiering.service import Tiering
 from cluster.bucket.bucket import Bucket
 from cluster.config.node import BoundListener, NodeConfig
+from cluster.diagnostics.metrics import Metric
 from cluster.ids import Endpoint
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
-from cluster.metrics import Metric
 from cluster.net.identity import CertificateExpiry
 from cluster.seams import Clock, Disk, Net, Rng, Spawner, Unreadable
 

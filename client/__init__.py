@@ -7,7 +7,7 @@ imported on first use, so a command that only lists topics does not load the pro
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from client import former_names
+from cluster import PACKAGE_PREFIX
 
 if TYPE_CHECKING:
     from client.admin.admin import Admin as Admin
@@ -166,8 +166,6 @@ _MODULES = {
 }
 _EXPORTS = {name: module for module, names in _MODULES.items() for name in names}
 
-former_names.install()
-
 # A type checker cannot evaluate `__all__`, and with `__getattr__` it would accept any attribute name.
 if not TYPE_CHECKING:
     __all__ = sorted(_EXPORTS)
@@ -175,4 +173,4 @@ if not TYPE_CHECKING:
     def __getattr__(name):
         if name not in _EXPORTS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(import_module(__name__.removesuffix("client") + _EXPORTS[name]), name)
+        return getattr(import_module(PACKAGE_PREFIX + _EXPORTS[name]), name)

@@ -5,8 +5,8 @@ import json
 from pathlib import Path
 from typing import Final
 
-from client.former_names import add_former_names
 from cluster.config.text import decode_text
+from cluster.former_names import add_former_names
 
 CLUSTER_FILE: Final = "cluster.json"
 #: The file with the client settings of a secured cluster; see `blumfeld up --secure`.

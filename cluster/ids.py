@@ -7,7 +7,7 @@ import base64
 import binascii
 from typing import NamedTuple, NewType
 
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 Uuid = NewType("Uuid", bytes)
 

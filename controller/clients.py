@@ -6,10 +6,10 @@ these *settled* commands are dropped, and a settled command that arrives late is
 dissertation, section 6.3.
 """
 
-from cluster.eviction import evict_oldest
 from cluster.ids import Uuid
 from cluster.metadata.commands import CLIENT_WINDOW
 from cluster.metadata.snapshot import ClientSnapshot, SettledResult
+from cluster.structures.bounded_dicts import evict_oldest
 
 #: Maximum number of clients in the table. The least recently active client is evicted first.
 CLIENTS_MAX = 1000

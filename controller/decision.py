@@ -14,7 +14,7 @@ from cluster.metadata.commands import Stamp
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.records import Cause, CausedRecord, MetadataRecord, Rejected, ResourceType
 from cluster.metadata.results import CommandFailed, CommandResult, Done
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 MIN_INSYNC_REPLICAS = "min.insync.replicas"
 UNCLEAN_ELECTION = "unclean.leader.election.enable"

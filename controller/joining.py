@@ -10,13 +10,13 @@ import logging
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from cluster.controller_status import request_status
+from cluster.diagnostics.outage import WarningSchedule
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
+from cluster.metadata.controller_status import request_status
 from cluster.metadata.messages import CHANGE_VOTERS, ChangeVotersRequest, StatusResponse, SubmitResponse
 from cluster.metadata.results import AppliedCommand, CommandFailed
 from cluster.metadata.serde import codec
-from cluster.outage import WarningSchedule
 from cluster.seams import Clock, Net, Quorum, Unavailable
 
 log = logging.getLogger(__name__)

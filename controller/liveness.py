@@ -20,7 +20,7 @@ from cluster.metadata.commands import FailedBroker
 from cluster.metadata.features import LAST_ELIGIBLE_MIN_LEVEL
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import Heartbeat, HeartbeatAnswer
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 _COMPETING_REGISTRATION = "another process tried to register with its id"
 _STOPPED = "it completed its controlled shutdown"

@@ -27,8 +27,8 @@ from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import encode_image
 from cluster.net.failures import cancel_and_wait
 from cluster.seams import Clock, Stream, StreamBroken
-from cluster.steps import SharedSteps, Steps
-from cluster.turns import finish
+from cluster.tasks.steps import SharedSteps, Steps
+from cluster.tasks.turns import finish
 
 log = logging.getLogger(__name__)
 

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Iterator
 
+from cluster.diagnostics.metrics import Metric, counter, gauge
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import NO_LEADER, MetadataEntry, PartitionChangeRecord, RecoveryState
-from cluster.metrics import Metric, counter, gauge
 from cluster.seams import Quorum
 
 

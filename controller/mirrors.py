@@ -6,7 +6,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.features import MIRROR_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, TopicImage
 from cluster.metadata.mirroring import MIRROR_PARTITIONS, MIRROR_SOURCE, MIRROR_SWITCH, is_read_only, switch_of
-from cluster.topic_names import INTERNAL_TOPICS
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 
 
 def has_mirrors(image: MetadataImage) -> bool:

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from operator import add
 
 from cluster.errors import ErrorCode, KafkaError
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 
 @value_class(frozen=True, slots=True)

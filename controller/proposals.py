@@ -8,7 +8,7 @@ from cluster.metadata.commands import Command, CommandEnvelope, Stamp
 from cluster.metadata.results import AppliedCommand
 from cluster.metadata.serde import codec
 from cluster.seams import Clock, Quorum, Rng
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 from controller.rule_versions import RULES
 
 IN_FLIGHT_MAX = 256

@@ -5,10 +5,10 @@ from collections.abc import Callable, Iterator
 from typing import Protocol
 
 from cluster.config.node import NodeConfig
+from cluster.diagnostics.metrics import Metric
 from cluster.ids import format_uuid
 from cluster.metadata.commands import Bootstrap, UserCredential
 from cluster.metadata.image import MetadataImage
-from cluster.metrics import Metric
 from cluster.seams import Clock, Disk, Net, Quorum, Rng, Spawner, StateMachine
 from cluster.security.initial_users import parse_initial_users
 from controller.balancing.leader_balancer import Rebalancer, RebalanceSettings

@@ -40,7 +40,7 @@ from cluster.metadata.results import (
     TopicsCreated,
     TopicsDeleted,
 )
-from cluster.topic_names import CLUSTER_METADATA, check_topic_name
+from cluster.metadata.topic_names import CLUSTER_METADATA, check_topic_name
 from controller.config_rules import check_consistency, validate
 from controller.decision import (
     DEFAULT_REPLICATION_FACTOR,

@@ -18,7 +18,7 @@ from cluster.metadata.log_ends import BrokerLogs, LogReport
 from cluster.metadata.messages import Heartbeat
 from cluster.metadata.records import NO_LEADER
 from cluster.seams import Clock, NotLeader, UnknownOutcome
-from cluster.wakeup import Wakeup
+from cluster.tasks.wakeup import Wakeup
 from controller.crash_elections import awaited_replicas
 from controller.decision import UNCLEAN_ELECTION, unclean_election_allowed
 from controller.proposals import Proposer, TooManyInFlight

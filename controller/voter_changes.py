@@ -12,13 +12,13 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
+from cluster.diagnostics.outage import majority
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint
 from cluster.metadata.features import KRAFT_VERSION, VOTERS_ARE_FIXED
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import ChangeVotersRequest, NotController, OutcomeUnknown, SubmitResponse
 from cluster.metadata.results import AppliedCommand, CommandFailed, CommandResult, Done
-from cluster.outage import majority
 from cluster.seams import Clock, NotLeader, Quorum, UnknownOutcome, VoterState
 
 log = logging.getLogger(__name__)

@@ -3,6 +3,6 @@
 This is the composition root, the only package that combines `controller`, `broker` and `client`.
 """
 
-from client import former_names
+from cluster import former_names
 
 former_names.install()

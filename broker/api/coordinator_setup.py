@@ -39,8 +39,8 @@ from cluster.config.node import NodeConfig
 from cluster.config.properties import BrokerProperties
 from cluster.metadata.commands import NewTopic
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from cluster.seams import Clock, Net, Rng, Spawner
-from cluster.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 if TYPE_CHECKING:
     from broker.api.share.setup import ShareGroups

@@ -12,7 +12,7 @@ from broker.coordinator.shard import Query, ShardT
 from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext, ResponseT, await_response
 from broker.requests.turns import in_turns
 from cluster.errors import ErrorCode
-from cluster.steps import Budget, Steps
+from cluster.tasks.steps import Budget, Steps
 
 PartT = TypeVar("PartT")
 

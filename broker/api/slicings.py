@@ -1,7 +1,7 @@
 """Which requests are served in slices when they are large, and how they are cut. See `broker.requests.slices`.
 
 Requests that must be decided as a whole have no row. A handler whose work grows with the cluster and not with its
-request pauses by itself (`cluster.steps`).
+request pauses by itself (`cluster.tasks.steps`).
 """
 
 from collections.abc import Mapping, Sequence

@@ -20,9 +20,9 @@ from cluster.metadata.commands import (
     PartitionReassignment,
 )
 from cluster.metadata.image import MetadataImage, PartitionImage
+from cluster.metadata.topic_names import SHARE_GROUP_STATE, TRANSACTION_STATE
 from cluster.seams import Clock, Spawner
-from cluster.single_flight import SingleFlight
-from cluster.topic_names import SHARE_GROUP_STATE, TRANSACTION_STATE
+from cluster.tasks.single_flight import SingleFlight
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from cluster.ids import TopicPartition, Uuid, format_uuid, parse_uuid
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: A limit for reading, far above the size of any real checkpoint.
 CHECKPOINT_SIZE_MAX: Final = 64 * 1024 * 1024

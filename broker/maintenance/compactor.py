@@ -27,7 +27,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.seams import Clock
 from cluster.storage import FULL
-from cluster.wakeup import Wakeup
+from cluster.tasks.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

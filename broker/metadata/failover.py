@@ -12,9 +12,9 @@ from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 
 from broker.metadata.cluster_view import Images
-from cluster.eviction import evict_oldest
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock
+from cluster.structures.bounded_dicts import evict_oldest
 
 #: The longest wait for the controllers to fence a dead broker. They usually need a tenth of this, unless the active
 #: controller died too.

@@ -11,7 +11,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import AllocateProducerIds
 from cluster.metadata.results import CommandFailed, ProducerIdBlock
 from cluster.seams import Spawner
-from cluster.single_flight import SingleFlight
+from cluster.tasks.single_flight import SingleFlight
 
 #: The next block is requested when this many ids are left.
 PREFETCH_AT: Final = 200

@@ -4,10 +4,10 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from cluster.diagnostics.metrics import Metric, Series, gauge
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import NO_LEADER
-from cluster.metrics import Metric, Series, gauge
-from cluster.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE
 
 #: The name, the description and the value of each metric of a partition that comes from the metadata.
 _PARTITION_GAUGES: Final[Sequence[tuple[str, str, Callable[[PartitionImage], int]]]] = (

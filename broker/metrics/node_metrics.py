@@ -13,7 +13,7 @@ from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 from broker.replication.traffic import TrafficByTopic
 from broker.requests.latencies import RequestLatencies
-from cluster.metrics import Metric, Series, counter, gauge
+from cluster.diagnostics.metrics import Metric, Series, counter, gauge
 from cluster.wire.registry import api_name
 
 _PARTITION_LABELS: Final = ("topic", "partition")

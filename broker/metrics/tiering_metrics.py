@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from broker.replication.manager import ReplicaManager
 from broker.tiering.service import Tiering
 from broker.tiering.status import tier_status
-from cluster.metrics import Metric, counter, gauge
+from cluster.diagnostics.metrics import Metric, counter, gauge
 
 
 def tiering_metrics(replicas: ReplicaManager, tiering: Tiering | None) -> Iterator[Metric]:

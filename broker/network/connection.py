@@ -38,11 +38,11 @@ from broker.requests.responses import (
     RequestContext,
 )
 from broker.requests.turns import Timed
-from cluster import steps
 from cluster.net.failures import report_failure
 from cluster.net.receive_buffer import RECEIVE_SIZE, ReceiveBuffer
 from cluster.seams import Buffer, Clock, Spawner
 from cluster.security.hosts import client_host
+from cluster.tasks import steps
 from cluster.wire.codec import read_message_in_steps
 from cluster.wire.frames import SIZE_SIZE, FrameError, frame_size
 from cluster.wire.headers import begin_response

@@ -20,12 +20,12 @@ from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.latencies import RequestLatencies
 from broker.requests.registry import ApiTable
 from cluster.config.node import BoundListener
+from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.ids import Endpoint
 from cluster.metadata.records import Listener
 from cluster.net.loopback import stop_pacing_on_loopback
-from cluster.rate_limited_log import RateLimitedLog
 from cluster.seams import Clock, Spawner, Timer
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 log = logging.getLogger(__name__)
 

@@ -22,7 +22,7 @@ from cluster.security.quotas import (
     QuotaEntity,
     QuotaPart,
 )
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: The burst allowed for creating and deleting partitions, as in Kafka.
 MUTATION_BURST_MS: Final = 10_000

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 
 from cluster.seams import Payload, Stream
-from cluster.wakeup import Wakeup
+from cluster.tasks.wakeup import Wakeup
 
 Frame = bytes | Sequence[Payload]
 

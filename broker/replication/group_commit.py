@@ -5,7 +5,7 @@ from collections.abc import Callable
 from broker.replication.flusher import Flusher
 from broker.replication.partition import Partition
 from cluster.seams import Clock
-from cluster.wakeup import Wakeup
+from cluster.tasks.wakeup import Wakeup
 
 #: The backoff after a round of syncs failed because the disk is full.
 RETRY_MS = 1000

@@ -8,7 +8,7 @@ a type. Broker ids are sorted. Sources: KIP-497, KIP-841, KIP-903, KIP-966.
 from collections.abc import Iterable
 
 from cluster.metadata.image import PartitionImage
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

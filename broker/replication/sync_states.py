@@ -12,7 +12,7 @@ from broker.log.catalog.entry import SyncState
 from broker.replication.flusher import Flusher
 from broker.replication.partition import Partition
 from cluster.seams import Clock
-from cluster.wakeup import Wakeup
+from cluster.tasks.wakeup import Wakeup
 
 #: Syncs that follow a failover wait for this long, so that they do not prolong it.
 DELAY_MS: Final = 200

@@ -16,9 +16,9 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import is_read_only, switch_of
 from cluster.metadata.records import ResourceType
 from cluster.metadata.remote_log import COPY_DISABLE, ENABLE, SAME_AS_TOTAL
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.records.batch import TimestampType
 from cluster.records.compression import CompressionType
-from cluster.topic_names import INTERNAL_TOPICS
 
 _CODECS = {
     "uncompressed": CompressionType.NONE,

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable
 
-from cluster.metrics import LatencyHistogram
+from cluster.diagnostics.metrics import LatencyHistogram
 
 
 class RequestLatencies:

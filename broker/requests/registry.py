@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from broker.requests.responses import Encoded, HandlerResult, RequestContext
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 from cluster.wire.schema import Api, Request, parse_versions
 
 Handle = Callable[[Any, RequestContext], HandlerResult[Any]]

@@ -8,10 +8,10 @@ from collections.abc import Callable, Coroutine
 from struct import Struct
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeAlias, TypeVar
 
-from cluster import steps
 from cluster.security.principals import ANONYMOUS
-from cluster.steps import Steps
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
+from cluster.tasks import steps
+from cluster.tasks.steps import Steps
 from cluster.wire.headers import begin_response, encode_response
 from cluster.wire.messages.api_versions import ApiVersionsResponse
 from cluster.wire.messages.sasl import SaslAuthenticateResponse, SaslHandshakeResponse

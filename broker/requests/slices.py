@@ -15,11 +15,11 @@ from typing import Any, Final
 from broker.requests.registry import Handle, Route
 from broker.requests.responses import RequestContext
 from broker.requests.turns import as_future
-from cluster import steps
 from cluster.seams import Clock
-from cluster.steps import Budget, Steps
-from cluster.turns import finish
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
+from cluster.tasks import steps
+from cluster.tasks.steps import Budget, Steps
+from cluster.tasks.turns import finish
 
 #: The next slice starts when the previous one has its response, or after this time. Otherwise the timeouts of all
 #: slices would add up while the controller or a follower is away. It exceeds the controller's wait for the brokers to

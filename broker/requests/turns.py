@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable, Coroutine, Generator
 from typing import Any, Generic, TypeVar
 
 from broker.requests.responses import DeferredResponse, HandlerResult
-from cluster.steps import Steps
-from cluster.turns import finish
+from cluster.tasks.steps import Steps
+from cluster.tasks.turns import finish
 
 T = TypeVar("T")
 

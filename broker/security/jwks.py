@@ -10,9 +10,9 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
 from broker.security.tokens import VerificationKey, read_key_set
-from cluster.backoff import RetryDelays
 from cluster.config.sasl import JwksSettings
 from cluster.seams import Clock
+from cluster.tasks.backoff import RetryDelays
 
 log = logging.getLogger(__name__)
 

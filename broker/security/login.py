@@ -14,7 +14,7 @@ from typing import Final, Protocol, TypeAlias
 
 from cluster.errors import ErrorCode
 from cluster.security.principals import user
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: Kafka's error message for invalid credentials. The name of the mechanism is appended.
 INVALID_CREDENTIALS: Final = (

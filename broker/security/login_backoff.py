@@ -9,7 +9,7 @@ rejected.
 import ipaddress
 from typing import Final
 
-from cluster.eviction import evict_oldest
+from cluster.structures.bounded_dicts import evict_oldest
 
 #: The failures of an address, in quick succession, that cause no delay.
 FREE_FAILURES: Final = 20

@@ -18,11 +18,11 @@ from broker.share.log_scan import LogAccess
 from broker.share.settings import DeliverySettings
 from broker.share.window import GivenUp
 from cluster.config.keys import TOPIC_KEYS
+from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import ConfigValue, CreateTopics
 from cluster.metadata.image import TopicImage
 from cluster.metadata.results import CommandFailed
-from cluster.rate_limited_log import RateLimitedLog
 from cluster.records.batch import parse_header
 from cluster.records.record import NewRecord, Record, build_batch, decode_records
 from cluster.seams import Clock, Unavailable, WouldBlock

@@ -20,11 +20,11 @@ from cluster.bucket.blocks import Block
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.documents import ObjectCorrupt
 from cluster.bucket.manifest import Entry, Page, RemoteManifest, RemoteSegment
+from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.errors import ErrorCode, KafkaError
-from cluster.eviction import evict_oldest
 from cluster.ids import TopicIdPartition
-from cluster.rate_limited_log import RateLimitedLog
 from cluster.seams import Clock, ObjectMissing, Spawner, StoreError
+from cluster.structures.bounded_dicts import evict_oldest
 
 log = logging.getLogger(__name__)
 

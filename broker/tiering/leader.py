@@ -35,7 +35,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.remote_log import RemoteLog
 from cluster.seams import Clock, ObjectMissing, Rng, StoreError
-from cluster.turns import finish
+from cluster.tasks.turns import finish
 
 log = logging.getLogger(__name__)
 

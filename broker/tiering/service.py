@@ -36,8 +36,8 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.metadata.features import PAGES_MIN_LEVEL, TIERING_MIN_LEVEL
 from cluster.metadata.remote_log import Uploaded
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.seams import Clock, Disk, Net, Rng, Spawner, StoreError
-from cluster.topic_names import INTERNAL_TOPICS
 
 log = logging.getLogger(__name__)
 

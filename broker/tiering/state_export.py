@@ -37,9 +37,9 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.metadata.remote_log import COPIED_TOPICS, ENABLE, is_set
 from cluster.metadata.snapshot import encode_image
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, SCHEMAS
 from cluster.seams import Clock, StoreError
-from cluster.topic_names import CONSUMER_OFFSETS, SCHEMAS
-from cluster.turns import finish
+from cluster.tasks.turns import finish
 
 log = logging.getLogger(__name__)
 

@@ -15,7 +15,7 @@ from broker.tiering.marks import StoreMarks
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.seams import Clock, StoreError
-from cluster.wakeup import Wakeup
+from cluster.tasks.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

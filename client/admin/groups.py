@@ -12,13 +12,13 @@ from typing import Final, TypeVar
 
 from client.admin.calls import AdminCalls, error_or_none
 from client.errors import failure
-from client.former_names import add_former_names
 from client.group.coordinator import Coordinator
 from client.group.membership import Identity
 from client.group.protocol import PROTOCOL_TYPE, by_topic, decode_assignment, decode_subscription
 from client.network.retry import TRANSIENT, Deadline
 from client.offsets import EARLIEST, LATEST, READ_UNCOMMITTED, OffsetAndMetadata, list_offsets
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 from cluster.wire.messages.consumer_groups import (
     ConsumerGroupDescribeRequest,

@@ -13,14 +13,14 @@ from client.admin.quorum import QUORUM_SUBJECT, QuorumDescription, Voter
 from client.admin.quorum import is_outage as is_outage
 from client.admin.tiers import TierReports
 from client.errors import ClientError
-from client.former_names import add_former_names
 from client.network.metadata import ClusterDescription, PartitionMetadata, TopicMetadata
 from client.wording import count, join_ids
+from cluster.diagnostics.outage import majority
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
-from cluster.outage import majority
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.storage import FREE_BYTES_MIN, is_nearly_full
-from cluster.topic_names import INTERNAL_TOPICS
 
 #: A controller that is unresponsive or behind for longer is unhealthy. Kafka's controller.quorum.fetch.timeout.ms.
 _CONTROLLER_LAG_MS_MAX: Final = 2000

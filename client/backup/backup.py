@@ -33,8 +33,8 @@ from client.backup.topic_choice import ALL_TOPICS, TopicChoice
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.remote_log import is_compacted
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.storage import FULL
-from cluster.topic_names import INTERNAL_TOPICS
 
 _CUTS_MAX: Final = 10
 #: A copy of a compacted log below this size is not replaced just because it has grown.

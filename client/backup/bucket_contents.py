@@ -29,9 +29,9 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import COPIES_MARK, ENABLE, UNFINISHED_RESTORE, is_compacted, is_set
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import MetadataSnapshot, image_of
+from cluster.metadata.topic_names import INTERNAL_TOPICS, SCHEMAS
 from cluster.records.batch import iterate_batches
 from cluster.seams import ObjectMissing
-from cluster.topic_names import INTERNAL_TOPICS, SCHEMAS
 
 #: How often a manifest is looked up again, because a living cluster has replaced it.
 _ATTEMPTS: Final = 3

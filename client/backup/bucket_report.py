@@ -11,7 +11,7 @@ from client.wording import count
 from cluster.bucket.points import Point, key_text
 from cluster.ids import TopicPartition
 from cluster.metadata.remote_log import COPY_DISABLE, is_set
-from cluster.topic_names import SCHEMAS
+from cluster.metadata.topic_names import SCHEMAS
 
 
 def point_text(point: Point, now_ms: int) -> str:

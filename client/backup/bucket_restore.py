@@ -22,9 +22,9 @@ from cluster.bucket.points import stored_topics
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.remote_log import COPIED_TOPICS, ENABLE, is_set
+from cluster.metadata.topic_names import SCHEMAS
 from cluster.records.batch import iterate_batches, parse_header
 from cluster.seams import ObjectMissing
-from cluster.topic_names import SCHEMAS
 
 #: The batches in one request.
 _REQUEST_BYTES: Final = 2**20

@@ -25,7 +25,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import NO_LEADER
-from cluster.topic_names import INTERNAL_TOPICS
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.backup import HOLD_MS_MAX
 
 #: How long commits may be held in the first attempt. The time doubles whenever it was too short.

@@ -16,9 +16,9 @@ from client.offsets import LATEST, READ_COMMITTED
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.records.batch import iterate_batches
 from cluster.records.record import decode_records
-from cluster.topic_names import CONSUMER_OFFSETS
 from cluster.wire.codec import decode_message
 from cluster.wire.messages.internal_records import OffsetCommitKey
 

@@ -19,7 +19,7 @@ from cluster.metadata.image import MetadataImage, TopicImage
 from cluster.metadata.records import ResourceType
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import MetadataSnapshot, image_of, snapshot_of
-from cluster.topic_names import INTERNAL_TOPICS
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 
 T = TypeVar("T")
 

@@ -13,7 +13,7 @@ from client.target import Target
 from client.testing import groups
 from client.testing.reset import reset
 from client.testing.topics import TopicAdmin
-from cluster.printable import one_line
+from cluster.diagnostics.printable import one_line
 
 _WAIT_MS: Final = 30_000
 

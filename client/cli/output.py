@@ -4,11 +4,11 @@ import json
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from client.former_names import add_former_names
 from client.wording import count as count
 from client.wording import format_size as format_size
 from client.wording import join_ids as join_ids
-from cluster.printable import one_line
+from cluster.diagnostics.printable import one_line
+from cluster.former_names import add_former_names
 
 
 def table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

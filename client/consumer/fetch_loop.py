@@ -16,11 +16,11 @@ from client.config import ConsumerConfig
 from client.consumer.fetch_session import FetchSession
 from client.consumer.fetcher import Fetch, Fetcher, StaleLeader
 from client.errors import as_network_error, failure
-from client.former_names import add_former_names
 from client.network.client import Channel, Cluster
 from client.network.metadata import Leader
 from client.offsets import BY_DURATION, OffsetAndMetadata, list_offsets
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition, Uuid
 from cluster.wire.messages.fetch import FetchResponse
 

@@ -15,11 +15,11 @@ from typing import Final, NamedTuple
 from client.consumer.fetched import FetchedBatches
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import ClientError, failure
-from client.former_names import add_former_names
 from client.network.metadata import Leader
 from client.network.retry import STALE_METADATA, TRANSIENT_OR_UNKNOWN_TOPIC
 from client.offsets import BY_DURATION, EARLIEST, LATEST, READ_COMMITTED, OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.records.batch import NO_LEADER_EPOCH
 from cluster.wire.codec import records_view

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 
 from client.arguments import wrong_type
-from client.former_names import add_former_names
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 
 

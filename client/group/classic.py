@@ -13,7 +13,6 @@ from enum import Enum, auto
 from typing import Final
 
 from client.errors import ClientError, failure
-from client.former_names import add_former_names
 from client.group.assignors import ASSIGNORS
 from client.group.membership import (
     COORDINATOR_LOST,
@@ -36,6 +35,7 @@ from client.group.protocol import (
     encode_subscription,
 )
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition, Uuid
 from cluster.wire.messages.groups import (
     HeartbeatRequest,

@@ -10,9 +10,9 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol, assert_never
 
-from client.former_names import add_former_names
 from client.group.protocol import MemberSubscription
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition, Uuid
 from cluster.wire.messages.consumer_groups import ConsumerGroupHeartbeatRequest
 from cluster.wire.messages.groups import HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest

@@ -3,7 +3,7 @@
 No I/O: the caller passes in the time.
 """
 
-from client.former_names import add_former_names
+from cluster.former_names import add_former_names
 
 
 class PollTimer:

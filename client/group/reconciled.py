@@ -11,7 +11,6 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from client.errors import error_code, heartbeat_failure
-from client.former_names import add_former_names
 from client.group.membership import (
     COORDINATOR_LOST,
     Assigned,
@@ -26,6 +25,7 @@ from client.group.membership import (
 from client.group.poll_timer import PollTimer
 from client.group.protocol import by_topic
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition, Uuid
 from cluster.wire.messages.consumer_groups import (
     ConsumerGroupHeartbeatRequest,

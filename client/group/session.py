@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
 from client.errors import ClientError, as_network_error
-from client.former_names import add_former_names
 from client.group.assignors import ASSIGNORS
 from client.group.coordinator import Coordinator
 from client.group.membership import COORDINATOR_LOST, Callback, GroupRequest, LeaderTask, Membership
@@ -18,6 +17,7 @@ from client.network.client import Channel, Cluster
 from client.network.missing_topics import MissingTopics
 from client.network.retry import Deadline
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.wire.messages.groups import JoinGroupRequest, SyncGroupRequest
 from cluster.wire.schema import Request, Response
 

@@ -9,8 +9,8 @@ Source: KIP-54 (sticky), KIP-341 (generations), KIP-429 (cooperative).
 import heapq
 from collections.abc import Mapping, Sequence
 
-from client.former_names import add_former_names
 from client.group.protocol import MemberSubscription, partitions_of
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 
 

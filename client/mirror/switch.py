@@ -26,7 +26,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import TopicImage
 from cluster.metadata.mirroring import MIRROR_SWITCH, MirrorSwitch, is_read_only, source_of
-from cluster.topic_names import CONSUMER_OFFSETS
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 
 #: The source counts as stopped if nothing is written or committed for this long.
 _QUIET_S: Final = 3

@@ -22,17 +22,17 @@ from client.errors import (
     failure,
     timed_out,
 )
-from client.former_names import add_former_names
 from client.network.connection import Connection, ConnectionSettings
 from client.network.metadata import Broker, ClusterDescription, MetadataCache, TopicMetadata
 from client.network.problem_log import ProblemLog
 from client.network.retry import STALE_METADATA, TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Backoff, Deadline
 from client.network.stalls import StallWatch
-from cluster.await_shared import await_shared
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint, TopicPartition, Uuid
 from cluster.seams import Clock, Rng
+from cluster.tasks.await_shared import await_shared
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 

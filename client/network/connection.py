@@ -20,8 +20,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, cast
 
 from client import VERSION
 from client.errors import BROKER_UNREACHABLE_ADVICE, AuthenticationError, ClientError, disconnected, timed_out
-from client.former_names import add_former_names
 from cluster.errors import ErrorCode
+from cluster.former_names import add_former_names
 from cluster.ids import Endpoint
 from cluster.seams import Buffer, Clock, Timer
 from cluster.wire.frames import FrameError, NeedMore, find_frame

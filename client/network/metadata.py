@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Protocol
 
-from client.former_names import add_former_names
 from cluster.errors import ErrorCode
+from cluster.former_names import add_former_names
 from cluster.ids import ZERO_UUID, Endpoint, TopicPartition, Uuid
 from cluster.wire.messages.metadata import MetadataResponse, MetadataResponsePartition, MetadataResponseTopic
 

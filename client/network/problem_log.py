@@ -7,7 +7,7 @@ import logging
 from collections.abc import Hashable
 from typing import Final
 
-from cluster.rate_limited_log import RateLimitedLog
+from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.seams import Clock
 
 log: Final = logging.getLogger("blumfeld.client")

@@ -5,10 +5,10 @@ Source: KIP-580 (exponential backoff with jitter).
 
 from typing import Final
 
-from client.former_names import add_former_names
-from cluster.backoff import exponential_ms
 from cluster.errors import ErrorCode
+from cluster.former_names import add_former_names
 from cluster.seams import Clock, Rng
+from cluster.tasks.backoff import exponential_ms
 
 _JITTER: Final = 0.2
 #: A longer timeout, such as infinity, is treated as this one: about 35 years.

@@ -1,5 +1,5 @@
 """The producer."""
 
-from client.former_names import add_former_names
+from cluster.former_names import add_former_names
 
 add_former_names(__name__)

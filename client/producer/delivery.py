@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from cluster.await_shared import await_shared
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
+from cluster.tasks.await_shared import await_shared
 
 NO_OFFSET: Final = -1
 

@@ -17,10 +17,10 @@ from client.producer.delivery import Delivery
 from client.producer.partitioner import StickyPartition, partition_by_name, partition_for_key
 from client.producer.sender import Sender
 from client.producer.transactions import Phase, Transactions
-from cluster.await_shared import await_shared
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.record import NewRecord
+from cluster.tasks.await_shared import await_shared
 
 #: (topic, key, all partition numbers, partition numbers that have a leader) -> a partition, or None for the default.
 Partitioner = Callable[[str, bytes | None, Sequence[int], Sequence[int]], int | None]

@@ -9,12 +9,12 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from client.errors import timed_out
-from client.former_names import add_former_names
 from client.group.coordinator import GROUP_KEY, TRANSACTION_KEY, CoordinatorAddress
 from client.network.client import Cluster
 from client.network.retry import Deadline
 from client.producer.transactions import Phase, TransactionRequest, Transactions
 from cluster.errors import KafkaError
+from cluster.former_names import add_former_names
 from cluster.wire.messages.transactions import TxnOffsetCommitRequest
 from cluster.wire.schema import Request, Response
 

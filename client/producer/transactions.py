@@ -18,12 +18,12 @@ from enum import Enum, IntEnum, auto
 from typing import Final
 
 from client.errors import AbortableError, ClientError, FatalError, error_code, failure
-from client.former_names import add_former_names
 from client.group.membership import COORDINATOR_LOST, Identity
 from client.group.protocol import by_topic
 from client.offsets import OffsetAndMetadata
 from client.producer.accumulator import ProducerId
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 from cluster.wire.messages.transactions import (
     AddOffsetsToTxnRequest,

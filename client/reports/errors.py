@@ -6,9 +6,9 @@ from typing import Final
 
 from client.errors import BROKER_UNREACHABLE_ADVICE, CLUSTER_UNREACHABLE_ADVICE, AuthenticationError, ClientError
 from client.local_cluster import restart_advice
+from cluster.diagnostics.outage import NO_MAJORITY
+from cluster.diagnostics.printable import one_line
 from cluster.errors import ErrorCode, KafkaError
-from cluster.outage import NO_MAJORITY
-from cluster.printable import one_line
 
 
 class ErrorKind(Enum):

@@ -8,8 +8,8 @@ from client.admin.groups import GroupDescription, GroupMember, PartitionLag
 from client.admin.share_groups import ShareProgress
 from client.group.protocol import by_topic
 from client.wording import count
+from cluster.diagnostics.printable import one_line
 from cluster.ids import TopicPartition
-from cluster.printable import one_line
 
 #: The numbers that are reported for each partition of a share group.
 SHARE_COUNTS: Final = ("lag", "waiting", "held", "given_up", "delayed")

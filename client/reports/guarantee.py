@@ -6,9 +6,9 @@ The text assumes producers with acks=all; weaker settings give weaker guarantees
 from dataclasses import dataclass
 from typing import Final
 
-from client.former_names import add_former_names
 from client.wording import count, join_ids
-from cluster.outage import majority
+from cluster.diagnostics.outage import majority
+from cluster.former_names import add_former_names
 
 _NEVER: Final = (1 << 63) - 1
 

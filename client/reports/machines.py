@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 
 from client.network.metadata import Broker
-from cluster.outage import majority
+from cluster.diagnostics.outage import majority
 
 
 def machines_of(brokers: Iterable[Broker]) -> dict[int, str]:

@@ -10,7 +10,6 @@ from typing import Final, Protocol, TypeVar
 from urllib.parse import unquote, urlsplit
 
 from client.errors import AuthenticationError, failure
-from client.former_names import add_former_names
 from client.security.mechanisms import (
     BearerExchange,
     Exchange,
@@ -23,6 +22,7 @@ from client.security.settings import MECHANISMS, SecurityConfig
 from client.security.tokens import ConfiguredToken, TokenEndpoint, TokenFile, TokenSource
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
+from cluster.former_names import add_former_names
 from cluster.seams import Clock
 from cluster.security import jaas
 from cluster.security.scram import ScramMechanism

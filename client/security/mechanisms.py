@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
-from client.former_names import add_former_names
+from cluster.former_names import add_former_names
 from cluster.security.scram import ITERATIONS_MIN, ScramMechanism, hmac_digest, salted_password
 
 #: The highest SCRAM iteration count accepted from a broker. It blocks the event loop for about a second.

@@ -10,10 +10,10 @@ import ssl
 from typing import Final
 
 from client.errors import AuthenticationError
-from client.former_names import add_former_names
 from client.security.settings import SecurityConfig
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
+from cluster.former_names import add_former_names
 from cluster.ids import Endpoint
 from cluster.net.key_stores import KeyPair, file_states, is_pem, read_file, read_key_pair, trust
 

@@ -23,9 +23,9 @@ from pathlib import Path
 from typing import IO, Any, Final, Protocol, TypeVar
 
 from client.errors import AuthenticationError, ClientError
-from client.former_names import add_former_names
 from client.security.settings import TokenProvider
 from cluster.errors import ErrorCode
+from cluster.former_names import add_former_names
 from cluster.seams import Clock
 
 T = TypeVar("T")

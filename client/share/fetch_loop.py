@@ -25,7 +25,7 @@ from client.share.session import ShareSession
 from client.threads import Handoff
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
-from cluster.wakeup import Wakeup
+from cluster.tasks.wakeup import Wakeup
 from cluster.wire.messages.share_fetch import (
     SHARE_ACKNOWLEDGE,
     AcknowledgeType,

@@ -11,7 +11,7 @@ from client.network.client import Channel, Cluster
 from client.network.retry import Deadline
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
-from cluster.wakeup import Wakeup
+from cluster.tasks.wakeup import Wakeup
 from cluster.wire.messages.share_groups import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
 
 _JOIN_EPOCH: Final = 0

@@ -16,8 +16,8 @@ from cluster.bucket.state import SavedGroup, groups_from
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import ENABLE, is_set
+from cluster.metadata.topic_names import INTERNAL_TOPICS, SCHEMAS
 from cluster.seams import ObjectMissing
-from cluster.topic_names import INTERNAL_TOPICS, SCHEMAS
 
 
 class Piece(NamedTuple):

@@ -10,7 +10,7 @@ from itertools import groupby, pairwise
 from crc32c import crc32c
 
 from cluster.bucket.manifest import Entry, Page, Place, RemoteManifest, RemoteSegment, render_page
-from cluster.steps import Steps
+from cluster.tasks.steps import Steps
 
 #: The entries of a full page. Ten years of hourly segments make three levels.
 PAGE_ENTRIES = 32

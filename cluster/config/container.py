@@ -17,8 +17,8 @@ from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.node import PROTOCOLS
 from cluster.config.quorum import BOOTSTRAP_SERVERS, VOTERS
 from cluster.config.values import ConfigError, did_you_mean
-from cluster.topic_names import is_legal_name
-from cluster.value_class import value_class
+from cluster.metadata.topic_names import is_legal_name
+from cluster.structures.value_class import value_class
 
 CREATE_TOPICS: Final = "KAFKA_CREATE_TOPICS"
 #: Paths at which the Apache, Bitnami and Confluent images expect a mounted config file.

@@ -15,7 +15,7 @@ from cluster.config.properties import parse_value
 from cluster.config.unsupported_keys import is_unsupported
 from cluster.config.values import ConfigError, did_you_mean
 from cluster.ids import parse_uuid
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 _PREFIXES: Final = ("KAFKA_CFG_", "KAFKA_")
 #: Variables that may hold the cluster id, in order of precedence.

@@ -16,7 +16,7 @@ from cluster.config.properties import parse_value
 from cluster.config.sasl import MECHANISMS, OAUTHBEARER, PLAIN
 from cluster.config.values import ConfigError
 from cluster.security.jaas import JaasError, LoginModule, parse_file, render
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: Variables that this module handles and that do not map directly to config keys.
 _HANDLED_VARIABLES: Final = re.compile(

@@ -14,7 +14,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.sasl import MECHANISMS, OAUTHBEARER, MechanismSettings, sasl_settings
 from cluster.config.tls import ClientAuth, TlsSettings, certificate_stores, principal_rules, tls_settings
 from cluster.config.values import ConfigError
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 PROTOCOL_KEY: Final = "security.inter.broker.protocol"
 LISTENER_KEY: Final = "inter.broker.listener.name"

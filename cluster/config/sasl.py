@@ -12,7 +12,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.tls import check_classes
 from cluster.config.values import ConfigError
 from cluster.security.jaas import JaasError, LoginModule, parse
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 PLAIN: Final = "PLAIN"
 OAUTHBEARER: Final = "OAUTHBEARER"

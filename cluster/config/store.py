@@ -7,7 +7,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 URL_KEY: Final = "blumfeld.remote.storage.url"
 _KEY_ID: Final = "blumfeld.remote.storage.access.key.id"

@@ -8,7 +8,7 @@ from typing import Final
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.security.principal_rules import PrincipalRules, RuleError
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: Kafka's default classes. Any other value is rejected, because Java classes cannot be loaded.
 _DEFAULT_CLASSES: Final = {

@@ -13,7 +13,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 BALANCING_KEY_PREFIX: Final = "blumfeld.balance."
 ENABLE: Final = "blumfeld.balance.enable"

@@ -31,7 +31,7 @@ from cluster.metadata.results import (
 from cluster.security.acls import Acl, AclFilter
 from cluster.security.quotas import QuotaEntity
 from cluster.security.scram import ScramCredential, ScramMechanism
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 R_co = TypeVar("R_co", covariant=True)
 

@@ -7,7 +7,7 @@ unrelated images count as changed, which causes extra work but is harmless.
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import ResourceType
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 
 @value_class(frozen=True, slots=True)

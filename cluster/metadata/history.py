@@ -7,7 +7,7 @@ Each class here has a message with the same name and fields in `controller.proto
 from typing import Final
 
 from cluster.metadata.records import Cause
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: Call to any controller: HistoryQuery -> HistoryPage.
 QUERY_HISTORY: Final = "controller.Controller/QueryHistory"

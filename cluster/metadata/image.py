@@ -8,7 +8,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from typing import TypeVar, assert_never
 
-from cluster.eviction import evict_oldest
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.features import ADJUSTABLE_FEATURES, TRANSACTION_VERSION
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
@@ -39,7 +38,8 @@ from cluster.metadata.remote_log import RemoteLog
 from cluster.security.acls import Acl
 from cluster.security.quotas import QuotaEntity
 from cluster.security.scram import ScramCredential, ScramMechanism
-from cluster.value_class import value_class
+from cluster.structures.bounded_dicts import evict_oldest
+from cluster.structures.value_class import value_class
 
 K = TypeVar("K")
 

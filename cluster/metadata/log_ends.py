@@ -7,7 +7,7 @@ Each class here has a message with the same name and fields in `controller.proto
 from collections.abc import Mapping
 
 from cluster.ids import Uuid
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

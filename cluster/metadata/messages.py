@@ -8,7 +8,7 @@ from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import Command
 from cluster.metadata.log_ends import LogReport
 from cluster.metadata.results import AppliedCommand
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: Call: SubmitRequest -> SubmitResponse.
 SUBMIT = "controller.Controller/Submit"

@@ -12,7 +12,7 @@ from cluster.metadata.remote_log import RemoteLog
 from cluster.security.acls import Acl
 from cluster.security.quotas import QuotaEntity
 from cluster.security.scram import ScramCredential, ScramMechanism
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 NO_LEADER = -1
 

@@ -6,7 +6,7 @@ The record has a bounded size: the list of segments is an object itself. See doc
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 ENABLE: Final = "remote.storage.enable"
 COPY_DISABLE: Final = "remote.log.copy.disable"

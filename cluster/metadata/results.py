@@ -9,7 +9,7 @@ from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.metadata.records import NO_LEADER, RecoveryState, ResourceType
 from cluster.security.acls import Acl
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

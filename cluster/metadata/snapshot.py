@@ -19,8 +19,8 @@ from cluster.metadata.records import (
 from cluster.metadata.serde import codec
 from cluster.security.acls import Acl
 from cluster.security.quotas import QuotaEntity
-from cluster.steps import Budget, Steps
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
+from cluster.tasks.steps import Budget, Steps
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

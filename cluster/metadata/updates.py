@@ -9,7 +9,7 @@ from cluster.metadata.messages import WatchUpdate
 from cluster.metadata.records import MetadataEntry, MetadataRecord
 from cluster.metadata.serde import codec, partial_codec
 from cluster.metadata.snapshot import MetadataSnapshot, image_of
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

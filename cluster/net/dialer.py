@@ -15,9 +15,9 @@ from ipaddress import ip_address
 from threading import Thread
 from typing import Final
 
-from cluster.await_shared import await_shared
 from cluster.ids import Endpoint
 from cluster.net.http2 import Http2Connection
+from cluster.tasks.await_shared import await_shared
 
 #: Timeout for a TCP connection to one address. It allows for one retransmission of the SYN.
 CONNECT_S: Final = 2.0

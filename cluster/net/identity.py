@@ -10,7 +10,7 @@ from dataclasses import field
 from datetime import timedelta
 from typing import Final, NamedTuple, Protocol
 
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: How long before its expiry a certificate causes warnings.
 EXPIRY_WARNING_PERIOD: Final = timedelta(days=30)

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from cluster.config.values import ConfigError
 from cluster.security import jks
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final, TypeVar
 from urllib.parse import quote
 
+from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint
 from cluster.net.dialer import Dialer
@@ -28,7 +29,6 @@ from cluster.net.node_security import (
     NoSecurity,
 )
 from cluster.net.port import Port
-from cluster.rate_limited_log import RateLimitedLog
 from cluster.seams import CallHandler, Stream, StreamBroken, StreamHandler, Unavailable
 
 log = logging.getLogger(__name__)

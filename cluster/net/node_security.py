@@ -13,7 +13,7 @@ from typing import Final, Protocol
 from cluster.ids import Endpoint
 from cluster.net.port import Connect, NodeServer, Port
 from cluster.seams import Stream
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: The stream on which a caller authenticates before it uses the connection.
 LOGIN_METHOD: Final = "blumfeld.Node/Login"

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final
 
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: In a literal ACL, this name matches every resource of the type.
 WILDCARD: Final = "*"

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import field
 from typing import Final
 
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 _FLAGS: Final = ("required", "requisite", "sufficient", "optional")
 _EXAMPLE: Final = 'CLASS required name="value";'

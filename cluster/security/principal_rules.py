@@ -9,7 +9,7 @@ import re
 import warnings
 from typing import Final
 
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 _RULE: Final = re.compile(
     r"\s*(?:(?P<default>DEFAULT)|RULE:(?P<pattern>(?:\\.|[^\\/])*)/(?P<replacement>(?:\\.|[^\\/])*)/(?P<letter_case>[LU]?)|)"

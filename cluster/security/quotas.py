@@ -5,7 +5,7 @@ from enum import IntEnum
 from ipaddress import ip_address
 from typing import Final
 
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 USER: Final = "user"
 CLIENT_ID: Final = "client-id"

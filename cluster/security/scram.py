@@ -6,7 +6,7 @@ from dataclasses import field
 from enum import IntEnum
 from typing import Final
 
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: The allowed range of iteration counts, as in Kafka.
 ITERATIONS_MIN: Final = 4096

@@ -21,7 +21,7 @@ from typing import get_origin as type_origin
 
 from cluster.ids import ZERO_UUID, Uuid, format_uuid
 from cluster.seams import Buffer
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: Higher than any version that a header's int16 can carry.
 _VERSION_END: Final = 1 << 15

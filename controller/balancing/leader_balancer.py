@@ -9,11 +9,11 @@ interrupts them for seconds. A restarted broker begins afresh. Only the active c
 
 import logging
 
-from cluster.backoff import exponential_ms
 from cluster.metadata.commands import ElectionType, ElectLeaders
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock, NotLeader, UnknownOutcome
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
+from cluster.tasks.backoff import exponential_ms
 from controller.balancing.preferred_leaders import partitions_to_move
 from controller.proposals import Proposer, TooManyInFlight
 

@@ -16,8 +16,8 @@ from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS, BalanceS
 from cluster.metadata.commands import AutomaticMove, BalanceReplicas
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import NO_LEADER
-from cluster.replica_plans import Move, Placement, plan_fill, plan_replacement
-from cluster.value_class import value_class
+from cluster.metadata.replica_plans import Move, Placement, plan_fill, plan_replacement
+from cluster.structures.value_class import value_class
 from controller.balancing.automatic_moves import can_cancel, is_copying
 from controller.decision import min_insync_replicas
 from controller.replica_sets import is_reassigning, original_replicas

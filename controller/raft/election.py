@@ -11,7 +11,7 @@ voter's term, because the voter with the more complete log may have an older ter
 from collections.abc import Collection, Set
 from typing import Final
 
-from cluster.outage import majority
+from cluster.diagnostics.outage import majority
 from cluster.seams import Rng
 from controller.raft.journal import Journal, VoterMembership
 from controller.raft.overlay import ControllerRaft

@@ -11,8 +11,8 @@ import logging
 from collections.abc import Callable, Mapping
 from functools import partial
 
+from cluster.diagnostics.outage import WarningSchedule, describe_outage, majority
 from cluster.ids import Endpoint
-from cluster.outage import WarningSchedule, describe_outage, majority
 from cluster.seams import (
     Clock,
     Disk,

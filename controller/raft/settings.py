@@ -1,6 +1,6 @@
 """The timeouts and limits of the Raft quorum, and the constraints between them."""
 
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

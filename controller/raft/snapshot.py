@@ -10,7 +10,7 @@ from typing import Final
 import crc32c
 
 from cluster.seams import Disk, File, Unreadable
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 from controller.raft.barrier import (
     Barrier,
     StorageDamaged,

@@ -18,12 +18,12 @@ from collections.abc import Callable, Mapping, Sequence
 
 from google.protobuf.message import DecodeError
 
-from cluster.backoff import RetryDelays, with_jitter
+from cluster.diagnostics.outage import WarningSchedule, majority
 from cluster.ids import Endpoint
 from cluster.net.failures import cancel_and_wait
-from cluster.outage import WarningSchedule, majority
 from cluster.rpc.raft_pb2 import Frame, Greeting, Message
 from cluster.seams import Clock, Net, NetError, Rng, Spawner, Stream, Task, Unavailable
+from cluster.tasks.backoff import RetryDelays, with_jitter
 from controller.raft.settings import RaftSettings
 from controller.raft.voter import Connected, Disconnected, Event, IncomingStreamClosed, Received
 from controller.raft.voter_set import VoterSet, initial_set

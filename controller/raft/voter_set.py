@@ -17,7 +17,7 @@ from google.protobuf.message import DecodeError
 
 from cluster.ids import Endpoint
 from cluster.rpc.raft_pb2 import VoterAddress, Voters
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 from controller.raft.journal import Journal
 
 #: The command type byte of an entry that holds a set of voters. The library uses 0 to 3.

@@ -17,7 +17,7 @@ from client.positions import Position, PositionError, Since, parse_position
 from client.reports.groups import LagView, format_partitions, group_json, is_partial, lag_json, share_group_json, totals
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
-from cluster.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from node.console.arguments import Arguments, BadRequest
 from node.console.session import Session
 

@@ -5,7 +5,7 @@ import re
 from typing import Any, Final
 
 from client.consumer.record_reader import ConsumerRecord
-from cluster.printable import printable
+from cluster.diagnostics.printable import printable
 from node.console.decoding import NOT_DECODED, DecodedRecord, Outcome, Plain
 
 #: A list of records has at most this much of a value, and of a key or a header.

@@ -10,8 +10,8 @@ from collections.abc import Collection, Iterator
 from client.admin.health import ControllerState, Health, effective_min_isr
 from client.wording import count, join_ids
 from cluster.config.further_brokers import ID_STEP
+from cluster.diagnostics.outage import majority
 from cluster.ids import TopicPartition
-from cluster.outage import majority
 
 
 def restart_objections(health: Health, restarted: Collection[int]) -> Iterator[str]:

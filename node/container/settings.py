@@ -25,7 +25,7 @@ from cluster.config.image_security import files_to_read, is_security_variable
 from cluster.config.node import NodeConfig
 from cluster.config.properties import parse_properties
 from cluster.ids import Endpoint
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 from node.runtime.settings import Settings, read_settings
 
 _WILDCARD_HOSTS: Final = ("", "0.0.0.0", "::")

@@ -25,8 +25,8 @@ from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties, parse_properties, render_properties
 from cluster.config.store import URL_KEY
 from cluster.config.text import decode_text
-from cluster.printable import printable
-from cluster.value_class import value_class
+from cluster.diagnostics.printable import printable
+from cluster.structures.value_class import value_class
 from node.runtime import node_lock
 from node.runtime.paths import PATH_KEYS, absolute, relative
 

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Final, TypeVar
 
-from cluster.outage import NO_LEADER, NO_MAJORITY
+from cluster.diagnostics.outage import NO_LEADER, NO_MAJORITY
 from cluster.wire.headers import decode_response, encode_request
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest, DescribeClusterResponse
 from cluster.wire.schema import Request, Response

@@ -14,10 +14,10 @@ from contextlib import suppress
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
-from cluster.metrics import Metric
+from cluster.diagnostics.metrics import Metric
 from cluster.net.failures import report_if_assertion
 from cluster.seams import Spawner
-from cluster.steps import Budget
+from cluster.tasks.steps import Budget
 
 log = logging.getLogger(__name__)
 

@@ -8,9 +8,9 @@ from http import HTTPStatus
 from typing import Final, NamedTuple
 
 from client import VERSION
-from cluster.await_shared import await_shared
 from cluster.config.node import NodeConfig
-from cluster.metrics import Metric, gauge
+from cluster.diagnostics.metrics import Metric, gauge
+from cluster.tasks.await_shared import await_shared
 from node.monitoring.channel import Channel, Report, Request
 from node.monitoring.exposition import render
 

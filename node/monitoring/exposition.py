@@ -9,7 +9,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Histo
 from prometheus_client.core import Metric as Family
 from prometheus_client.registry import Collector
 
-from cluster.metrics import LATENCY_BOUNDS_S, Metric
+from cluster.diagnostics.metrics import LATENCY_BOUNDS_S, Metric
 
 
 def render(metrics: Iterable[Metric], pids: Mapping[str, int]) -> bytes:

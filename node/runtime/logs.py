@@ -6,7 +6,7 @@ import sys
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from cluster.printable import one_line, printable
+from cluster.diagnostics.printable import one_line, printable
 
 if TYPE_CHECKING:  # the health check imports this module and must start fast
     from cluster.config.node import NodeConfig

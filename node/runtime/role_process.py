@@ -15,7 +15,7 @@ from typing import Final, NoReturn
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.properties import BrokerProperties
 from cluster.seams import Net
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 from node.runtime.processes import end_with_parent, prepare_to_fork
 
 IS_FORK_UNSAFE = sys.platform == "darwin"

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator
 
 from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.server import BrokerServer
-from cluster.metrics import Metric, limit_series
+from cluster.diagnostics.metrics import Metric, limit_series
 from cluster.net.identity import CertificateExpiry
-from cluster.steps import Budget
+from cluster.tasks.steps import Budget
 from controller.server import ControllerServer
 from node.monitoring.channel import Report, Request
 from node.runtime.stall_watch import StallWatch

@@ -9,7 +9,7 @@ from cluster.config.properties import parse_assignments, parse_properties
 from cluster.config.text import decode_text
 from cluster.config.values import ConfigError
 from cluster.config.wrong_files import wrong_file_error
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 from node.runtime.paths import absolute
 
 

@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import Final, NamedTuple
 
+from cluster.diagnostics.metrics import Metric
+from cluster.diagnostics.rate_limited_log import WARNING_CHARS_MAX, RateLimitedLog
 from cluster.host.clock import SystemClock
-from cluster.metrics import Metric
-from cluster.rate_limited_log import WARNING_CHARS_MAX, RateLimitedLog
 
 log = logging.getLogger(__name__)
 

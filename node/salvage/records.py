@@ -19,9 +19,9 @@ from client.offsets import EARLIEST
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.records.batch import parse_header
 from cluster.seams import Disk
-from cluster.topic_names import INTERNAL_TOPICS
 from node.salvage.committed import CommittedBatches
 from node.salvage.recovery import StoredLog, stored_logs
 from node.salvage.stray_log import open_stray

@@ -21,7 +21,7 @@ from cluster.host.disk import HostDisk
 from cluster.ids import ZERO_UUID, TopicPartition
 from cluster.seams import Disk
 from cluster.storage import read_file, read_optional_file, replace_file
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 from controller.raft.barrier import StorageCorrupt, StorageDamaged
 from controller.raft.copy import copy_voter, read_founding_id, read_voter_identity, read_voters
 from node.runtime import node_lock

@@ -8,7 +8,7 @@ from datetime import datetime
 from client.admin.admin import Admin
 from client.admin.history import Decision
 from cluster.metadata.history import EVENTS_PER_QUERY_MAX
-from cluster.topic_names import INTERNAL_TOPICS
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from node.local.cluster import HOST, LocalCluster
 
 _TIMEOUT_MS = 5000

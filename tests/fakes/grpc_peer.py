@@ -6,10 +6,10 @@ import errno
 import grpc
 import grpc.aio
 
-from cluster.await_shared import await_shared
 from cluster.ids import Endpoint
 from cluster.net.grpc_net import CHANNEL_OPTIONS, PEER_KEY, GrpcNet, GrpcStream
 from cluster.seams import StreamBroken
+from cluster.tasks.await_shared import await_shared
 
 #: How long a handler may keep running after its stream broke.
 _HANDLER_END_S = 5.0

@@ -10,8 +10,8 @@ from typing import Final
 from client.errors import ClientError
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.records.record import NewRecord, build_batch
-from cluster.topic_names import CONSUMER_OFFSETS
 from cluster.wire.messages.cluster_admin import ElectLeadersRequest, TopicPartitions
 from cluster.wire.messages.configs import (
     IncrementalAlterableConfig,

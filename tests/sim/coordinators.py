@@ -14,7 +14,7 @@ from client.network.client import Channel, Cluster
 from client.network.connection import Connection
 from client.network.retry import Deadline
 from cluster.ids import TopicIdPartition
-from cluster.topic_names import CONSUMER_OFFSETS
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from tests.sim.invariants import Observer
 
 #: The name of a coverage counter.

@@ -18,9 +18,9 @@ from client.errors import ClientError
 from client.network.connection import Connection
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint, TopicPartition
+from cluster.metadata.topic_names import TRANSACTION_STATE
 from cluster.records.batch import iterate_batches
 from cluster.records.record import ControlType, NewRecord, build_batch, decode_records, parse_end_txn_marker
-from cluster.topic_names import TRANSACTION_STATE
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from cluster.wire.messages.groups import FindCoordinatorRequest
 from cluster.wire.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic

@@ -11,9 +11,9 @@ from string import digits
 
 from broker.log import names
 from cluster.ids import TopicPartition
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.records.batch import iterate_batches
 from cluster.storage import TEMPORARY_SUFFIX
-from cluster.topic_names import INTERNAL_TOPICS
 from tests.sim.schedule import FaultKind
 
 logger = logging.getLogger(__name__)

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from cluster.ids import TopicPartition
-from cluster.topic_names import CONSUMER_OFFSETS
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from tests.sim.fates import MemberFates
 from tests.sim.faults import Injector
 from tests.sim.group_ledger import GroupLedger

@@ -29,9 +29,9 @@ from cluster.ids import ZERO_UUID, TopicIdPartition, TopicPartition, Uuid
 from cluster.metadata.commands import CommandEnvelope
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.serde import codec
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.records.batch import HEADER_SIZE, NO_PRODUCER_ID
 from cluster.seams import StateMachine
-from cluster.topic_names import INTERNAL_TOPICS
 from controller.server import ControllerServer
 from tests.sim.disk import Medium
 from tests.sim.loop import Process, Violation

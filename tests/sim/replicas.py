@@ -13,8 +13,8 @@ from broker.log import names
 from broker.log.catalog.edits import parse
 from broker.log.partition_log import PartitionLog
 from cluster.ids import TopicIdPartition
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.records.batch import NO_PRODUCER_ID, BatchHeader, checksum_matches, parse_header
-from cluster.topic_names import CONSUMER_OFFSETS
 from tests.sim.disk import Inode, Medium
 from tests.sim.loop import Violation
 

@@ -11,7 +11,7 @@ from client.network.client import Channel, Cluster
 from client.share.consumer import ShareConsumer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
-from cluster.topic_names import SHARE_GROUP_STATE
+from cluster.metadata.topic_names import SHARE_GROUP_STATE
 from cluster.wire.messages.share_fetch import OPEN_EPOCH, AcknowledgeType, ShareFetchRequest
 from tests.sim.clients import creatable
 from tests.sim.fates import MemberFates

@@ -12,9 +12,9 @@ from broker.maintenance.repair.loop import UNUSABLE_COPY
 from client.errors import ClientError
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.records.batch import iterate_batches
 from cluster.records.record import NewRecord, build_batch
-from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from cluster.wire.messages.groups import FindCoordinatorRequest
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData

@@ -8,9 +8,9 @@ import pytest
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.records.compression import CompressionType
 from cluster.records.record import NewRecord, build_batch
-from cluster.topic_names import CONSUMER_OFFSETS
 from cluster.wire.messages import groups
 from cluster.wire.messages.consumer_groups import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest
 from cluster.wire.messages.features import FeatureUpdateKey, UpdateFeaturesRequest

@@ -13,7 +13,7 @@ from cluster.errors import ErrorCode
 from cluster.metadata.commands import CommandOf, CreateTopics
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.results import CreatedTopic, TopicsCreated
-from cluster.topic_names import INTERNAL_TOPICS
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 
 ResultT = TypeVar("ResultT")
 

@@ -23,7 +23,7 @@ from cluster.metadata.features import MIRROR_STATE_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import ResourceType
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: Keys in coarser units, which apply when the key in milliseconds is unset.
 _COARSER_UNIT_KEYS: Final = {

@@ -42,8 +42,8 @@ from cluster.metadata.commands import (
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.metadata.results import CommandFailed, ConfigsAltered
-from cluster.steps import Steps, collect
-from cluster.topic_names import is_legal_name
+from cluster.metadata.topic_names import is_legal_name
+from cluster.tasks.steps import Steps, collect
 from cluster.wire.messages.configs import (
     ALTER_CONFIGS,
     DESCRIBE_CONFIGS,

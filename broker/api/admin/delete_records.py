@@ -21,7 +21,7 @@ from broker.tiering.commits import Commits, alteration
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.commands import RemoteLogAlteration
-from cluster.topic_names import INTERNAL_TOPICS
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.topics import (
     DAMAGED_RECORDS,
     DELETE_RECORDS,

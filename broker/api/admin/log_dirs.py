@@ -30,7 +30,7 @@ from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.net.identity import CertificateExpiry
 from cluster.seams import Clock
-from cluster.steps import Budget, Steps, collect
+from cluster.tasks.steps import Budget, Steps, collect
 from cluster.wire.messages.log_dirs import (
     ALTER_REPLICA_LOG_DIRS,
     DESCRIBE_LOG_DIRS,

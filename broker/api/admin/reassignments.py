@@ -16,7 +16,7 @@ from broker.requests.turns import in_turns
 from cluster.metadata.commands import AlterPartitionReassignments, PartitionReassignment
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.results import CommandFailed
-from cluster.steps import Budget, Steps, collect
+from cluster.tasks.steps import Budget, Steps, collect
 from cluster.wire.messages.cluster_admin import (
     ALTER_PARTITION_REASSIGNMENTS,
     LIST_PARTITION_REASSIGNMENTS,

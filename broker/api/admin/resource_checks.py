@@ -15,7 +15,7 @@ from cluster.config.resource_keys import GROUP_KEYS
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.records import ResourceType
-from cluster.topic_names import is_legal_name
+from cluster.metadata.topic_names import is_legal_name
 
 #: The group keys `TYPE.X` that are bounded by the broker keys `group.TYPE.min.X` and `group.TYPE.max.X`.
 _BOUNDS: Final = {

@@ -36,7 +36,7 @@ from cluster.metadata.commands import (
 )
 from cluster.metadata.request_limits import PARTITIONS_MAX, TOPICS_MAX
 from cluster.metadata.results import CommandFailed, CreatedTopic
-from cluster.steps import Steps, collect
+from cluster.tasks.steps import Steps, collect
 from cluster.wire.messages.topics import (
     CREATE_PARTITIONS,
     CREATE_TOPICS,

@@ -12,8 +12,8 @@ from broker.requests.registry import serves
 from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext, await_response
 from broker.tiering.commits import Commits, alteration
 from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.seams import Clock
-from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.backup import RESTORE_BATCHES, RestoreBatchesRequest, RestoreBatchesResponse
 
 

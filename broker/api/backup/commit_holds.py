@@ -15,8 +15,8 @@ from broker.requests.registry import ApiTable, Handle, serves
 from broker.requests.responses import HandlerResult, RequestContext, await_response
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.seams import Clock, Timer
-from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.backup import HOLD_COMMITS, HOLD_MS_MAX, HoldCommitsRequest, HoldCommitsResponse
 from cluster.wire.messages.transactions import (
     END_TXN,

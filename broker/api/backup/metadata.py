@@ -16,7 +16,7 @@ from cluster.metadata.exports import without_node_secrets
 from cluster.metadata.results import CommandFailed
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import encode_image
-from cluster.steps import Steps
+from cluster.tasks.steps import Steps
 from cluster.wire.messages.backup import (
     EXPORT_METADATA,
     RESTORE_METADATA,

@@ -11,12 +11,12 @@ from typing import Final
 
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.metadata.topic_defaults import TopicDefaults
-from cluster.await_shared import await_shared
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import CreateTopics
 from cluster.metadata.results import CommandFailed
 from cluster.seams import Spawner
-from cluster.single_flight import SingleFlight
+from cluster.tasks.await_shared import await_shared
+from cluster.tasks.single_flight import SingleFlight
 
 #: How long a request may wait for the topic and its leader.
 CREATE_TIMEOUT_MS: Final = 1000

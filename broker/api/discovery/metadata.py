@@ -30,9 +30,9 @@ from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import NO_LEADER
-from cluster.steps import Budget, SharedSteps, Steps, collect
-from cluster.topic_names import INTERNAL_TOPICS, is_legal_name
-from cluster.turns import finish
+from cluster.metadata.topic_names import INTERNAL_TOPICS, is_legal_name
+from cluster.tasks.steps import Budget, SharedSteps, Steps, collect
+from cluster.tasks.turns import finish
 from cluster.wire.messages.metadata import (
     METADATA,
     MetadataRequest,

@@ -20,8 +20,8 @@ from cluster.errors import ErrorCode
 from cluster.metadata.features import ELR_VERSION
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import NO_LEADER
-from cluster.steps import Budget, Steps, collect
-from cluster.topic_names import INTERNAL_TOPICS, is_legal_name
+from cluster.metadata.topic_names import INTERNAL_TOPICS, is_legal_name
+from cluster.tasks.steps import Budget, Steps, collect
 from cluster.wire.messages.topic_partitions import (
     DESCRIBE_TOPIC_PARTITIONS,
     Cursor,

@@ -16,8 +16,8 @@ from broker.requests.registry import Handle, Route
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
+from cluster.metadata.topic_names import is_legal_name
 from cluster.seams import Clock
-from cluster.topic_names import is_legal_name
 from cluster.wire.messages.fetch import (
     FIRST_VERSION_BY_ID,
     NEW_SESSION_EPOCH,

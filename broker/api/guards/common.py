@@ -17,12 +17,12 @@ from broker.requests.registry import Handle
 from broker.requests.responses import DeferredResponse, Encoded, HandlerResult, RequestContext
 from broker.requests.turns import as_future, in_turns, respond_in_turns
 from broker.security.authorizer import CLUSTER, Resource
-from cluster import steps
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.steps import Steps
-from cluster.turns import finish
+from cluster.tasks import steps
+from cluster.tasks.steps import Steps
+from cluster.tasks.turns import finish
 from cluster.wire.codec import read_message_in_steps
 from cluster.wire.headers import decode_response
 from cluster.wire.schema import Request, Response, Struct

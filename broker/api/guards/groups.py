@@ -11,7 +11,7 @@ from broker.security.authorizer import CLUSTER, Resource
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.steps import Steps, collect
+from cluster.tasks.steps import Steps, collect
 from cluster.wire.messages.consumer_groups import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,

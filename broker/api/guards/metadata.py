@@ -14,9 +14,9 @@ from broker.requests.turns import as_future
 from broker.security.authorizer import CLUSTER, Subject
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.steps import Budget, Steps, collect
-from cluster.topic_names import INTERNAL_TOPICS
+from cluster.tasks.steps import Budget, Steps, collect
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest, DescribeClusterResponse
 from cluster.wire.messages.metadata import (
     MetadataRequest,

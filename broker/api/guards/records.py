@@ -17,9 +17,9 @@ from broker.security.authorizer import CLUSTER, Resource, Subject
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.topic_names import is_legal_name
 from cluster.records.batch import FLAGS_AT, TRANSACTIONAL_BIT
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.topic_names import is_legal_name
 from cluster.wire.codec import records_view
 from cluster.wire.messages.backup import RestoreBatchesRequest, RestoreRemoteLogRequest
 from cluster.wire.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, FetchTopic, PartitionData

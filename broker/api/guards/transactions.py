@@ -18,10 +18,10 @@ from broker.requests.responses import HandlerResult, RequestContext
 from broker.security.authorizer import CLUSTER, Resource
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.steps import Steps, collect
-from cluster.topic_names import INTERNAL_TOPICS
+from cluster.tasks.steps import Steps, collect
 from cluster.wire.messages.transactions import (
     AddPartitionsToTxnPartitionResult,
     AddPartitionsToTxnRequest,

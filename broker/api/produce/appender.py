@@ -15,9 +15,9 @@ from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
+from cluster.metadata.topic_names import is_legal_name
 from cluster.records.batch import HEADER_SIZE, MAGIC, BatchHeader, unpack_header
 from cluster.seams import Buffer, Clock
-from cluster.topic_names import is_legal_name
 from cluster.wire.messages.produce import BatchIndexAndErrorMessage, PartitionProduceResponse
 
 

@@ -29,6 +29,7 @@ from broker.requests.registry import serves
 from broker.requests.responses import BurstBatches, BurstRejected, CloseConnection, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.records.batch import (
     COMPRESSION_MASK,
     FLAGS_AT,
@@ -39,7 +40,6 @@ from cluster.records.batch import (
 )
 from cluster.records.compression import CompressionType
 from cluster.seams import Buffer, Clock
-from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.codec import records_view
 from cluster.wire.messages.produce import (
     PRODUCE,

@@ -15,9 +15,9 @@ from typing import Final, NamedTuple
 
 from broker.log.producers.state import SEQUENCE_MASK, WINDOW
 from cluster.errors import ErrorCode, KafkaError
-from cluster.eviction import evict_oldest
 from cluster.ids import Uuid
 from cluster.records.batch import BatchHeader
+from cluster.structures.bounded_dicts import evict_oldest
 
 #: Errors after which a producer retries the same batch.
 _RETRIED_ERRORS: Final = frozenset(

@@ -23,7 +23,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from cluster.seams import Buffer, Clock
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 log = logging.getLogger(__name__)
 

@@ -25,7 +25,7 @@ from cluster.security.acls import (
     pattern_of,
 )
 from cluster.security.hosts import range_error
-from cluster.steps import Budget, Steps, collect, sort
+from cluster.tasks.steps import Budget, Steps, collect, sort
 from cluster.wire.messages.acls import (
     CREATE_ACLS,
     DELETE_ACLS,

@@ -10,7 +10,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import AlterClientQuotas, QuotaChange, QuotaChanges
 from cluster.metadata.results import CommandFailed, Outcome
 from cluster.security import quotas
-from cluster.steps import Steps, collect, sort
+from cluster.tasks.steps import Steps, collect, sort
 from cluster.wire.messages.quotas import (
     ALTER_CLIENT_QUOTAS,
     DESCRIBE_CLIENT_QUOTAS,

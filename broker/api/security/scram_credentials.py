@@ -16,7 +16,7 @@ from cluster.errors import ErrorCode
 from cluster.metadata.commands import AlterScramCredentials, UserCredential
 from cluster.metadata.results import CommandFailed, Outcome
 from cluster.security.scram import ScramMechanism, credential
-from cluster.steps import Steps, collect
+from cluster.tasks.steps import Steps, collect
 from cluster.wire.messages.scram import (
     ALTER_USER_SCRAM_CREDENTIALS,
     DESCRIBE_USER_SCRAM_CREDENTIALS,

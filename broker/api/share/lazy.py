@@ -8,7 +8,7 @@ from broker.coordinator.effects import Waiter
 from broker.requests.registry import Route, VersionRange
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.metadata.image import MetadataImage
-from cluster.topic_names import SHARE_GROUP_STATE
+from cluster.metadata.topic_names import SHARE_GROUP_STATE
 from cluster.wire.messages import share_fetch, share_groups, share_state
 from cluster.wire.schema import Api, Request
 

@@ -24,8 +24,8 @@ from broker.share.dead_letters import DeadLetterWriter
 from broker.share.partition import ShareServices
 from broker.share.settings import DeliveryDefaults
 from cluster.config.properties import BrokerProperties
+from cluster.metadata.topic_names import SHARE_GROUP_STATE
 from cluster.seams import Clock, Spawner
-from cluster.topic_names import SHARE_GROUP_STATE
 
 
 class ShareGroups:

@@ -7,7 +7,7 @@ from broker.replication.lookup import ReplicaLookup
 from broker.requests.registry import serves
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
-from cluster.topic_names import is_legal_name
+from cluster.metadata.topic_names import is_legal_name
 from cluster.wire.messages.transactions import (
     DESCRIBE_PRODUCERS,
     DescribeProducersPartitionResponse,

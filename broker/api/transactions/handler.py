@@ -28,8 +28,8 @@ from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.seams import Clock
-from cluster.topic_names import CONSUMER_OFFSETS
 from cluster.wire.messages.transactions import (
     ADD_OFFSETS_TO_TXN,
     ADD_PARTITIONS_TO_TXN,

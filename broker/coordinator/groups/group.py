@@ -18,7 +18,7 @@ from broker.coordinator.groups.streams.config import StreamsConfig
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Rng
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 from cluster.wire.messages.groups import (
     DescribedGroup,
 )

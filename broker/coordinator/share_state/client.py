@@ -7,11 +7,11 @@ from broker.coordinator.routing import leader_of_key
 from broker.coordinator.share_state.shard import SharePartitionKey
 from broker.metadata.cluster_view import Images
 from broker.requests.peers import Peers
-from cluster.backoff import RetryDelays
 from cluster.errors import ErrorCode
 from cluster.ids import TopicIdPartition, Uuid
+from cluster.metadata.topic_names import SHARE_GROUP_STATE
 from cluster.seams import Clock, Unavailable
-from cluster.topic_names import SHARE_GROUP_STATE
+from cluster.tasks.backoff import RetryDelays
 from cluster.wire.messages import share_state
 from cluster.wire.messages.share_state import (
     InitializeStatePartition,

@@ -3,8 +3,8 @@
 from broker.coordinator.runtime import Coordinator, CoordinatorLogs
 from broker.coordinator.shard import Event, Query
 from broker.coordinator.transactions.shard import TransactionContext, TransactionShard
+from cluster.metadata.topic_names import TRANSACTION_STATE
 from cluster.seams import Clock, Spawner
-from cluster.topic_names import TRANSACTION_STATE
 
 TransactionCoordinator = Coordinator[TransactionShard]
 #: The requests that a transaction shard accepts; see `coordinator.shard`.

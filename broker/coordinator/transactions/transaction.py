@@ -20,7 +20,7 @@ from broker.coordinator.open_transactions import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 from cluster.wire.codec import decode_versioned, encode_versioned
 from cluster.wire.messages.internal_records import TransactionLogKey, TransactionLogValue, TransactionPartitions
 from cluster.wire.primitives import DecodeError

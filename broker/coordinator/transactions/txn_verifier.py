@@ -14,8 +14,8 @@ from broker.requests.peers import Peers
 from broker.requests.request_batcher import RequestBatcher
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
+from cluster.metadata.topic_names import TRANSACTION_STATE
 from cluster.seams import Clock, Spawner, Unavailable
-from cluster.topic_names import TRANSACTION_STATE
 from cluster.wire.messages.transactions import (
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse,

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
 from cluster.errors import ErrorCode, KafkaError
-from cluster.eviction import evict_oldest
 from cluster.records.batch import NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, TRANSACTIONAL_BIT, BatchHeader
 from cluster.records.record import ControlType, EndTxnMarker
+from cluster.structures.bounded_dicts import evict_oldest
 
 #: How many of a producer's last batches are recognized as duplicates. Clients have at most five in flight.
 WINDOW: Final = 5

@@ -16,9 +16,9 @@ from broker.log.read.tail import BatchTail
 from broker.log.storage.scan import LogCorrupt
 from broker.log.storage.segment import Segment
 from broker.log.storage.segments import SegmentList
-from cluster.eviction import evict_oldest
 from cluster.records.batch import BATCH_LENGTH_MIN, CRC_START, HEADER_SIZE, LOG_OVERHEAD, MAGIC
 from cluster.seams import Buffer, Payload, WouldBlock
+from cluster.structures.bounded_dicts import evict_oldest
 
 #: From this size on, records are sent straight from the file rather than read into memory.
 SENDFILE_SIZE_MIN: Final = 64 * 1024

@@ -11,7 +11,7 @@ from broker.log.storage.scan import LogCorrupt, batch_error, read_or_zeros
 from broker.log.storage.segment import Segment
 from cluster.records.batch import HEADER_SIZE, BatchHeader, checksum_matches, unpack_header
 from cluster.seams import File, Job
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 #: Bytes read from an old segment, or written to a new one, at a time.
 CHUNK_BYTES: Final = 128 * 1024

@@ -34,7 +34,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.features import CATALOG_MIN_LEVEL
 from cluster.seams import Clock, Net, Unreadable
-from cluster.wakeup import Wakeup
+from cluster.tasks.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

@@ -3,9 +3,9 @@
 from collections.abc import Container, Iterable, Mapping, Sequence
 from itertools import chain
 
+from cluster.diagnostics.outage import NO_MAJORITY, describe_outage
 from cluster.ids import Endpoint
 from cluster.metadata.messages import ControllerAddress, StatusResponse
-from cluster.outage import NO_MAJORITY, describe_outage
 
 
 class ControllerAddresses:

@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Callable
 
 from broker.metadata.link.addresses import ControllerAddresses
-from cluster.backoff import exponential_ms, with_jitter
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.features import BROKER_LEVEL
 from cluster.metadata.records import Listener
 from cluster.seams import Clock, Net, Rng
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
+from cluster.tasks.backoff import exponential_ms, with_jitter
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -5,9 +5,9 @@ import logging
 
 from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import LinkContext, LinkSettings
-from cluster.controller_status import request_status
+from cluster.diagnostics.outage import WarningSchedule
 from cluster.ids import Endpoint
-from cluster.outage import WarningSchedule
+from cluster.metadata.controller_status import request_status
 from cluster.seams import Clock, Net, Stream, Unavailable
 
 log = logging.getLogger(__name__)

@@ -10,9 +10,9 @@ from typing import Final, TypeVar
 from broker.metadata.link.context import LinkContext
 from broker.metadata.link.discovery import ControllerDiscovery
 from broker.metadata.link.watch import MetadataWatch
-from cluster.controller_status import request_status
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import CLIENT_WINDOW, Command, CommandOf, result_type
+from cluster.metadata.controller_status import request_status
 from cluster.metadata.messages import (
     CHANGE_VOTERS,
     SUBMIT,

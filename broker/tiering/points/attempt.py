@@ -18,8 +18,8 @@ from cluster.bucket.state import groups_from
 from cluster.ids import TopicIdPartition
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import UNFINISHED_RESTORE
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.seams import Clock, Unavailable
-from cluster.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.backup import HOLD_MS_MAX
 
 _TIMEOUT_MS: Final = WAIT_MS + 3000

@@ -16,8 +16,8 @@ from cluster.ids import TopicIdPartition
 from cluster.metadata.features import PAGES_MIN_LEVEL
 from cluster.metadata.image import TopicImage
 from cluster.metadata.remote_log import COPIED_TOPICS
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.seams import Net, StoreError, Unavailable
-from cluster.topic_names import CONSUMER_OFFSETS
 from cluster.wire.messages.backup import HOLD_MS_MAX
 
 log = logging.getLogger(__name__)

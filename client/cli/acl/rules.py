@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from client.former_names import add_former_names
+from cluster.former_names import add_former_names
 from cluster.security.acls import (
     CLUSTER_NAME,
     OPERATIONS,

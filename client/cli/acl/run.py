@@ -9,8 +9,8 @@ from client.cli.failures import EXIT_NOT_FOUND, CommandFailed, fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json, count, table
 from client.cli.terminal import echo
+from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
-from cluster.printable import one_line
 from cluster.security.acls import Acl, AclFilter, PatternType, pattern_of
 
 

@@ -35,8 +35,8 @@ from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.config.store import parse_store_url
 from cluster.host.stores import open_bucket
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from cluster.seams import StoreError
-from cluster.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 #: Unless --timeout is given, each step may take this long, which outlasts a failover or a restart.
 _STEP_TIMEOUT_MS: Final = 60_000

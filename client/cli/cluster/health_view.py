@@ -4,8 +4,8 @@ from typing import Any
 
 from client.admin.health import Health
 from client.cli.output import count, format_size, table
-from client.former_names import add_former_names
-from cluster.printable import one_line
+from cluster.diagnostics.printable import one_line
+from cluster.former_names import add_former_names
 
 
 def health_text(health: Health) -> str:

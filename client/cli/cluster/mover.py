@@ -17,7 +17,7 @@ from client.cli.terminal import echo
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.balancing import DRAINED_BROKERS, parse_broker_list
-from cluster.replica_plans import Move
+from cluster.metadata.replica_plans import Move
 
 #: The number of partitions that move at a time.
 _WAVE_SIZE: Final = 50

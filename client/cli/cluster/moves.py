@@ -31,7 +31,7 @@ from client.reports.machines import machines_of
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.balancing import DRAINED_BROKERS, format_broker_list
-from cluster.replica_plans import Move, Placement, PlanError, plan_balance, plan_drain, plan_replication
+from cluster.metadata.replica_plans import Move, Placement, PlanError, plan_balance, plan_drain, plan_replication
 
 _MOVES_SHOWN: Final = 20
 #: A drain gives up if its broker still has replicas after this many plans.

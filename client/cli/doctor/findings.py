@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from client.wording import count
-from cluster.printable import one_line
+from cluster.diagnostics.printable import one_line
 
 
 class Severity(StrEnum):

@@ -9,7 +9,7 @@ from client.cli.doctor.placement import placement_findings
 from client.cli.output import join_ids
 from client.network.metadata import TopicMetadata
 from client.wording import count
-from cluster.outage import majority
+from cluster.diagnostics.outage import majority
 
 #: Further topics at risk are only counted.
 _TOPICS_LISTED_MAX: Final = 20

@@ -8,7 +8,7 @@ from client.admin.groups import RebalanceEvent
 from client.admin.history import Decision
 from client.cli.explain.arguments import Subject
 from client.cli.explain.leaders import Leaders
-from cluster.printable import one_line
+from cluster.diagnostics.printable import one_line
 
 
 def format_time(timestamp_ms: int) -> str:

@@ -20,9 +20,9 @@ from client.consumer.record_reader import ConsumerRecord
 from client.errors import timed_out
 from client.producer.delivery import Delivery
 from client.producer.producer import Producer
+from cluster.diagnostics.printable import one_line
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
-from cluster.printable import one_line
 
 _HEADER_PREFIX: Final = "__dlq.errors."
 _PROGRESS_GROUP_PREFIX: Final = "blumfeld-redrive."

@@ -19,11 +19,11 @@ from client.errors import failure
 from client.offset_search import offsets_at
 from client.positions import Position
 from client.reports.topics import OPTIONAL_TIMEOUT_MS
+from cluster.diagnostics.printable import one_line
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
-from cluster.printable import one_line
-from cluster.topic_names import CONSUMER_OFFSETS
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 
 #: Timeout for fetching the oldest unread records to determine their age.
 _AGE_LOOKUP_TIMEOUT_MS: int = 2000

@@ -8,7 +8,7 @@ from client.cli.group.view import format_members
 from client.cli.output import table
 from client.reports.groups import SHARE_COUNTS, is_partial, totals
 from client.reports.groups import share_group_json as share_group_json
-from cluster.printable import one_line
+from cluster.diagnostics.printable import one_line
 
 
 def format_share_group(group: GroupDescription, progress: Sequence[ShareProgress], *, with_members: bool) -> str:

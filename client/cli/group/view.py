@@ -4,14 +4,14 @@ from collections.abc import Collection, Mapping, Sequence
 
 from client.admin.groups import GroupDescription, GroupListing, PartitionLag
 from client.cli.output import as_json, table
-from client.former_names import add_former_names
 from client.offsets import OffsetAndMetadata
 from client.reports.groups import RECONCILED_TYPES, format_partitions, is_partial, summary_sentences, total_lag
 from client.reports.groups import LagView as LagView
 from client.reports.groups import group_json as group_json
 from client.reports.groups import lag_json as lag_json
+from cluster.diagnostics.printable import one_line
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
-from cluster.printable import one_line
 
 
 def format_list(groups: Sequence[GroupListing]) -> str:

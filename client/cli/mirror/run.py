@@ -16,10 +16,10 @@ from client.mirror import switch as switching
 from client.mirror.errors import MirrorError, SourceError, at_source
 from client.mirror.follower import Mirror, read_bounds
 from client.mirror.options import MirrorOptions
+from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import TopicImage
-from cluster.printable import one_line
 
 _LINE_INTERVAL_S: Final = 5
 _ALL_SWITCHED: Final = "the selected topics have been switched, so nothing is left to copy"

@@ -6,7 +6,7 @@ from client.cli.connection import open_admin
 from client.cli.options import Target
 from client.cli.output import as_json, count, table
 from client.cli.terminal import echo
-from cluster.outage import majority
+from cluster.diagnostics.outage import majority
 
 
 async def status(target: Target, style: str) -> None:

@@ -11,7 +11,7 @@ from client.cli.options import Target
 from client.cli.output import as_json, table
 from client.cli.terminal import echo
 from cluster.config.values import did_you_mean
-from cluster.printable import one_line
+from cluster.diagnostics.printable import one_line
 from cluster.security.quotas import (
     CONNECTION_CREATION_RATE,
     CONSUMER_BYTE_RATE,

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 
 from client.cli.failures import EXIT_NOT_FOUND, CommandFailed
-from client.former_names import add_former_names
 from client.network.client import Cluster
 from cluster.errors import ErrorCode
+from cluster.former_names import add_former_names
 
 #: How long a topic must be missing to count as deleted. Brokers learn of a new topic at different times.
 DELETED_AFTER_MS = 3000

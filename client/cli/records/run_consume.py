@@ -18,12 +18,12 @@ from client.config import CONSUMER_KEYS, consumer_config
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import failure
-from client.former_names import add_former_names
 from client.network.client import Cluster
 from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.offset_search import offsets_at
 from client.positions import AtOffset, Beginning, Position
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 
 _POLL_MS: Final = 500

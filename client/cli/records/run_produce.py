@@ -18,10 +18,10 @@ from client.cli.records.standard_input import read_lines, read_text
 from client.cli.terminal import echo
 from client.config import PRODUCER_KEYS, producer_config
 from client.errors import AbortableError, failure
-from client.former_names import add_former_names
 from client.network.client import Cluster
 from client.producer.producer import Producer
 from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
 from cluster.host.clock import SystemClock
 
 _PROGRESS_INTERVAL_MS: Final = 500

@@ -11,9 +11,9 @@ from client.admin.tiers import TierReports
 from client.cli.terminal import echo
 from client.consumer.consumer import Consumer
 from client.network.client import Cluster
+from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
-from cluster.printable import one_line
 
 #: How long no record must have come before the brokers are asked, and the pause before they are asked again.
 STALLED_AFTER_MS = 3000

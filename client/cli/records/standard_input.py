@@ -13,8 +13,8 @@ from concurrent.futures import CancelledError
 from contextlib import suppress
 from typing import IO, Final
 
-from client.former_names import add_former_names
 from client.threads import start_on
+from cluster.former_names import add_former_names
 
 _CHUNK_SIZE: Final = 256 * 1024
 _CHUNKS_AHEAD: Final = 4

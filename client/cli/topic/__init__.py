@@ -1,5 +1,5 @@
 """`blumfeld topic`. `command.py` declares the commands; `run.py` implements them and is imported lazily."""
 
-from client.former_names import add_former_names
+from cluster.former_names import add_former_names
 
 add_former_names(__name__)

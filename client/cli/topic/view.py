@@ -12,13 +12,13 @@ from client.admin.admin import ConfigSource
 from client.admin.cluster import DamagedOffsets, TieredLog
 from client.admin.health import effective_min_isr
 from client.cli.output import as_json, format_size, join_ids, table
-from client.former_names import add_former_names
 from client.mirror.status import MirrorView
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from client.reports.topics import TopicView as TopicView
+from cluster.diagnostics.printable import one_line
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition, format_uuid
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
-from cluster.printable import one_line
 
 #: The config keys that determine a topic's durability guarantee.
 DURABILITY_KEYS: Final = ("min.insync.replicas", "flush.messages", "flush.ms")

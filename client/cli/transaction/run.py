@@ -12,11 +12,11 @@ from client.cli.options import Target
 from client.cli.output import as_json
 from client.cli.terminal import echo
 from client.cli.transaction import view
+from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
-from cluster.printable import one_line
-from cluster.topic_names import TRANSACTION_STATE
+from cluster.metadata.topic_names import TRANSACTION_STATE
 
 
 async def list_transactions(

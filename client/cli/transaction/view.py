@@ -6,10 +6,10 @@ from typing import Any, Final
 from client.admin.transactions import HangingTransaction, TransactionDescription, TransactionListing
 from client.cli.group.view import format_age
 from client.cli.output import as_json, table
-from client.former_names import add_former_names
 from client.group.protocol import by_topic
+from cluster.diagnostics.printable import one_line
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
-from cluster.printable import one_line
 
 #: An explanation of each transaction state.
 _STATES: Final = {

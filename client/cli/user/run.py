@@ -10,8 +10,8 @@ from client.cli.failures import fail_on_errors
 from client.cli.options import Target
 from client.cli.output import as_json, table
 from client.cli.terminal import echo
+from cluster.diagnostics.printable import one_line
 from cluster.errors import ErrorCode, KafkaError
-from cluster.printable import one_line
 from cluster.security.acls import AclFilter
 from cluster.security.principals import user
 from cluster.security.scram import ScramMechanism

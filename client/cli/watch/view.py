@@ -14,7 +14,7 @@ from client.cli.output import count
 from client.monitor.monitor import Monitor
 from client.monitor.snapshot import NodeRow, PartitionRow
 from client.monitor.timeline import Event
-from cluster.printable import one_line
+from cluster.diagnostics.printable import one_line
 
 _STATE_STYLES: Final = {
     PartitionState.OK: "green",

@@ -10,7 +10,14 @@ from hypothesis import strategies as st
 from broker.coordinator.internal_topics import missing_replicas
 from cluster.ids import TopicPartition
 from cluster.metadata.commands import CreateTopics, NewTopic
-from cluster.replica_plans import Placement, plan_balance, plan_drain, plan_fill, plan_replacement, plan_replication
+from cluster.metadata.replica_plans import (
+    Placement,
+    plan_balance,
+    plan_drain,
+    plan_fill,
+    plan_replacement,
+    plan_replication,
+)
 from controller.placement import Candidate, place
 from tests.unit.controller.world import World, registration
 

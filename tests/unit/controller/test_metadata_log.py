@@ -4,13 +4,13 @@ import asyncio
 
 import pytest
 
-from cluster import steps
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import WatchChunk, WatchRequest, WatchUpdate
 from cluster.metadata.records import MetadataEntry
 from cluster.metadata.serde import codec
 from cluster.metadata.updates import image_after
 from cluster.seams import StreamBroken
+from cluster.tasks import steps
 from controller import metadata_log
 from controller.metadata_log import MetadataLog
 from tests.fakes.clocks import LoopClock

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 ALPHABET: Final = frozenset(string.ascii_letters + string.digits + "._-")
 #: The size limit of a pattern, with all repetitions expanded.

@@ -18,7 +18,7 @@ from broker.coordinator.groups.consumer.assignments import (
     without,
 )
 from cluster.ids import Uuid
-from cluster.value_class import value_class
+from cluster.structures.value_class import value_class
 
 
 class MemberState(IntEnum):

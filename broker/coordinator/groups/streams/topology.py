@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from cluster.errors import ErrorCode, KafkaError
-from cluster.topic_names import INTERNAL_TOPICS, is_legal_name
+from cluster.metadata.topic_names import INTERNAL_TOPICS, is_legal_name
 from cluster.wire.messages.streams_groups import DescribedSubtopology, Status, StatusCode, Subtopology, TopicInfo
 
 #: A group with more tasks gets none, as the tasks of one member must fit in one record.

@@ -13,7 +13,6 @@ import pytest
 
 from broker.api.guards.table import GUARDS
 from broker.network.limits import ConnectionLimits
-from cluster import steps
 from cluster.errors import KafkaError
 from cluster.metadata.commands import Stamp
 from cluster.metadata.results import CommandFailed
@@ -21,6 +20,7 @@ from cluster.security.acls import AclOperation, AclResourceType, PatternType
 from cluster.security.principals import user
 from cluster.security.quotas import QuotaEntity, QuotaPart
 from cluster.security.scram import ScramCredential, ScramMechanism
+from cluster.tasks import steps
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.topics import CreatableTopicResult
 from cluster.wire.registry import APIS

@@ -4,7 +4,7 @@ import pytest
 
 from broker.coordinator.groups.consumer.assignors import ASSIGNORS, MemberSpec
 from broker.coordinator.routing import partition_for
-from cluster import steps
+from cluster.tasks import steps
 from cluster.wire.messages.streams_groups import UserEndpoint
 from tests.fakes.work import longest_turn
 from tests.unit.broker.api.rig import cluster_image, partition_image, turn

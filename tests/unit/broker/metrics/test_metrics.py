@@ -2,7 +2,7 @@
 
 from broker.metrics.cluster_metrics import OffsetReport, cluster_metrics
 from broker.replication import traffic
-from cluster.metrics import limit_series
+from cluster.diagnostics.metrics import limit_series
 from tests.unit.controller.world import World
 
 

@@ -20,11 +20,11 @@ from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable
 from cluster.config.node import BoundListener
 from cluster.config.properties import BrokerProperties
+from cluster.diagnostics.rate_limited_log import WARNING_WINDOW_MS, WARNINGS_MAX
 from cluster.host.clock import SystemClock
 from cluster.host.disk import HostDisk
 from cluster.ids import Endpoint
 from cluster.metadata.records import Listener
-from cluster.rate_limited_log import WARNING_WINDOW_MS, WARNINGS_MAX
 from cluster.seams import Clock
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.fetch import FetchResponse

@@ -6,8 +6,8 @@ from cluster.config.keys import BROKER_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.net.grpc_net import GrpcNet
-from cluster.topic_names import INTERNAL_TOPICS
 
 #: The maximum size of one partition's entry in a frame header, in bytes.
 COLUMNS_BYTES = 32

@@ -10,11 +10,11 @@ from broker.api.groups.classic_groups import GroupsApi
 from broker.coordinator.effects import Effects, Reply
 from broker.requests.registry import ApiTable
 from broker.requests.slices import PATIENCE_MS
-from cluster import steps
 from cluster.errors import ErrorCode
 from cluster.metadata.results import CreatedTopic, TopicsCreated
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.security.quotas import QuotaEntity, QuotaPart
+from cluster.tasks import steps
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.groups import ListedGroup, ListGroupsResponse
 from cluster.wire.messages.metadata import MetadataRequest

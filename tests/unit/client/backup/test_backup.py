@@ -16,10 +16,10 @@ from client.backup.backup import can_extend_compacted
 from client.backup.manifest import BackupError, BatchFile, PartitionCopy
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.records.batch import HEADER_SIZE, parse_header, stamp
 from cluster.records.compression import CompressionType
 from cluster.records.record import ControlType, EndTxnMarker, assemble, build_end_txn_marker
-from cluster.topic_names import CONSUMER_OFFSETS
 from tests.unit.broker.api.rig import partition_image
 from tests.unit.client.backup.rig import Rig, batch_at
 

@@ -5,7 +5,7 @@ import pytest
 from client.cli.output import table
 from client.cli.records.record_format import compile_format, render_json
 from client.consumer.record_reader import ConsumerRecord
-from cluster.printable import one_line, printable
+from cluster.diagnostics.printable import one_line, printable
 from cluster.records.batch import TimestampType
 
 CLEAR = b"\x1b[2J"

@@ -13,9 +13,9 @@ from client.network.metadata import PartitionMetadata
 from client.positions import AtOffset, Beginning, End, Last, PositionError, Since, parse_position
 from client.reports.errors import describe_error
 from client.reports.guarantee import Controllers, Durability
+from cluster.diagnostics.outage import describe_outage
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
-from cluster.outage import describe_outage
 
 
 @pytest.mark.parametrize(

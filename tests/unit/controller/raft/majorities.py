@@ -3,7 +3,7 @@
 from itertools import combinations
 from typing import NamedTuple
 
-from cluster.outage import majority
+from cluster.diagnostics.outage import majority
 from controller.raft.journal import VoterMembership
 
 

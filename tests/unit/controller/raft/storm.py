@@ -3,7 +3,7 @@
 import random
 from collections.abc import Callable
 
-from cluster.outage import majority
+from cluster.diagnostics.outage import majority
 from controller.raft.journal import VoterMembership
 from controller.raft.settings import RaftSettings
 from tests.unit.controller.raft.rig import Rig, Violation

@@ -3,8 +3,8 @@
 from datetime import datetime, timedelta
 from pathlib import Path
 
+from cluster.diagnostics.outage import describe_outage
 from cluster.ids import Endpoint
-from cluster.outage import describe_outage
 from node.local.readiness import latest_problem_in_log
 
 VOTERS = {number: Endpoint("127.0.0.1", 19191 + number) for number in (1, 2, 3)}

@@ -13,7 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
-from cluster.metrics import LatencyHistogram, Metric
+from cluster.diagnostics.metrics import LatencyHistogram, Metric
 from node.monitoring import channel, endpoints
 from node.monitoring.channel import Channel, Report
 from node.monitoring.endpoints import Endpoints

@@ -13,10 +13,10 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import MetadataSnapshot
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
 from cluster.records.batch import CONTROL_BIT, HEADER_SIZE, parse_header
 from cluster.records.record import assemble, build_empty_batch
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
 from cluster.wire.messages.backup import (
     HOLD_MS_MAX,
     ExportMetadataRequest,

@@ -17,7 +17,7 @@ from broker.requests.registry import ApiTable
 from broker.requests.responses import CloseConnection, RequestContext
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
-from cluster.steps import WORK_PER_STEP
+from cluster.tasks.steps import WORK_PER_STEP
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.fakes.clocks import ManualClock

@@ -24,9 +24,9 @@ from broker.requests.responses import RequestContext, await_response
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.topic_names import TRANSACTION_STATE
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.principals import user
-from cluster.topic_names import TRANSACTION_STATE
 from cluster.wire.schema import Request
 from tests.unit.broker.api.rig import BROKER_ID, Nobody, cluster_image, partition_image
 from tests.unit.broker.coordinator.runtime_rig import OFFSETS, Rig

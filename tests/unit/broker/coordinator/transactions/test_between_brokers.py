@@ -11,8 +11,8 @@ from broker.coordinator.transactions.shard import Decision
 from broker.coordinator.transactions.txn_verifier import CoordinatorTxnVerifier, TransactionalProducer
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
+from cluster.metadata.topic_names import TRANSACTION_STATE
 from cluster.seams import Unavailable
-from cluster.topic_names import TRANSACTION_STATE
 from cluster.wire.codec import decode_message, encode_message
 from cluster.wire.messages import transactions as wire
 from cluster.wire.schema import Struct

@@ -10,7 +10,7 @@ from broker.log.retention import SegmentInfo
 from broker.tiering import policy
 from cluster.bucket import tree
 from cluster.bucket.manifest import RemoteManifest, RemoteSegment, parse_manifest, parse_page, render_manifest
-from cluster.turns import finish
+from cluster.tasks.turns import finish
 
 
 class Stored:

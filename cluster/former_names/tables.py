@@ -1,11 +1,16 @@
-"""The names that a release had, and what they are called now. Only public names get new rows."""
+"""The names that a release had, and what they are called now."""
 
 from typing import Final
+
+#: Former name of a package -> its current name. Its modules have moved with it, except for those in `MOVED`.
+MOVED_PACKAGES: Final = {
+    "client.former_names": "cluster.former_names",
+}
 
 #: Former name of a module -> its current name.
 MOVED: Final = {
     "client.accumulator": "client.producer.accumulator",
-    "client.admin.balance": "cluster.replica_plans",
+    "client.admin.balance": "cluster.metadata.replica_plans",
     "client.admin_acls": "client.admin.acls",
     "client.admin_calls": "client.admin.calls",
     "client.admin_cluster": "client.admin.cluster",
@@ -54,6 +59,21 @@ MOVED: Final = {
     "client.subscription": "client.consumer.subscription",
     "client.transaction_session": "client.producer.transaction_session",
     "client.transactions": "client.producer.transactions",
+    "cluster.await_shared": "cluster.tasks.await_shared",
+    "cluster.backoff": "cluster.tasks.backoff",
+    "cluster.controller_status": "cluster.metadata.controller_status",
+    "cluster.eviction": "cluster.structures.bounded_dicts",
+    "cluster.metrics": "cluster.diagnostics.metrics",
+    "cluster.outage": "cluster.diagnostics.outage",
+    "cluster.printable": "cluster.diagnostics.printable",
+    "cluster.rate_limited_log": "cluster.diagnostics.rate_limited_log",
+    "cluster.replica_plans": "cluster.metadata.replica_plans",
+    "cluster.single_flight": "cluster.tasks.single_flight",
+    "cluster.steps": "cluster.tasks.steps",
+    "cluster.topic_names": "cluster.metadata.topic_names",
+    "cluster.turns": "cluster.tasks.turns",
+    "cluster.value_class": "cluster.structures.value_class",
+    "cluster.wakeup": "cluster.tasks.wakeup",
     "node.container_topics": "node.container.topics",
     "node.keeper": "node.testing.cluster_process",
 }

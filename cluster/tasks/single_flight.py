@@ -7,8 +7,8 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
-from cluster.await_shared import await_shared
 from cluster.seams import Spawner
+from cluster.tasks.await_shared import await_shared
 
 ResultT = TypeVar("ResultT")
 

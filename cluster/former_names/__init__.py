@@ -1,4 +1,4 @@
-"""Keeps the names of releases up to 0.4.0 working. Each use gives the current object and a DeprecationWarning.
+"""Keeps the names of earlier releases working. Each use gives the current object and a DeprecationWarning.
 
 `tables` lists the names. A module that no longer exists is found by a finder at the end of `sys.meta_path`, so a real
 module of that name takes precedence. A module that still exists calls `add_former_names` as its last statement.
@@ -14,10 +14,10 @@ from importlib.util import find_spec
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, Final
 
-from client.former_names.tables import MOVED, RENAMED, REPLACED_BY_PACKAGE
+from cluster.former_names.tables import MOVED, MOVED_PACKAGES, RENAMED, REPLACED_BY_PACKAGE
 
 #: "blumfeld." where the packages are installed, "" in a checkout.
-_PREFIX: Final = __name__.removesuffix("client.former_names")
+_PREFIX: Final = __name__.removesuffix("cluster.former_names")
 
 
 def _warn(former: str, current: str) -> None:
@@ -29,9 +29,17 @@ def _warn(former: str, current: str) -> None:
 
 
 def install() -> None:
-    """Let `import` find the moved modules. Each top-level package that had one calls this."""
+    """Let `import` find the moved modules. `cluster` calls this, and each package that had one imports `cluster`."""
     if _FINDER not in sys.meta_path:
         sys.meta_path.append(_FINDER)
+
+
+def current_name(name: str) -> str:
+    """Return what a module is called now. Neither name has the prefix `blumfeld.`."""
+    if name in MOVED:
+        return MOVED[name]
+    package = ".".join(name.split(".")[:2])
+    return MOVED_PACKAGES.get(package, package) + name.removeprefix(package)
 
 
 def find_short_name(hook: Any, name: str) -> ModuleSpec | None:
@@ -47,7 +55,7 @@ def find_short_name(hook: Any, name: str) -> ModuleSpec | None:
     elif any(finder.find_spec(name, None) for finder in sys.meta_path[sys.meta_path.index(hook) + 1 :]):
         # A later finder provides the name, for example that of an editable install.
         return None
-    return _alias_spec(name, _PREFIX + MOVED.get(name, name))
+    return _alias_spec(name, _PREFIX + current_name(name))
 
 
 def _alias_spec(former: str, current: str) -> ModuleSpec | None:
@@ -60,8 +68,10 @@ def _alias_spec(former: str, current: str) -> ModuleSpec | None:
 
 class _MovedModuleFinder:
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        current = MOVED.get(name.removeprefix(_PREFIX)) if name.startswith(_PREFIX) else None
-        return None if current is None else _alias_spec(name, _PREFIX + current)
+        if not name.startswith(_PREFIX):
+            return None
+        current = _PREFIX + current_name(name.removeprefix(_PREFIX))
+        return None if current == name else _alias_spec(name, current)
 
 
 _FINDER: Final = _MovedModuleFinder()
@@ -86,7 +96,7 @@ class _AliasLoader:
         if hasattr(real, "__path__"):
             # Use a proxy. With the real package, Python would search its path and load each submodule a second time.
             module.__doc__ = real.__doc__
-            vars(module)["__getattr__"] = partial(getattr, real)
+            vars(module)["__getattr__"] = partial(_package_attribute, former, real)
         else:
             sys.modules[former] = real
 
@@ -94,6 +104,13 @@ class _AliasLoader:
         """Return the real module's code, which `python -m` needs."""
         code: CodeType | None = getattr(self._real.loader, "get_code")(self._real.name)  # noqa: B009
         return code
+
+
+def _package_attribute(former: str, real: ModuleType, name: str) -> Any:
+    """Return an attribute of a package under its former name. A submodule may have moved to another package."""
+    if f"{former}.{name}".removeprefix(_PREFIX) in MOVED:
+        return import_module(f"{former}.{name}")
+    return getattr(real, name)
 
 
 # Names in a module

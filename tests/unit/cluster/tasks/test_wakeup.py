@@ -2,7 +2,7 @@
 
 import asyncio
 
-from cluster.wakeup import Wakeup
+from cluster.tasks.wakeup import Wakeup
 from tests.fakes.virtual_loop import run
 
 

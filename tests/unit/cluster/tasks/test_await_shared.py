@@ -1,7 +1,7 @@
 import asyncio
 import gc
 
-from cluster.await_shared import await_shared
+from cluster.tasks.await_shared import await_shared
 
 
 def test_all_waiters_get_the_result():

@@ -8,7 +8,7 @@ from importlib import import_module
 
 import pytest
 
-from client.former_names.tables import MOVED, RENAMED, REPLACED_BY_PACKAGE
+from cluster.former_names.tables import MOVED, RENAMED, REPLACED_BY_PACKAGE
 
 pytestmark = pytest.mark.filterwarnings("ignore:.* has a new name:DeprecationWarning")
 
@@ -23,7 +23,9 @@ def test_a_former_module_has_the_same_objects(former, current):
     exec(f"from {former} import *", starred)
     assert public
     for name in public:
-        assert getattr(old, name) is getattr(new, name) is starred[name], name
+        assert getattr(old, name) is getattr(new, name), name
+    for name in getattr(new, "__all__", public):
+        assert starred[name] is getattr(new, name), name
 
 
 @pytest.mark.parametrize(("module_name", "former", "current"), ALIASES)

@@ -1,6 +1,6 @@
 """Exponential backoff."""
 
-from cluster.backoff import RetryDelays, exponential_ms
+from cluster.tasks.backoff import RetryDelays, exponential_ms
 
 
 def test_the_delay_doubles_up_to_the_maximum_however_many_attempts_fail():

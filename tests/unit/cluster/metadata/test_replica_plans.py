@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.ids import TopicPartition
-from cluster.replica_plans import (
+from cluster.metadata.replica_plans import (
     Placement,
     PlanError,
     plan_balance,

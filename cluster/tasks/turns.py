@@ -3,7 +3,7 @@
 import asyncio
 from typing import TypeVar
 
-from cluster.steps import Steps
+from cluster.tasks.steps import Steps
 
 T = TypeVar("T")
 

@@ -1,0 +1,1 @@
+"""Waiting, waking, retrying and taking turns: what the tasks on an event loop share."""
