@@ -53,10 +53,10 @@ from cluster.metadata.commands import (
 )
 from cluster.metadata.commands import NewTopic as NewTopicOf
 from cluster.metadata.delta import delta_of
-from cluster.metadata.features import VOTER_CHANGES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import WatchUpdate
 from cluster.metadata.records import Listener
+from cluster.metadata.releases import CURRENT, V0_3
 from cluster.metadata.results import AppliedCommand, BrokerRegistered, CommandFailed, CommandResult
 from cluster.metadata.serde import codec
 from cluster.metadata.updates import image_after
@@ -73,7 +73,6 @@ from cluster.wire.messages.produce import (
 )
 from controller.machine import ControllerMachine
 from controller.metadata_log import MetadataLog
-from controller.rule_versions import RULES
 from node.local import cluster as nodes
 from node.runtime.roles import GC_THRESHOLDS
 
@@ -459,7 +458,7 @@ class Controller:
             default_replication_factor=3,
             min_insync_replicas=2,
             unclean_leader_election_enable=False,
-            rules=RULES,
+            rules=CURRENT.rules,
         )
         encoded = codec(CommandEnvelope).encode(CommandEnvelope(stamp=moment, command=command))
         result = codec(AppliedCommand).decode(self.machine.apply(self._index, 1, encoded)).result
@@ -477,7 +476,7 @@ class Controller:
                 rack=None,
                 previous_broker_epoch=-1,
                 directory_id=Uuid(b"d" * 16),
-                feature_level_max=VOTER_CHANGES_MIN_LEVEL,
+                feature_level_max=V0_3.level,
             )
         )
         assert isinstance(result, BrokerRegistered)

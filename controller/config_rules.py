@@ -23,18 +23,8 @@ from cluster.metadata.mirroring import (
     SWITCH_FORMAT,
 )
 from cluster.metadata.records import ResourceType
+from cluster.metadata.releases import V0_3, V0_4, V0_5, V0_6, V0_7
 from cluster.metadata.remote_log import COPIED_TOPICS, COPIES_MARK, UNFINISHED_RESTORE
-from controller.rule_versions import (
-    COPIED_TOPICS_RULES,
-    INTERNAL_KEYS_RULES,
-    KAFKA_4_4_RULES,
-    MACHINE_RULES,
-    MIRROR_RULES,
-    MIRROR_STATE_RULES,
-    RETRY_DELAY_RULES,
-    SHARE_RULES,
-    TIERING_RULES,
-)
 
 #: Broker keys that were not dynamic under rules version 0.
 _STATIC_UNDER_RULES_0: Final = frozenset(
@@ -143,25 +133,25 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     """
     table = KEYS_BY_RESOURCE_TYPE[resource_type]
     key = table.get(name)
-    if key is not None and rules < SHARE_RULES:
+    if key is not None and rules < V0_3.rules:
         key = _key_before_rules_4(key)
-    if rules < MACHINE_RULES and name in ("blumfeld.machine", "blumfeld.brokers"):
+    if rules < V0_6.rules and name in ("blumfeld.machine", "blumfeld.brokers"):
         key = None
-    if key is not None and rules < KAFKA_4_4_RULES and name in _ADDED_IN_RULES_9:
+    if key is not None and rules < V0_7.rules and name in _ADDED_IN_RULES_9:
         if resource_type is not ResourceType.BROKER:
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.6.0")
         key = None
-    if key is not None and rules < INTERNAL_KEYS_RULES and name == INTERNAL_SEGMENT_BYTES:
+    if key is not None and rules < V0_7.rules and name == INTERNAL_SEGMENT_BYTES:
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.6.0")
-    if rules < COPIED_TOPICS_RULES and name in (COPIED_TOPICS, COPIES_MARK, UNFINISHED_RESTORE):
+    if rules < V0_7.rules and name in (COPIED_TOPICS, COPIES_MARK, UNFINISHED_RESTORE):
         key = None
-    if rules < TIERING_RULES and resource_type is ResourceType.BROKER and name.startswith(_TIERING_PREFIXES):
+    if rules < V0_6.rules and resource_type is ResourceType.BROKER and name.startswith(_TIERING_PREFIXES):
         key = None
-    if key is not None and rules < RETRY_DELAY_RULES and name.startswith("blumfeld.share.retry."):
+    if key is not None and rules < V0_4.rules and name.startswith("blumfeld.share.retry."):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every broker is newer than 0.3.0")
-    if key is not None and rules < MIRROR_RULES and name.startswith(MIRROR_KEY_PREFIX):
+    if key is not None and rules < V0_5.rules and name.startswith(MIRROR_KEY_PREFIX):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.4.0")
-    if key is not None and rules < MIRROR_STATE_RULES and name == MIRROR_PARTITIONS:
+    if key is not None and rules < V0_6.rules and name == MIRROR_PARTITIONS:
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.5.4")
     if rules == 0 and resource_type is ResourceType.BROKER and (key is None or name in _STATIC_UNDER_RULES_0):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name[:200]} is not a dynamic config")
@@ -193,7 +183,7 @@ def validate(rules: int, resource_type: ResourceType, name: str, value: str) -> 
     size, size_max, unit = len(value.encode()), VALUE_BYTES_MAX, "bytes"
     if key is not None and name == MIRROR_SWITCH:
         size, size_max, unit = len(value), _SWITCH_CHARS_MAX, "characters"
-    elif rules < KAFKA_4_4_RULES:
+    elif rules < V0_7.rules:
         size, size_max, unit = len(value), _VALUE_CHARS_MAX_BEFORE_RULES_9, "characters"
     if size > size_max:
         raise KafkaError(code, f"{name} has {size} {unit}; at most {size_max} are allowed")

@@ -19,9 +19,9 @@ from cluster.metadata.commands import (
     IncrementalAlterConfigs,
     ReplaceConfigs,
 )
-from cluster.metadata.features import BALANCING_MIN_LEVEL
 from cluster.metadata.image import ConfigKey, MetadataImage, TopicImage
 from cluster.metadata.records import CausedRecord, ConfigRecord, ResourceType
+from cluster.metadata.releases import V0_3, V0_6
 from cluster.metadata.results import AlteredConfigs, ConfigsAltered
 from controller.config_rules import check_consistency, key_definition, list_elements, validate
 from controller.decision import (
@@ -36,7 +36,6 @@ from controller.decision import (
 from controller.elections import PartitionChanges, eligibility_of
 from controller.mirrors import check_mirror_change
 from controller.remote_logs import records_for_config
-from controller.rule_versions import MIRROR_STATE_RULES
 
 RESOURCES_MAX = 10_000
 CHANGES_MAX = 1000
@@ -134,7 +133,7 @@ def _decide(
             _check_resource(context.image, kind, name)
             old = context.image.recorded_values(kind, name)
             new = request.values(rules, kind, old)
-            if kind is ResourceType.TOPIC and rules >= MIRROR_STATE_RULES:
+            if kind is ResourceType.TOPIC and rules >= V0_6.rules:
                 new = {**context.image.mirror_state(name), **new}
             if new != old:
                 check_consistency(rules, kind, new)
@@ -193,7 +192,7 @@ def _check_balancing(
     image: MetadataImage, kind: ResourceType, name: str, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     """Refuse a setting of automatic balancing for one broker, because it would have no effect."""
-    if kind is ResourceType.BROKER and name and image.supports(BALANCING_MIN_LEVEL):
+    if kind is ResourceType.BROKER and name and image.supports(V0_3.level):
         for key, value in new.items():
             if key.startswith(BALANCING_KEY_PREFIX) and old.get(key) != value:
                 raise KafkaError(ErrorCode.INVALID_CONFIG, f"{key[:200]} cannot be set per broker: set it cluster-wide")

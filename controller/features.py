@@ -23,7 +23,7 @@ def supported_by_software(level: int) -> bool:
 def decide_update_feature(context: Context, command: UpdateFeature) -> Decision:
     """Set the level of a feature. Setting the current level has no effect."""
     feature = ADJUSTABLE_FEATURES.get(command.name)
-    if feature is not None and context.stamp.rules >= feature.first_rules:
+    if feature is not None and context.stamp.rules >= feature.since.rules:
         return _decide_adjustable(context, command, feature)
     image = context.image
     if command.name != BLUMFELD_VERSION:

@@ -11,9 +11,9 @@ Source: KIP-497, KIP-704, KIP-841, KIP-903.
 
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import AlterPartitions, PartitionAlteration
-from cluster.metadata.features import CATALOG_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import CausedRecord, PartitionChangeRecord, RecoveryState
+from cluster.metadata.releases import V0_6
 from cluster.metadata.results import AlteredPartition, PartitionsAltered
 from controller.decision import Context, Decision, LeaderEligibility, current_broker, in_replica_order, reject
 from controller.elections import PartitionChangeRequest, PartitionChanges, eligibility_of
@@ -51,7 +51,7 @@ def _alter(
         return _failed(item, code), None
     isr = in_replica_order(partition.replicas, [member.broker_id for member in item.isr])
     has_successor = leader not in isr and any(each in partition.isr and not ineligible_reason(each) for each in isr)
-    code = _validate(leader, item, partition, isr, may_leave=has_successor and image.supports(CATALOG_MIN_LEVEL))
+    code = _validate(leader, item, partition, isr, may_leave=has_successor and image.supports(V0_6.level))
     if code is ErrorCode.INVALID_UPDATE_VERSION and _is_retry(item, partition, isr):
         return _current_state(item, partition), None
     if code is ErrorCode.NONE:

@@ -17,9 +17,9 @@ broken stream is what makes failover take less than a second.
 
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import FailedBroker
-from cluster.metadata.features import LAST_ELIGIBLE_MIN_LEVEL
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import Heartbeat, HeartbeatAnswer
+from cluster.metadata.releases import V0_7
 from cluster.structures.value_class import value_class
 
 _COMPETING_REGISTRATION = "another process tried to register with its id"
@@ -138,7 +138,7 @@ class Liveness:
         """Update the tracked brokers from a new metadata image."""
         if not self._active:
             return
-        self._fences_together = image.supports(LAST_ELIGIBLE_MIN_LEVEL)
+        self._fences_together = image.supports(V0_7.level)
         for broker_id in [tracked for tracked in self._brokers if tracked not in image.brokers]:
             del self._brokers[broker_id]
         for broker_id, broker in image.brokers.items():

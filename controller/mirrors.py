@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 
 from cluster.errors import ErrorCode, KafkaError
-from cluster.metadata.features import MIRROR_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, TopicImage
 from cluster.metadata.mirroring import MIRROR_PARTITIONS, MIRROR_SOURCE, MIRROR_SWITCH, is_read_only, switch_of
+from cluster.metadata.releases import V0_5
 from cluster.metadata.topic_names import INTERNAL_TOPICS
 
 
@@ -20,7 +20,7 @@ def check_new_mirror(image: MetadataImage, name: str, config: Mapping[str, str])
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{MIRROR_SWITCH} is set by `blumfeld mirror --switch` only")
     if MIRROR_SOURCE in config and name in INTERNAL_TOPICS:
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} is an internal topic, and cannot be mirrored")
-    if MIRROR_SOURCE in config and not image.supports(MIRROR_MIN_LEVEL):
+    if MIRROR_SOURCE in config and not image.supports(V0_5.level):
         raise KafkaError(ErrorCode.INVALID_CONFIG, "a topic can be mirrored only once every broker is newer than 0.4.0")
 
 

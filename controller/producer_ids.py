@@ -3,10 +3,10 @@
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import AllocateProducerIds, ReserveProducerIds
 from cluster.metadata.records import ProducerIdsRecord
+from cluster.metadata.releases import V0_3
 from cluster.metadata.results import ProducerIdBlock
 from controller.decision import Context, Decision, current_broker, reject, with_cause
 from controller.mirrors import has_mirrors
-from controller.rule_versions import RESTORE_RULES
 
 BLOCK_SIZE = 1000
 PRODUCER_ID_MAX = 2**63 - 1
@@ -33,7 +33,7 @@ def decide_reserve_producer_ids(context: Context, command: ReserveProducerIds) -
     A broker goes on using the block that it has. So this is rejected once there is one, except for the switch of
     mirrored topics, whose leaders keep the producers of the two clusters apart.
     """
-    if context.stamp.rules < RESTORE_RULES:
+    if context.stamp.rules < V0_3.rules:
         return reject(
             ErrorCode.UNSUPPORTED_VERSION, "a node runs a release before 0.3.0, which cannot restore a backup"
         )

@@ -5,11 +5,11 @@ The stamp is the only way in which a controller's clock, randomness and static c
 
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.metadata.commands import Command, CommandEnvelope, Stamp
+from cluster.metadata.releases import CURRENT
 from cluster.metadata.results import AppliedCommand
 from cluster.metadata.serde import codec
 from cluster.seams import Clock, Quorum, Rng
 from cluster.structures.value_class import value_class
-from controller.rule_versions import RULES
 
 IN_FLIGHT_MAX = 256
 
@@ -75,5 +75,5 @@ class Proposer:
             min_insync_replicas=defaults.min_insync_replicas,
             unclean_leader_election_enable=defaults.unclean_leader_election_enable,
             balance_enable=defaults.balance_enable,
-            rules=RULES,
+            rules=CURRENT.rules,
         )

@@ -13,11 +13,11 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import AlterRemoteLogs, RemoteLogAlteration
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import CausedRecord, PartitionChangeRecord, RemoteLogRecord
+from cluster.metadata.releases import V0_6
 from cluster.metadata.remote_log import DELETE_ON_DISABLE, ENABLE, RemoteLog, is_compacted, is_set
 from cluster.metadata.request_limits import PARTITIONS_MAX
 from cluster.metadata.results import Outcome, Outcomes
 from controller.decision import Context, Decision, current_broker, reject, with_cause
-from controller.rule_versions import TIERING_RULES
 
 
 def has_remote_logs(image: MetadataImage) -> bool:
@@ -26,7 +26,7 @@ def has_remote_logs(image: MetadataImage) -> bool:
 
 
 def decide_alter_remote_logs(context: Context, command: AlterRemoteLogs) -> Decision:
-    if context.stamp.rules < TIERING_RULES:
+    if context.stamp.rules < V0_6.rules:
         return reject(ErrorCode.UNSUPPORTED_VERSION, "tiered storage begins once every node is newer than 0.5.4")
     broker = current_broker(context, command.broker_id, command.broker_epoch)
     if isinstance(broker, Decision):

@@ -31,6 +31,7 @@ from cluster.metadata.records import (
     ResourceType,
     TopicRecord,
 )
+from cluster.metadata.releases import V0_6
 from cluster.metadata.request_limits import PARTITIONS_MAX, TOPICS_MAX
 from cluster.metadata.results import (
     CreatedTopic,
@@ -53,7 +54,6 @@ from controller.decision import (
 )
 from controller.mirrors import check_new_mirror, check_partition_count
 from controller.placement import Candidate, place
-from controller.rule_versions import MACHINE_RULES
 
 REPLICAS_MAX = 32_767
 #: For a name with more dot- or underscore-separated parts than this, collisions are found by scanning all topics.
@@ -306,7 +306,7 @@ def _partition_record(
 
 
 def _candidates(context: Context) -> list[Candidate]:
-    knows_machines = context.stamp.rules >= MACHINE_RULES
+    knows_machines = context.stamp.rules >= V0_6.rules
     return [
         Candidate(broker_id, broker.rack, broker.active, broker.machine if knows_machines else None)
         for broker_id, broker in sorted(context.image.brokers.items())

@@ -12,11 +12,11 @@ from typing import Final
 
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.commands import ElectionType, ElectLeaders
-from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL, STOPPING_CANDIDATES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.log_ends import BrokerLogs, LogReport
 from cluster.metadata.messages import Heartbeat
 from cluster.metadata.records import NO_LEADER
+from cluster.metadata.releases import V0_3, V0_7
 from cluster.seams import Clock, NotLeader, UnknownOutcome
 from cluster.tasks.wakeup import Wakeup
 from controller.crash_elections import awaited_replicas
@@ -77,7 +77,7 @@ class UncleanElections:
     async def with_logs(self, command: ElectLeaders) -> ElectLeaders:
         """Return a client's election with the reports that it needs, after a short wait for missing ones."""
         deadline_ms = self._clock.now_ms() + WAIT_MS_MAX
-        while (image := self._image) is not None and image.supports(LOG_REPORTS_MIN_LEVEL):
+        while (image := self._image) is not None and image.supports(V0_3.level):
             keys = _leaderless(image, command)
             if self._clock.now_ms() >= deadline_ms or all(self._is_reported(image, key) for key in keys):
                 return replace(command, logs=self._logs(image, keys))
@@ -170,7 +170,7 @@ def _candidates(image: MetadataImage, key: TopicIdPartition) -> list[tuple[int, 
     return [
         (broker.broker_id, broker.broker_epoch)
         for broker in brokers
-        if broker is not None and not broker.fenced and (broker.active or image.supports(STOPPING_CANDIDATES_MIN_LEVEL))
+        if broker is not None and not broker.fenced and (broker.active or image.supports(V0_7.level))
     ]
 
 

@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 from broker.log.retention import AgreedTime
 from broker.replication.partition import Partition
-from cluster.metadata.features import CLOCK_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.releases import V0_7
 from cluster.seams import Clock, Net, Unavailable
 
 log = logging.getLogger(__name__)
@@ -56,7 +56,7 @@ class PeerClocks:
         peers = [
             each
             for each in (state.isr if leads else (state.leader,))
-            if each != self._broker_id and each in brokers and brokers[each].feature_level_max >= CLOCK_MIN_LEVEL
+            if each != self._broker_id and each in brokers and brokers[each].feature_level_max >= V0_7.level
         ]
         origins = [await self._origin_ms(each) for each in peers]
         own_ms, now_ms = self._clock.wall_ms(), self._clock.now_ms()

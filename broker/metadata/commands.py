@@ -8,8 +8,8 @@ from typing import Final, Protocol, TypeVar
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import SECURITY_COMMANDS, SECURITY_UNSUPPORTED, CommandOf
-from cluster.metadata.features import SECURITY_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.releases import V0_1
 from cluster.metadata.results import CommandFailed
 
 ResultT = TypeVar("ResultT")
@@ -52,7 +52,7 @@ async def submit_and_wait(
     After a timeout, the command may or may not take effect.
     """
     brokers = controller.image.brokers.values()
-    if isinstance(command, SECURITY_COMMANDS) and any(b.feature_level_max < SECURITY_MIN_LEVEL for b in brokers):
+    if isinstance(command, SECURITY_COMMANDS) and any(b.feature_level_max < V0_1.level for b in brokers):
         # The controller may run 66422b8, the first 0.1.0, like that broker, and could not decode the command.
         return CommandFailed(error_code=ErrorCode.UNSUPPORTED_VERSION, message=SECURITY_UNSUPPORTED)
     try:

@@ -11,10 +11,10 @@ from broker.replication.partition import ReplicationConfig
 from cluster.config.keys import INTERNAL_SEGMENT_BYTES, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError, Value
-from cluster.metadata.features import LARGE_BATCHES_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import is_read_only, switch_of
 from cluster.metadata.records import ResourceType
+from cluster.metadata.releases import V0_3
 from cluster.metadata.remote_log import COPY_DISABLE, ENABLE, SAME_AS_TOTAL
 from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.records.batch import TimestampType
@@ -47,7 +47,7 @@ _FLUSH_MESSAGES = "flush.messages"
 
 def batch_bytes_max(image: MetadataImage) -> int:
     """Return the size of the largest batch that every registered broker, including fenced ones, can replicate."""
-    if any(broker.feature_level_max < LARGE_BATCHES_MIN_LEVEL for broker in image.brokers.values()):
+    if any(broker.feature_level_max < V0_3.level for broker in image.brokers.values()):
         return LEGACY_BATCH_BYTES_MAX
     return BATCH_BYTES_MAX
 

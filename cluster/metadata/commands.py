@@ -496,7 +496,7 @@ class Stamp:
     min_insync_replicas: int = 1
     unclean_leader_election_enable: bool = False
     balance_enable: bool = False
-    #: The version of the validation rules for names and configs; see `controller.rule_versions.RULES`. A command is
+    #: The version of the rules by which the command is decided; see `cluster.metadata.releases`. A command is
     #: replayed with the rules under which it was written. Otherwise a replay could accept a command that was rejected,
     #: or reject one that was accepted.
     rules: int = 0

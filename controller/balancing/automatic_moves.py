@@ -16,9 +16,9 @@ from cluster.metadata.balancing import (
     listed_brokers,
 )
 from cluster.metadata.commands import BalanceReplicas
-from cluster.metadata.features import BALANCING_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import NO_LEADER, CausedRecord, ConfigRecord, ResourceType
+from cluster.metadata.releases import V0_3
 from controller.decision import Context, Decision, reject, with_cause
 from controller.elections import PartitionChangeRequest, PartitionChanges, eligibility_of
 from controller.replica_sets import cancel_reassignment, is_reassigning, start_reassignment
@@ -28,7 +28,7 @@ _CAUSE = "automatic balancing"
 
 def decide_balance_replicas(context: Context, command: BalanceReplicas) -> Decision:
     image = context.image
-    if not image.supports(BALANCING_MIN_LEVEL):
+    if not image.supports(V0_3.level):
         return reject(ErrorCode.UNSUPPORTED_VERSION, "a broker still runs a release before 0.3.0: upgrade it first")
     changes = PartitionChanges(context, eligibility_of(image))
     drained = listed_brokers(image, DRAINED_BROKERS)
@@ -88,7 +88,7 @@ def on_first_registration(context: Context, broker_id: int) -> list[CausedRecord
 
 def on_unregistration(image: MetadataImage, broker_id: int, event: str) -> list[CausedRecord]:
     """Remove a broker from both lists, as its id may be used again."""
-    if not image.supports(BALANCING_MIN_LEVEL):
+    if not image.supports(V0_3.level):
         return []
     return [
         record
@@ -99,7 +99,7 @@ def on_unregistration(image: MetadataImage, broker_id: int, event: str) -> list[
 
 def _is_enabled(context: Context) -> bool:
     image = context.image
-    return image.supports(BALANCING_MIN_LEVEL) and is_balancing_enabled(image, context.stamp.balance_enable)
+    return image.supports(V0_3.level) and is_balancing_enabled(image, context.stamp.balance_enable)
 
 
 def _start(

@@ -8,9 +8,9 @@ from typing import Final
 from cluster.config.properties import BrokerProperties
 from cluster.metadata.balancing import balance_settings
 from cluster.metadata.commands import BalanceReplicas
-from cluster.metadata.features import BALANCING_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import Heartbeat
+from cluster.metadata.releases import V0_3
 from cluster.seams import Clock, NotLeader, UnknownOutcome
 from controller.balancing.move_policy import BrokerTimes, Situation, next_step
 from controller.proposals import Proposer, TooManyInFlight
@@ -54,7 +54,7 @@ class ReplicaBalancer:
         """Check for moves until the task is cancelled."""
         while True:
             await self._clock.sleep_ms(CHECK_INTERVAL_MS)
-            if self._times is not None and self._image.supports(BALANCING_MIN_LEVEL):
+            if self._times is not None and self._image.supports(V0_3.level):
                 await self._check(self._times, self._image)
 
     async def _check(self, times: BrokerTimes, image: MetadataImage) -> None:

@@ -26,9 +26,9 @@ from broker.security.authorizer import CLUSTER, Authorizer, access_rules
 from cluster.config.node import NodeConfig
 from cluster.config.node_links import NodeLink, probe_link
 from cluster.ids import Endpoint
-from cluster.metadata.features import NODE_KEY_MIN_LEVEL
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import PROBE
+from cluster.metadata.releases import V0_3
 from cluster.net.identity import CertificateExpiry, authenticates
 from cluster.net.node_security import Caller, Credentials, LoginFailed, NoSecurity
 from cluster.net.port import Connect, NodeServer, Port
@@ -146,7 +146,7 @@ class NodeAuth:
             return True
         return any(
             not broker.fenced
-            and broker.feature_level_max < NODE_KEY_MIN_LEVEL
+            and broker.feature_level_max < V0_3.level
             and (method == PROBE or name == f"broker-{broker.broker_id}")
             for broker in self.image().brokers.values()
         )

@@ -11,7 +11,7 @@ from client.backup.progress import Progress
 from client.producer.producer import Producer
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
-from cluster.metadata.features import BROKER_LEVEL
+from cluster.metadata.releases import CURRENT, V0_7
 from tests.sim.test_store_faults import lose
 from tests.sim.test_tiered_changes import garbage
 from tests.sim.tiered_cluster import T0, TieredCluster, simulated, values
@@ -48,7 +48,7 @@ def test_a_commit_an_election_and_an_expiry_list_no_segments(monkeypatch):
 def test_a_manifest_gets_pages_only_once_all_brokers_read_them(monkeypatch):
     async def story(lab):
         with monkeypatch.context() as patch:
-            patch.setattr(service, "PAGES_MIN_LEVEL", BROKER_LEVEL + 1)
+            patch.setattr(service, "V0_7", V0_7._replace(level=CURRENT.level + 1))
             await fill(lab)
             assert not lab.objects(names.PAGES)
             assert all(lab.store.objects[name].startswith(b"blumfeld 1 ") for name in lab.objects(names.MANIFESTS))

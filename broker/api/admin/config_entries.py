@@ -19,10 +19,10 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import CLIENT_METRICS_KEYS, GROUP_KEYS
 from cluster.config.store import URL_KEY
 from cluster.config.values import ConfigType, Key
-from cluster.metadata.features import MIRROR_STATE_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import ResourceType
+from cluster.metadata.releases import V0_6
 from cluster.structures.value_class import value_class
 
 #: Keys in coarser units, which apply when the key in milliseconds is unset.
@@ -113,7 +113,7 @@ class ConfigEntries:
         names = [name for name in image.topic_config(topic) if name in TOPIC_KEYS and (not keys or name in keys)]
         merged = entries | {name: self._topic_entry(image, topic, name) for name in names}
         for name, value in image.mirror_state(topic).items():
-            if name in keys or not (keys or image.supports(MIRROR_STATE_MIN_LEVEL)):
+            if name in keys or not (keys or image.supports(V0_6.level)):
                 synonyms = [Synonym(name, value, ConfigSource.TOPIC)]
                 merged[name] = _entry(TOPIC_KEYS[name], value, synonyms, read_only=False)
         return merged.values() if len(merged) == len(entries) else [merged[name] for name in sorted(merged)]

@@ -102,7 +102,7 @@ class FeaturesApi:
         return "" if is_unset else " ".join(map(_lacks_feature, self._outdated_brokers(update.feature)))
 
     def _outdated_brokers(self, feature: str) -> list[BrokerImage]:
-        brokers, needed = self._controller.image.brokers, ADJUSTABLE_FEATURES[feature].broker_level_min
+        brokers, needed = self._controller.image.brokers, ADJUSTABLE_FEATURES[feature].since.level
         return [brokers[each] for each in sorted(brokers) if brokers[each].feature_level_max < needed]
 
 

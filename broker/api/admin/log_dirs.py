@@ -26,8 +26,8 @@ from broker.requests.turns import in_turns
 from broker.tiering.service import Tiering
 from broker.tiering.status import TierStatus, tier_status
 from cluster.errors import ErrorCode, KafkaError
-from cluster.metadata.features import LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.image import MetadataImage, PartitionImage
+from cluster.metadata.releases import V0_3
 from cluster.net.identity import CertificateExpiry
 from cluster.seams import Clock
 from cluster.tasks.steps import Budget, Steps, collect
@@ -189,7 +189,7 @@ class LogDirsApi:
 
     def _leaderless(self) -> list[DescribeLogDirsLeaderless]:
         image = self._replicas.image
-        if not image.supports(LOG_REPORTS_MIN_LEVEL):
+        if not image.supports(V0_3.level):
             return []
         return [
             DescribeLogDirsLeaderless(

@@ -15,8 +15,8 @@ from broker.log.log_dir import LogDir
 from broker.log.storage.damage import Copy, read_copy
 from broker.replication.cached_reads import when_cached
 from cluster.ids import TopicIdPartition, TopicPartition, Uuid
-from cluster.metadata.features import CATALOG_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.releases import V0_6
 from cluster.seams import Net, Unavailable, Unreadable
 
 METHOD: Final = "broker.Broker/ReadCopy"
@@ -85,7 +85,7 @@ class ReplicaCopies:
             return None
         # An earlier release does not say which tombstones it has removed, so any may be gone.
         removals = _PURGE.pack(LONG_MAX if is_compacted else 0, 0)
-        if broker.feature_level_max >= CATALOG_MIN_LEVEL:
+        if broker.feature_level_max >= V0_6.level:
             removals = await self._call(broker_id, REMOVALS_METHOD, request)
         if (given_up := _spans_after(_PURGE, removals)) is None:
             return None

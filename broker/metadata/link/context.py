@@ -5,8 +5,8 @@ from collections.abc import Callable
 
 from broker.metadata.link.addresses import ControllerAddresses
 from cluster.ids import Endpoint, Uuid
-from cluster.metadata.features import BROKER_LEVEL
 from cluster.metadata.records import Listener
+from cluster.metadata.releases import CURRENT
 from cluster.seams import Clock, Net, Rng
 from cluster.structures.value_class import value_class
 from cluster.tasks.backoff import exponential_ms, with_jitter
@@ -24,7 +24,7 @@ class BrokerIdentity:
     rack: str | None = None
     machine_name: str | None = None
     #: The highest feature level that this release supports. It also selects the rules in `controller.machine`.
-    feature_level_max: int = BROKER_LEVEL
+    feature_level_max: int = CURRENT.level
     previous_broker_epoch: int = -1
     directory_id: Uuid | None = None
     founding_id: Uuid | None = None

@@ -13,8 +13,8 @@ from broker.tiering.points.member import METHOD, PointMember
 from cluster.bucket import names, points
 from cluster.bucket.points import Point, PointLog
 from cluster.ids import TopicIdPartition
-from cluster.metadata.features import PAGES_MIN_LEVEL
 from cluster.metadata.image import TopicImage
+from cluster.metadata.releases import V0_7
 from cluster.metadata.remote_log import COPIED_TOPICS
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.seams import Net, StoreError, Unavailable
@@ -101,7 +101,7 @@ class PointTaker:
         return names.cluster_directory(self._images.image)
 
     async def _work(self) -> None:
-        if not (self._services.watch.is_first() and self._images.image.supports(PAGES_MIN_LEVEL)):
+        if not (self._services.watch.is_first() and self._images.image.supports(V0_7.level)):
             self._newest = None
             return
         if self._newest is None or self._refusals != self._services.marks.refusals:

@@ -268,8 +268,8 @@ def test_commands_logged_under_the_first_rules_are_replayed_under_them(
 def test_commands_of_earlier_rules_are_validated_as_they_were_then():
     """Otherwise a journal would replay to another state after an upgrade."""
     validate(3, ResourceType.BROKER, "group.streams.max.size", "anything")
-    validate(4, ResourceType.GROUP, "streams.session.timeout.ms", "6000")
+    validate(5, ResourceType.GROUP, "streams.session.timeout.ms", "6000")
     with pytest.raises(KafkaError, match="cannot be changed dynamically"):
-        validate(4, ResourceType.BROKER, "group.streams.max.size", "5")
+        validate(5, ResourceType.BROKER, "group.streams.max.size", "5")
     with pytest.raises(KafkaError, match="INVALID_CONFIG"):
         validate(3, ResourceType.GROUP, "streams.session.timeout.ms", "6000")

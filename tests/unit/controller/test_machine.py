@@ -20,13 +20,13 @@ from cluster.metadata.commands import (
     UpdateFeature,
 )
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.releases import CURRENT
 from cluster.metadata.results import AppliedCommand, CommandFailed, Done, ProducerIdBlock, TopicsCreated
 from cluster.metadata.serde import codec
 from controller.clients import CLIENTS_MAX, ClientTable
 from controller.decision import Context
 from controller.machine import ControllerMachine, decide
 from controller.producer_ids import PRODUCER_ID_MAX
-from controller.rule_versions import RULES
 from tests.unit.cluster.metadata.values import values
 from tests.unit.controller.world import Recorder, World, registration
 
@@ -261,7 +261,7 @@ def test_an_older_cluster_keeps_transaction_version_0_until_all_brokers_support_
     raised = UpdateFeature(name="transaction.version", level=2)
     assert world.image.transaction_version == 0
     assert isinstance(world.run(raised), CommandFailed)
-    world.rules = RULES
+    world.rules = CURRENT.rules
     world.do(replace(registration(3), feature_level_max=2))
     assert isinstance(world.run(raised), CommandFailed)
     assert world.image.transaction_version == 0
@@ -287,7 +287,7 @@ def test_the_first_releases_rules_apply_while_any_of_its_nodes_remains():
     """
     world = World(rules=1)
     world.start(1, 2)
-    world.rules = RULES
+    world.rules = CURRENT.rules
     topic = CreateTopics(topics=(NewTopic(name="__cluster_metadata", partitions=1, replication_factor=1),))
     assert world.do(topic).topics[0].error_code is not ErrorCode.NONE
     world.do(replace(registration(3), feature_level_max=1))
@@ -295,24 +295,24 @@ def test_the_first_releases_rules_apply_while_any_of_its_nodes_remains():
 
 
 def test_changes_of_voters_are_enabled_once_every_broker_supports_them_and_for_good():
-    world = World(rules=4)
+    world = World(rules=3)
     world.rules = 5
-    world.do(registration(3, level=6))
+    world.do(registration(3, level=4))
     assert isinstance(world.run(UpdateFeature(name="kraft.version", level=1)), CommandFailed)
     world.do(UnregisterBroker(broker_id=3))
     world.do(UpdateFeature(name="kraft.version", level=1))
     assert "cannot be lowered" in world.run(UpdateFeature(name="kraft.version", level=0, downgrade=True)).message
-    assert world.run(registration(3, level=6)).error_code == ErrorCode.UNSUPPORTED_VERSION
+    assert world.run(registration(3, level=4)).error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
 def test_share_groups_stay_off_until_every_broker_supports_them():
-    world = World(rules=4)
-    world.disable_newer_features()
-    world.do(replace(registration(3), feature_level_max=5))
+    world = World(rules=3)
+    world.rules = 5
+    world.do(replace(registration(3), feature_level_max=4))
     assert isinstance(world.run(UpdateFeature(name="share.version", level=1)), CommandFailed)
     world.do(UnregisterBroker(broker_id=3))
     world.do(UpdateFeature(name="share.version", level=1))
-    assert world.run(replace(registration(3), feature_level_max=5)).error_code == ErrorCode.UNSUPPORTED_VERSION
+    assert world.run(replace(registration(3), feature_level_max=4)).error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
 def test_the_metadata_version_can_follow_the_releases_of_kafka_from_4_2_to_4_4():

@@ -7,14 +7,13 @@ import pytest
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.metadata.commands import BeginControlledShutdown, ElectionType, ElectLeaders
-from cluster.metadata.features import BROKER_LEVEL, LOG_REPORTS_MIN_LEVEL
 from cluster.metadata.log_ends import BrokerLogs, LogEnd, LogReport
 from cluster.metadata.records import NO_LEADER
-from controller.rule_versions import LAST_ELIGIBLE_RULES, RULES, STOPPING_CANDIDATES_RULES
+from cluster.metadata.releases import CURRENT, V0_3, V0_7
 from tests.unit.controller.world import World, registration
 
 
-def leaderless_world(rules=RULES, level=LOG_REPORTS_MIN_LEVEL, stopping=(), **configs):
+def leaderless_world(rules=CURRENT.rules, level=V0_3.level, stopping=(), **configs):
     """Broker 1 was the only in-sync replica of t/0, and is down. The brokers of `stopping` are shutting down."""
     world = World(level=level, rules=rules)
     world.start(1, 2, 3)
@@ -118,14 +117,14 @@ def test_the_controllers_own_election_needs_the_topics_permission_when_it_is_app
 
 def test_logs_are_not_compared_while_an_earlier_release_is_registered():
     world = leaderless_world(rules=4)
-    world.do(registration(4, level=LOG_REPORTS_MIN_LEVEL - 1))
+    world.do(registration(4, level=V0_3.level - 1))
     world.do(election(world, {2: (0, 10), 3: (0, 11)}))
     assert world.partition("t").leader == 2
 
 
 def crashed_world(back, **configs):
     """All replicas of t/0 crashed, and broker 1 was its last leader. The brokers in `back` are active again."""
-    world = World(rules=LAST_ELIGIBLE_RULES - 1)
+    world = World(rules=V0_7.rules - 1)
     world.start(1, 2, 3)
     world.create("t", (1, 2, 3), **configs)
     for broker_id in (3, 2, 1):
@@ -183,14 +182,14 @@ def test_the_only_replica_leads_again_without_a_report():
 @pytest.mark.parametrize("stopping", [(2,), (3,), (2, 3)])
 @pytest.mark.parametrize("is_allowed", ["true", "false"])
 def test_the_most_complete_log_wins_also_on_a_broker_that_is_shutting_down(stopping, is_allowed):
-    world = leaderless_world(level=BROKER_LEVEL, stopping=stopping, unclean_leader_election_enable=is_allowed)
+    world = leaderless_world(level=CURRENT.level, stopping=stopping, unclean_leader_election_enable=is_allowed)
     assert_refused(world, election(world, {2: (0, 10)}))
     world.do(election(world, {2: (0, 10), 3: (0, 11)}))
     assert world.partition("t").leader == 3
 
 
 def test_a_single_candidate_that_is_shutting_down_is_elected_by_its_report():
-    world = leaderless_world(level=BROKER_LEVEL, stopping=(3,))
+    world = leaderless_world(level=CURRENT.level, stopping=(3,))
     world.fence(2)
     assert_refused(world, election(world, {}))
     world.do(election(world, {3: (0, 11)}))
@@ -198,6 +197,6 @@ def test_a_single_candidate_that_is_shutting_down_is_elected_by_its_report():
 
 
 def test_the_commands_of_earlier_releases_pass_over_a_broker_that_is_shutting_down():
-    world = leaderless_world(level=BROKER_LEVEL, stopping=(3,), rules=STOPPING_CANDIDATES_RULES - 1)
+    world = leaderless_world(level=CURRENT.level, stopping=(3,), rules=V0_7.rules - 1)
     world.do(election(world, {2: (0, 10), 3: (0, 11)}))
     assert world.partition("t").leader == 2

@@ -18,13 +18,13 @@ from cluster.metadata.commands import (
     UnfenceBroker,
     UpdateFeature,
 )
-from cluster.metadata.features import ADJUSTABLE_FEATURES, BROKER_LEVEL
+from cluster.metadata.features import ADJUSTABLE_FEATURES
 from cluster.metadata.image import MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.records import CausedRecord, Listener, MetadataEntry, PartitionChangeRecord
+from cluster.metadata.releases import CURRENT
 from cluster.metadata.results import AppliedCommand, CommandFailed, CommandResult
 from cluster.metadata.serde import codec
 from controller.machine import ControllerMachine
-from controller.rule_versions import RULES
 from tests.unit.controller.invariants import check_image, check_step
 
 CLUSTER_ID = "wMBf8xL2QJ-q1lqGPcNkVA"
@@ -42,7 +42,7 @@ def registration(
     rack: str | None = None,
     cluster_id: str = "",
     directory: int = 0,
-    level: int = BROKER_LEVEL,
+    level: int = CURRENT.level,
 ) -> RegisterBroker:
     return RegisterBroker(
         broker_id=broker_id,
@@ -79,9 +79,9 @@ class World:
         self.machine = ControllerMachine(self.recorder)
         self.index = 0
         #: The value of `Stamp.rules` for new commands.
-        self.rules = int(stamp.get("rules", RULES))
+        self.rules = int(stamp.get("rules", CURRENT.rules))
         #: The `feature_level_max` of new registrations.
-        self.level = int(stamp.get("level", BROKER_LEVEL))
+        self.level = int(stamp.get("level", CURRENT.level))
         self._min_insync = int(stamp.get("min_insync_replicas", 1))
         self._unclean = bool(stamp.get("unclean_leader_election_enable", False))
         assert not isinstance(self.run(Bootstrap(cluster_id=CLUSTER_ID)), CommandFailed)
@@ -119,7 +119,7 @@ class World:
     def disable_newer_features(self):
         """Set the features to 0 that would keep a broker with `feature_level_max` 3 from registering."""
         for name, feature in ADJUSTABLE_FEATURES.items():
-            if feature.broker_level_min > 3 and self.image.features.get(name):
+            if feature.since.level > 3 and self.image.features.get(name):
                 self.do(UpdateFeature(name=name, level=0, downgrade=True))
 
     def do(self, command: Command) -> CommandResult:

@@ -27,10 +27,10 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.host.disk import HostDisk
 from cluster.ids import Endpoint, TopicPartition, Uuid
 from cluster.metadata.commands import CommandOf
-from cluster.metadata.features import SHARE_GROUPS_MIN_LEVEL
 from cluster.metadata.image import BrokerImage, MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.messages import StatusResponse
 from cluster.metadata.records import Listener, ResourceType
+from cluster.metadata.releases import V0_3
 from cluster.metadata.results import CommandResult
 from cluster.net.certificates import read_stores
 from cluster.records.record import NewRecord, build_batch
@@ -252,7 +252,7 @@ def broker_image(
         ),
         node_endpoint=Endpoint(f"host-{broker_id}", 1),
         rack=rack,
-        feature_level_max=SHARE_GROUPS_MIN_LEVEL,
+        feature_level_max=V0_3.level,
         fenced=fenced,
         in_controlled_shutdown=False,
     )

@@ -15,6 +15,7 @@ from broker.api.guards.table import GUARDS
 from broker.network.limits import ConnectionLimits
 from cluster.errors import KafkaError
 from cluster.metadata.commands import Stamp
+from cluster.metadata.releases import CURRENT
 from cluster.metadata.results import CommandFailed
 from cluster.security.acls import AclOperation, AclResourceType, PatternType
 from cluster.security.principals import user
@@ -27,7 +28,6 @@ from cluster.wire.registry import APIS
 from cluster.wire.schema import ArrayOf, Fixed, Struct, Variable, columns
 from controller.decision import Context
 from controller.machine import decide
-from controller.rule_versions import RULES
 from tests.fakes.work import longest_turn
 from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
 from tests.unit.broker.api.guards.requests import TOPIC, sample_requests
@@ -167,7 +167,7 @@ class LargeCluster(GuardedBroker):
 
     async def _decide(self, command, timeout_ms, *, wait_applied=False):
         await asyncio.sleep(0)
-        stamp = Stamp(wall_ms=0, seed=bytes(16), rules=RULES)
+        stamp = Stamp(wall_ms=0, seed=bytes(16), rules=CURRENT.rules)
         result = decide(Context(image=self.controller.image, stamp=stamp, index=1), command).result
         await asyncio.sleep(0)
         if isinstance(result, CommandFailed):

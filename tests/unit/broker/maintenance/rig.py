@@ -19,7 +19,7 @@ from broker.replication.manager import ReplicaManager
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
 from cluster.ids import TopicPartition, Uuid
-from cluster.metadata.features import BROKER_LEVEL
+from cluster.metadata.releases import CURRENT
 from cluster.records.batch import iterate_batches, stamp
 from cluster.seams import Unavailable
 from tests.fakes.clocks import LoopClock
@@ -71,7 +71,7 @@ class Broker:
         self.tasks = []
 
     def start(self):
-        brokers = {key: replace(each, feature_level_max=BROKER_LEVEL) for key, each in self.image.brokers.items()}
+        brokers = {key: replace(each, feature_level_max=CURRENT.level) for key, each in self.image.brokers.items()}
         self.image = replace(self.image, brokers=brokers)
         self.process = Process("broker", "machine")
         disk, clock = SimDisk(self.medium, self.process), LoopClock()

@@ -23,7 +23,6 @@ from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
-from cluster.metadata.features import LARGE_BATCHES_MIN_LEVEL, SECURITY_MIN_LEVEL
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import (
     ConfigRecord,
@@ -33,6 +32,7 @@ from cluster.metadata.records import (
     ResourceType,
     TopicRecord,
 )
+from cluster.metadata.releases import V0_1, V0_3
 from cluster.metadata.snapshot import image_of, snapshot_of
 from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
 from tests.fakes.clocks import LoopClock
@@ -107,7 +107,7 @@ def test_the_largest_batches_are_accepted_only_while_no_older_broker_is_register
             resource_type=ResourceType.TOPIC, resource_name="t", key="max.message.bytes", value="1073741824"
         )
         image = MetadataImage().apply((*created(OLD, 0), large), 1, 1)
-        for level, mebibytes in ((SECURITY_MIN_LEVEL, 32), (LARGE_BATCHES_MIN_LEVEL, 100), (SECURITY_MIN_LEVEL, 32)):
+        for level, mebibytes in ((V0_1.level, 32), (V0_3.level, 100), (V0_1.level, 32)):
             other = replace(cluster_image().brokers[2], feature_level_max=level, fenced=True)
             replicas.on_image(replace(image, brokers={2: other}))
             assert replicas.partition("t", 0).log.config.max_message_bytes == mebibytes * 2**20

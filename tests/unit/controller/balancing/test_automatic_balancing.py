@@ -17,10 +17,9 @@ from cluster.metadata.commands import (
     PartitionReassignment,
     UnregisterBroker,
 )
-from cluster.metadata.features import BALANCING_MIN_LEVEL
 from cluster.metadata.records import ResourceType
+from cluster.metadata.releases import CURRENT, V0_3
 from controller.balancing.move_policy import BrokerTimes, next_step
-from controller.rule_versions import RULES
 from tests.unit.controller.world import World, registration
 
 SETTLE_MS = 60_000
@@ -31,9 +30,9 @@ ROTATIONS = ((1, 2, 3), (2, 3, 1), (3, 1, 2))
 class Cluster(World):
     """Brokers 1 to 3 and a topic t, with automatic balancing at its default settings."""
 
-    def __init__(self, *replicas, racks=None, rules=RULES, **configs):
+    def __init__(self, *replicas, racks=None, rules=CURRENT.rules, **configs):
         self.times, self.now_ms = None, 0
-        super().__init__(level=BALANCING_MIN_LEVEL, rules=rules)
+        super().__init__(level=V0_3.level, rules=rules)
         self.start(1, 2, 3, racks=racks)
         self.create("t", *(replicas or ROTATIONS * 4), **configs)
         self.configure(ENABLE, "true")
@@ -291,7 +290,7 @@ def test_nothing_moves_while_an_earlier_release_is_registered():
     cluster = Cluster(rules=4)
     cluster.start(4)
     command = cluster.plan(SETTLE_MS)
-    cluster.do(registration(5, level=BALANCING_MIN_LEVEL - 1))
+    cluster.do(registration(5, level=V0_3.level - 1))
     assert cluster.run(command).error_code is ErrorCode.UNSUPPORTED_VERSION
 
 

@@ -11,9 +11,9 @@ import uvloop
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint
-from cluster.metadata.features import NODE_KEY_MIN_LEVEL, SECURITY_MIN_LEVEL
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import PROBE
+from cluster.metadata.releases import V0_1, V0_3
 from cluster.net import loop_net
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.http2 import PREFACE
@@ -53,7 +53,7 @@ def speaking(protocol):
     return {"listener.security.protocol.map": f"IN:{protocol}", "inter.broker.listener.name": "IN"}
 
 
-def registered(broker_id, endpoint, level=NODE_KEY_MIN_LEVEL, fenced=False):
+def registered(broker_id, endpoint, level=V0_3.level, fenced=False):
     return BrokerImage(
         broker_id=broker_id,
         incarnation_id=bytes([broker_id]) * 16,
@@ -360,11 +360,11 @@ def test_a_broker_of_an_earlier_release_needs_no_key_while_it_is_in_service():
                 brokers = {**cluster.image.brokers, 2: registered(2, Endpoint("b", 2), **state)}
                 cluster.image = replace(cluster.image, brokers=brokers)
 
-            register(level=SECURITY_MIN_LEVEL)
+            register(level=V0_1.level)
             assert await cluster.refusal(cluster.stranger("broker-2")) is None
             assert await cluster.refusal(cluster.stranger("controller-2"), PROBE) is None
             assert await cluster.refusal(cluster.stranger("broker-3"))
-            for state in ({"level": SECURITY_MIN_LEVEL, "fenced": True}, {}):
+            for state in ({"level": V0_1.level, "fenced": True}, {}):
                 register(**state)
                 assert await cluster.refusal(cluster.stranger("broker-2"))
                 assert await cluster.refusal(cluster.stranger("controller-2"), PROBE)

@@ -15,8 +15,8 @@ from tests.unit.broker.network.wire_rig import on_loop
 TRANSACTIONS = "transaction.version"
 
 
-def broker_of(directory: Path, feature_level_max: int = 3, *, fenced: bool = False) -> Broker:
-    brokers = [replace(broker_image(broker_id), feature_level_max=3) for broker_id in (1, 2)]
+def broker_of(directory: Path, feature_level_max: int = 4, *, fenced: bool = False) -> Broker:
+    brokers = [replace(broker_image(broker_id), feature_level_max=4) for broker_id in (1, 2)]
     return Broker(
         directory,
         cluster_image(brokers=[*brokers, replace(broker_image(3), feature_level_max=feature_level_max, fenced=fenced)]),

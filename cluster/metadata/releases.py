@@ -1,0 +1,48 @@
+"""The releases that changed what nodes must agree on, with one step for each release.
+
+The nodes of a cluster may run different releases. A broker starts a new behaviour only when
+`image.supports(RELEASE.level)`, and a controller decides in a new way only when `stamp.rules >= RELEASE.rules`.
+Journals store both numbers, so a released number never changes. No release had a number that is missing here.
+"""
+
+from typing import Final, NamedTuple
+
+
+class Release(NamedTuple):
+    """The first release with a broker level and a version of the controllers' rules."""
+
+    name: str
+    #: The `feature_level_max` with which the brokers of the release register.
+    level: int
+    #: The version of the rules by which the controllers of the release decide commands; see `Stamp.rules`.
+    rules: int
+
+
+#: The first 0.1.0 (66422b8).
+V0_1_FIRST: Final = Release("0.1.0", level=1, rules=0)
+#: The second 0.1.0 (a4c0d31): Kafka's validation and error codes, `transaction.version`, users, ACLs and quotas.
+V0_1: Final = Release("0.1.0", level=4, rules=3)
+#: Batches of up to 100 MiB, keys between brokers, share and Streams groups, reports of logs for unclean elections,
+#: automatic balancing, changes of the voters, and restores.
+V0_3: Final = Release("0.3.0", level=7, rules=5)
+#: The retry delay of share groups.
+V0_4: Final = Release("0.4.0", level=8, rules=6)
+#: Mirrored topics. Reports of logs include the high watermark, and the last known leader is elected only after its log
+#: was compared with the others.
+V0_5: Final = Release("0.5.0", level=9, rules=7)
+#: Tiered storage, the catalog, a mirror's state apart from the topic's configs, and replicas spread over machines.
+V0_6: Final = Release("0.6.0", level=10, rules=8)
+#: Brokers exchange their wall times. An election after a crash waits for all last eligible replicas, and compares the
+#: logs of brokers that are shutting down. Restore points, pages of manifests, and the features and keys of Kafka 4.4.
+V0_7: Final = Release("0.7.0", level=13, rules=11)
+#: Controllers announce their rules.
+V0_8: Final = Release("0.8.0", level=14, rules=12)
+
+#: In ascending order of both numbers.
+RELEASES: Final = (V0_1_FIRST, V0_1, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8)
+CURRENT: Final = RELEASES[-1]
+
+
+def release_of_level(level: int) -> Release:
+    """Return the newest release whose behaviour a broker with this `feature_level_max` supports."""
+    return next((each for each in reversed(RELEASES) if each.level <= level), V0_1_FIRST)
