@@ -15,7 +15,8 @@ BIOME          := npx --yes @biomejs/biome@2.6.11
 PLAYWRIGHT     := playwright==1.66.1
 IS_SUPPORTED   := -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Blumfeld needs Python 3.11 or newer, but " \
 	+ sys.executable + " is " + sys.version.split()[0] + "; name a newer one, for example: make demo PYTHON=python3.13")'
-SOURCES := $(shell find blumfeld broker client cluster controller node -name '*.py' -o -name '*.[ch]' -o -path '*/static/*')
+PACKAGES := blumfeld broker cli client cluster controller node testkit tools
+SOURCES := $(shell find $(PACKAGES) -name '*.py' -o -name '*.[ch]' -o -path '*/static/*')
 # Benchmarks measure what users install.
 MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
@@ -45,7 +46,7 @@ define install
 	@# Replace an environment that an old Python has left, such as the 3.9 of macOS.
 	@$(BIN)/python $(IS_SUPPORTED) 2>/dev/null || { $(PYTHON) $(IS_SUPPORTED) && $(PYTHON) -m venv --clear $(VENV); }
 	@$(BIN)/pip install --quiet --disable-pip-version-check $(1)
-	@$(BIN)/python -m compileall -q -j 0 blumfeld broker client cluster controller node
+	@$(BIN)/python -m compileall -q -j 0 $(PACKAGES)
 	@touch $(VENV)/runtime $@
 endef
 

@@ -2,7 +2,7 @@
 //
 // Each record has a key, two headers and a JSON value whose size varies from half to one and a half times -size.
 // The program connects, prints "ready", waits for a line on standard input, does its work, and prints the result as
-// JSON. It ends with status 1 if a record fails. tools.py builds it with the module of tests/interop/go.
+// JSON. It ends with status 1 if a record fails. toolchain.py builds it with the module of tests/interop/go.
 package main
 
 import (

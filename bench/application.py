@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import tools
+import toolchain
 from clusters import Reachable
 
 TIMEOUT_S = 120
@@ -26,7 +26,7 @@ class Done(NamedTuple):
 @contextmanager
 def connected(cluster: Reachable, topic: str, *options: str) -> Iterator[Callable[[], Done]]:
     """Like `started`, for application.go."""
-    with started(tools.APPLICATION, cluster, topic, options, TIMEOUT_S) as work:
+    with started(toolchain.APPLICATION, cluster, topic, options, TIMEOUT_S) as work:
         yield lambda: Done(**work())
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 
 SHARE = 0.05
 DURATION_S = 8.0

@@ -14,12 +14,12 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
-import tools
+import toolchain
 import usage
 from confluent_kafka.admin import AdminClient
 from local import BLUMFELD, LocalCluster, local_cluster
 
-from node.local.certificate_authority import make_certificates
+from testkit.local.certificate_authority import make_certificates
 
 NODES = (1, 2, 3)
 _PORTS = range(22092, 30_000, 10)
@@ -34,7 +34,7 @@ _JAVA = (
     "java", "-server", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
     "-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-Djava.awt.headless=true",
     "-XX:-UseDynamicNumberOfCompilerThreads",
-    "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", f"{tools.KAFKA}/*",
+    "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", f"{toolchain.KAFKA}/*",
 )  # fmt: skip
 
 

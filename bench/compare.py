@@ -31,7 +31,7 @@ import plan
 import plots
 import results
 import sustained
-import tools
+import toolchain
 import usage
 import warm_up
 from clusters import OPENERS, BlumfeldServers, Kafka, Opener
@@ -41,7 +41,7 @@ from results import COMPILING, Figures, Results
 from workloads import ORDINARY, START, WITH_TLS, Workload
 
 OURS, THEIRS = OPENERS
-FOLDER = tools.ROOT / "build" / "bench"
+FOLDER = toolchain.ROOT / "build" / "bench"
 RESULTS = FOLDER / "results.json"
 
 #: The duration of a normal run and of a quick run.
@@ -60,7 +60,8 @@ _SERVER_SETTINGS = {
     "log.segment.delete.delay.ms": "1000",
 }
 #: What a build is made of.
-_PRODUCT = ("blumfeld", "broker", "client", "cluster", "controller", "node", "pyproject.toml", "setup.py")
+_PACKAGES = ("blumfeld", "broker", "cli", "client", "cluster", "controller", "node", "testkit", "tools")
+_PRODUCT = (*_PACKAGES, "pyproject.toml", "setup.py")
 
 
 class Session:
@@ -169,7 +170,7 @@ def describe_run() -> tuple[str, str]:
     software = f"Python {platform.python_version()}, librdkafka {confluent_kafka.libversion()[0]}"
     version, *_, build = subprocess.check_output([*BLUMFELD, "--version"], text=True).splitlines()
     return (
-        f"{OURS} {version.split()[-1]} and {THEIRS} {tools.KAFKA_VERSION}",
+        f"{OURS} {version.split()[-1]} and {THEIRS} {toolchain.KAFKA_VERSION}",
         f"{time.strftime('%Y-%m-%d')}, {cores}, {memory_gb:.0f} GB, {software}, {build.partition(':')[0]}{_commit()}",
     )
 
@@ -178,9 +179,9 @@ def _commit() -> str:
     """Name the last commit that changed the product, if this is a checkout."""
 
     def git(*arguments: str) -> str:
-        return subprocess.check_output(["git", *arguments, "--", *_PRODUCT], cwd=tools.ROOT, text=True).strip()
+        return subprocess.check_output(["git", *arguments, "--", *_PRODUCT], cwd=toolchain.ROOT, text=True).strip()
 
-    if not (tools.ROOT / ".git").exists():
+    if not (toolchain.ROOT / ".git").exists():
         return ""
     changes = git("diff", "HEAD").encode()
     return f" of {git('log', '-1', '--format=%h')}" + (f" with changes ({crc32(changes):08x})" if changes else "")
@@ -248,7 +249,7 @@ def main() -> None:
         return
     if options.page:
         try:
-            print("wrote", *pages.update(load_earlier(), plan.PUBLISHED, tools.ROOT))
+            print("wrote", *pages.update(load_earlier(), plan.PUBLISHED, toolchain.ROOT))
         except ValueError as error:
             sys.exit(f"cannot write the pages: {error}")
         return
@@ -260,10 +261,10 @@ def main() -> None:
         signal.signal(number, end)
     try:
         has_short = not set(options.picked) <= set(_SUSTAINED)
-        tools.provide(with_kafka=THEIRS in options.clusters, with_librdkafka=has_short)
-    except tools.Missing as missing:
+        toolchain.provide(with_kafka=THEIRS in options.clusters, with_librdkafka=has_short)
+    except toolchain.Missing as missing:
         sys.exit(f"cannot measure: {missing}")
-    os.environ["RDKAFKA_PERFORMANCE"] = str(tools.PERFORMANCE)
+    os.environ["RDKAFKA_PERFORMANCE"] = str(toolchain.PERFORMANCE)
     started = time.monotonic()
     try:
         Session(options, found).run()

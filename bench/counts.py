@@ -15,7 +15,7 @@ from statistics import median
 
 import clusters
 import floor
-import tools
+import toolchain
 import usage
 from application import Done
 from results import Figures, number
@@ -70,8 +70,8 @@ def main() -> None:
     if shutil.which("perf") is None:
         sys.exit("cannot count: install perf (Debian: linux-perf)")
     try:
-        tools.provide(with_kafka=False, with_librdkafka=False)
-    except tools.Missing as missing:
+        toolchain.provide(with_kafka=False, with_librdkafka=False)
+    except toolchain.Missing as missing:
         sys.exit(f"cannot count: {missing}")
     _print_row("", "", _COLUMNS)
     with clusters.blumfeld() as cluster:

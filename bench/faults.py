@@ -18,7 +18,7 @@ from statistics import median
 from typing import Any
 
 import clusters
-import tools
+import toolchain
 from clusters import NODES, Cluster
 from local import BLUMFELD
 
@@ -109,7 +109,7 @@ def main() -> None:
     options = parser.parse_args()
     rounds, others = options.rounds, () if options.without_kafka else (clusters.Kafka, TunedKafka)
     if others:
-        tools.provide(with_kafka=True)
+        toolchain.provide(with_kafka=True)
     columns: dict[str, list[str]] = {}
     for kind in (clusters.BlumfeldServers, *others):
         with clusters.servers(kind, tls=False) as cluster:

@@ -3,11 +3,11 @@
 import re
 import subprocess
 
-import tools
+import toolchain
 from load import Records
 
 _TIMEOUT_S = 120
-_TOOLS = ("java", "-Xmx512m", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", f"{tools.KAFKA}/*")
+_TOOLS = ("java", "-Xmx512m", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", f"{toolchain.KAFKA}/*")
 _SENT = re.compile(r"^(\d+) records sent, ([\d.]+) records/sec", re.MULTILINE)
 #: The settings that users tune first. The defaults send far smaller batches.
 _BATCHED = ("acks=all", "linger.ms=5", "batch.size=1000000", "buffer.memory=100000000")

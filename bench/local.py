@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 _COMMAND = os.environ.get("BENCH_COMMAND")
-BLUMFELD = (_COMMAND,) if _COMMAND else (sys.executable, "-P", "-m", "node.main")
+BLUMFELD = (_COMMAND,) if _COMMAND else (sys.executable, "-P", "-m", "blumfeld")
 #: Much longer than a cluster's own startup timeout.
 _TIMEOUT_S = 120
 

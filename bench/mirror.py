@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import clusters
-import tools
+import toolchain
 import usage
 from clusters import Cluster
 from local import BLUMFELD
@@ -35,7 +35,7 @@ _TIMEOUT_S = 900
 _WARM_SHARE = 0.1
 _MIRROR_MAKER = (
     "java", "-Xms256m", "-Xmx2g", "-XX:+UseG1GC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
-    "-cp", f"{tools.MIRROR_MAKER}/*", "org.apache.kafka.connect.mirror.MirrorMaker",
+    "-cp", f"{toolchain.MIRROR_MAKER}/*", "org.apache.kafka.connect.mirror.MirrorMaker",
 )  # fmt: skip
 
 
@@ -69,7 +69,7 @@ def filled(kafka: Cluster, workload: Workload) -> Iterator[int]:
     with Admin({"bootstrap.servers": kafka.bootstrap, "default.api.timeout.ms": 120_000}) as admin:
         admin.create_topic(NewTopic(name=workload.topic, partitions=workload.partitions, replication_factor=1))
         admin.wait_for_topic(workload.topic)
-        command = [str(tools.APPLICATION), "-brokers", kafka.bootstrap, "-topic", workload.topic]
+        command = [str(toolchain.APPLICATION), "-brokers", kafka.bootstrap, "-topic", workload.topic]
         command += ["-size", str(workload.value_bytes), "-max-bytes", str(int(workload.size_bytes))]
         command += ["-seconds", str(_TIMEOUT_S), *(("-codec", "none") if workload.codec == "none" else ())]
         subprocess.run(command, input=b"\n", stdout=subprocess.DEVNULL, check=True, timeout=_TIMEOUT_S)
@@ -156,7 +156,7 @@ def main() -> None:
     needed_bytes = max(1.1 * each.size_bytes * (1 + each.replicas) for _, each in work)
     if shutil.disk_usage(tempfile.gettempdir()).free < needed_bytes:
         sys.exit(f"{tempfile.gettempdir()} needs {needed_bytes / 1e9:.0f} GB of free space")
-    tools.provide(with_kafka=True, with_librdkafka=False, with_mirror_maker=True)
+    toolchain.provide(with_kafka=True, with_librdkafka=False, with_mirror_maker=True)
     with clusters.servers(clusters.Kafka) as kafka:
         clusters.wait_in_sync(kafka)
         for part, workload in work:

@@ -15,7 +15,7 @@ from collections.abc import Callable
 
 import clusters
 import samples
-import tools
+import toolchain
 from clusters import Cluster
 from workloads import ORDINARY, Application
 
@@ -62,8 +62,8 @@ def main() -> None:
     if shutil.which("perf") is None:
         sys.exit("cannot profile: install perf (Debian: linux-perf)")
     try:
-        tools.provide(with_kafka=False)
-    except tools.Missing as missing:
+        toolchain.provide(with_kafka=False)
+    except toolchain.Missing as missing:
         sys.exit(f"cannot profile: {missing}")
     with clusters.blumfeld() as cluster:
         print(samples.TABLE_HEAD, flush=True)

@@ -73,8 +73,8 @@ from cluster.wire.messages.produce import (
 )
 from controller.machine import ControllerMachine
 from controller.metadata_log import MetadataLog
-from node.local import cluster as nodes
 from node.runtime.roles import GC_THRESHOLDS
+from testkit.local import cluster as nodes
 
 T = TypeVar("T")
 

@@ -10,7 +10,7 @@ from statistics import mean
 
 import application
 import clusters
-import tools
+import toolchain
 from application import Done
 from clusters import Cluster
 from results import COMPILING, Figures
@@ -44,7 +44,9 @@ class Sustained:
             options = (f"-table={table}", f"-quiet={quiet}", f"-mb-s={self.mb_s}", f"-seconds={seconds}")
             with (
                 ThreadPoolExecutor(2) as beside,
-                application.started(tools.SUSTAINED, cluster, bulk, options, seconds + application.TIMEOUT_S) as write,
+                application.started(
+                    toolchain.SUSTAINED, cluster, bulk, options, seconds + application.TIMEOUT_S
+                ) as write,
             ):
                 used = CpuUsage(cluster)
                 replayed = beside.submit(replay)

@@ -17,7 +17,7 @@ import ages
 import click
 import clusters
 import load
-import tools
+import toolchain
 import usage
 from clusters import BlumfeldServers, Cluster, Kafka
 from confluent_kafka import Producer
@@ -170,11 +170,11 @@ def print_rounds(title: str, figures: list[float], unit: str) -> None:
 @click.group(chain=True, help=__doc__)
 def main() -> None:
     try:
-        tools.provide(with_kafka=True, with_store=True)
-    except tools.Missing as missing:
+        toolchain.provide(with_kafka=True, with_store=True)
+    except toolchain.Missing as missing:
         raise click.ClickException(f"cannot measure: {missing}") from None
     # A consumer in Python would take much of the processor time.
-    os.environ["RDKAFKA_PERFORMANCE"] = str(tools.PERFORMANCE)
+    os.environ["RDKAFKA_PERFORMANCE"] = str(toolchain.PERFORMANCE)
 
 
 @main.command()
@@ -192,7 +192,7 @@ def write(duration_s: float) -> None:
 @click.option("--warm-up", "warm_up_s", default=LIMIT_S, show_default=True, help="The limit in seconds.")
 def replay(gigabytes: float, warm_up_s: float) -> None:
     """Read one partition from a directory, beside Apache Kafka with its LocalTieredStorage."""
-    kafka_settings = KAFKA_SETTINGS | {"remote.log.storage.manager.class.path": str(tools.KAFKA_STORE)}
+    kafka_settings = KAFKA_SETTINGS | {"remote.log.storage.manager.class.path": str(toolchain.KAFKA_STORE)}
     with ExitStack() as stack:
         filled = {}
         for kind, settings, key in ((Kafka, kafka_settings, "rsm.config.dir"), (BlumfeldServers, {}, URL_KEY)):

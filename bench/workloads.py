@@ -20,7 +20,7 @@ import application
 import clusters
 import java
 import load
-import tools
+import toolchain
 import transactions
 import usage
 from application import Done
@@ -241,7 +241,7 @@ class Latency:
             counted_s = self.seconds * min(1, seconds / 3)
             place = [cluster.bootstrap, topic, str(self.rate), "100", "2", str(counted_s), "reads"]
             used = CpuUsage(cluster)
-            command = [str(tools.PACE), *place, *settings]
+            command = [str(toolchain.PACE), *place, *settings]
             finished = subprocess.run(command, capture_output=True, text=True, timeout=90, check=False)
             if finished.returncode:
                 raise RuntimeError(finished.stderr[-1000:])
@@ -299,7 +299,7 @@ class ShareWorkers:
         with new_topic(cluster, self.partitions) as topic:
             options = (f"-brokers={cluster.bootstrap}", f"-topic={topic}", f"-workers={self.workers}")
             backlog = ("-backlog=1000000", "-finish") if self.measures_memory else ()
-            command = [str(tools.WORKERS), *options, *backlog, f"-seconds={seconds}"]
+            command = [str(toolchain.WORKERS), *options, *backlog, f"-seconds={seconds}"]
             before_mb, used = _memory_of_a_node(cluster), CpuUsage(cluster)
             done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
             if done.returncode:

@@ -48,4 +48,4 @@ EXPOSE 9092
 HEALTHCHECK --interval=5s --timeout=5s --start-period=20s --retries=5 \
     CMD ["blumfeld-health", "--serving"]
 
-ENTRYPOINT ["python", "-P", "-m", "blumfeld.node.container"]
+ENTRYPOINT ["python", "-P", "-m", "blumfeld.cli.container"]

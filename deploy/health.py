@@ -3,7 +3,7 @@
 
 A broker is serving if it responds and lists itself as a live broker; a controller-only node, if it accepts connections.
 A broker is ready if its replicas are also in sync, which it reports in a readiness file. `--serving` skips that check.
-`blumfeld.node.container` writes the address and the readiness file's path into FILE.
+`blumfeld.cli.container` writes the address and the readiness file's path into FILE.
 
 This script runs every few seconds in every container, so it imports very little, and not blumfeld.
 """

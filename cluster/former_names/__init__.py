@@ -1,7 +1,8 @@
 """Keeps the names of earlier releases working. Each use gives the current object and a DeprecationWarning.
 
-`tables` lists the names. A module that no longer exists is found by a finder at the end of `sys.meta_path`, so a real
-module of that name takes precedence. A module that still exists calls `add_former_names` as its last statement.
+`tables` lists the names. A module that has moved is found by a finder at the start of `sys.meta_path`, so the directory
+that an updated checkout keeps for its `__pycache__` does not pass for a package. A module in which names have changed
+calls `add_former_names` as its last statement.
 """
 
 import sys
@@ -31,7 +32,7 @@ def _warn(former: str, current: str) -> None:
 def install() -> None:
     """Let `import` find the moved modules. `cluster` calls this, and each package that had one imports `cluster`."""
     if _FINDER not in sys.meta_path:
-        sys.meta_path.append(_FINDER)
+        sys.meta_path.insert(0, _FINDER)
 
 
 def current_name(name: str) -> str:
@@ -68,7 +69,7 @@ def _alias_spec(former: str, current: str) -> ModuleSpec | None:
 
 class _MovedModuleFinder:
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        if not name.startswith(_PREFIX):
+        if not name.startswith(_PREFIX) or "." not in name:
             return None
         current = _PREFIX + current_name(name.removeprefix(_PREFIX))
         return None if current == name else _alias_spec(name, current)

@@ -4,7 +4,21 @@ from typing import Final
 
 #: Former name of a package -> its current name. Its modules have moved with it, except for those in `MOVED`.
 MOVED_PACKAGES: Final = {
+    "client.backup": "tools.backup",
+    "client.cli": "cli",
     "client.former_names": "cluster.former_names",
+    "client.mirror": "tools.mirror",
+    "client.monitor": "tools.monitor",
+    "client.reports": "tools.reports",
+    "client.testing": "tools.test_support",
+    "client.verify": "tools.verify",
+    "node.cli": "cli.nodes",
+    "node.console": "tools.console",
+    "node.container": "cli.container",
+    "node.local": "testkit.local",
+    "node.proxy": "testkit.proxy",
+    "node.testing": "testkit.temporary",
+    "node.verdict": "testkit.verdict",
 }
 
 #: Former name of a module -> its current name.
@@ -19,44 +33,49 @@ MOVED: Final = {
     "client.admin_quotas": "client.admin.quotas",
     "client.admin_transactions": "client.admin.transactions",
     "client.admin_users": "client.admin.users",
-    "client.cli.absence": "client.cli.records.deleted_topics",
-    "client.cli.acl_commands": "client.cli.acl.run",
-    "client.cli.acl_rules": "client.cli.acl.rules",
-    "client.cli.cat": "client.cli.records.cat",
-    "client.cli.cat_commands": "client.cli.records.run_cat",
+    "client.cli.absence": "cli.records.deleted_topics",
+    "client.cli.acl_commands": "cli.acl.run",
+    "client.cli.acl_rules": "cli.acl.rules",
+    "client.cli.cat": "cli.records.cat",
+    "client.cli.cat_commands": "cli.records.run_cat",
     "client.cli.cluster.health": "client.admin.health",
-    "client.cli.cluster_commands": "client.cli.cluster.run",
-    "client.cli.consume": "client.cli.records.consume",
-    "client.cli.consume_command": "client.cli.records.run_consume",
-    "client.cli.feature_commands": "client.cli.feature.run",
-    "client.cli.group_commands": "client.cli.group.run",
-    "client.cli.group_view": "client.cli.group.view",
-    "client.cli.guarantee": "client.reports.guarantee",
-    "client.cli.local": "client.local_cluster",
-    "client.cli.offset_search": "client.offset_search",
-    "client.cli.position": "client.positions",
-    "client.cli.produce": "client.cli.records.produce",
-    "client.cli.produce_command": "client.cli.records.run_produce",
-    "client.cli.quota_commands": "client.cli.quota.run",
-    "client.cli.record_format": "client.cli.records.record_format",
-    "client.cli.standard_input": "client.cli.records.standard_input",
-    "client.cli.topic.guarantee": "client.reports.guarantee",
-    "client.cli.topic_commands": "client.cli.topic.run",
-    "client.cli.topic_view": "client.cli.topic.view",
-    "client.cli.transaction_commands": "client.cli.transaction.run",
-    "client.cli.transaction_view": "client.cli.transaction.view",
-    "client.cli.user_commands": "client.cli.user.run",
+    "client.cli.cluster_commands": "cli.cluster.run",
+    "client.cli.consume": "cli.records.consume",
+    "client.cli.consume_command": "cli.records.run_consume",
+    "client.cli.feature_commands": "cli.feature.run",
+    "client.cli.group_commands": "cli.group.run",
+    "client.cli.group_view": "cli.group.view",
+    "client.cli.guarantee": "tools.reports.guarantee",
+    "client.cli.local": "tools.local_cluster",
+    "client.cli.offset_search": "tools.offset_search",
+    "client.cli.position": "tools.positions",
+    "client.cli.produce": "cli.records.produce",
+    "client.cli.produce_command": "cli.records.run_produce",
+    "client.cli.quota_commands": "cli.quota.run",
+    "client.cli.record_format": "cli.records.record_format",
+    "client.cli.standard_input": "cli.records.standard_input",
+    "client.cli.topic.guarantee": "tools.reports.guarantee",
+    "client.cli.topic_commands": "cli.topic.run",
+    "client.cli.topic_view": "cli.topic.view",
+    "client.cli.transaction_commands": "cli.transaction.run",
+    "client.cli.transaction_view": "cli.transaction.view",
+    "client.cli.user_commands": "cli.user.run",
     "client.cluster": "client.network.client",
     "client.connection": "client.network.connection",
     "client.fetch_loop": "client.consumer.fetch_loop",
     "client.fetched": "client.consumer.fetched",
     "client.fetcher": "client.consumer.fetcher",
     "client.group.attendance": "client.group.poll_timer",
+    "client.local_cluster": "tools.local_cluster",
     "client.metadata": "client.network.metadata",
+    "client.offset_search": "tools.offset_search",
     "client.partitioner": "client.producer.partitioner",
+    "client.positions": "tools.positions",
     "client.record_reader": "client.consumer.record_reader",
+    "client.registry_target": "tools.registry_target",
     "client.retry": "client.network.retry",
     "client.subscription": "client.consumer.subscription",
+    "client.target": "tools.target",
     "client.transaction_session": "client.producer.transaction_session",
     "client.transactions": "client.producer.transactions",
     "cluster.await_shared": "cluster.tasks.await_shared",
@@ -74,21 +93,37 @@ MOVED: Final = {
     "cluster.turns": "cluster.tasks.turns",
     "cluster.value_class": "cluster.structures.value_class",
     "cluster.wakeup": "cluster.tasks.wakeup",
-    "node.container_topics": "node.container.topics",
-    "node.keeper": "node.testing.cluster_process",
+    "node.cli.chaos": "cli.chaos.command",
+    "node.cli.console": "cli.console.command",
+    "node.cli.demo": "cli.nodes.demo",
+    "node.cli.fault": "cli.fault.command",
+    "node.cli.registry": "cli.registry.command",
+    "node.cli.run": "cli.run.command",
+    "node.cli.run_with_cluster": "cli.run.with_cluster",
+    "node.console.access": "tools.http.access",
+    "node.console.arguments": "tools.http.arguments",
+    "node.container_topics": "cli.container.topics",
+    "node.health": "cli.container.health",
+    "node.keeper": "testkit.temporary.cluster_process",
+    "node.local.resize": "cli.nodes.resize",
+    "node.main": "cli.main",
+    "node.monitoring.http_protocol": "tools.http.protocol",
+    "node.reference": "cli.reference",
+    "node.salvage.commands": "cli.salvage.command",
+    "node.salvage.records": "cli.salvage.records",
 }
 
 #: A package that has taken the name of a module -> the current name of that module.
 REPLACED_BY_PACKAGE: Final = {
     "client.admin": "client.admin.admin",
-    "client.cli.acl": "client.cli.acl.command",
-    "client.cli.cluster": "client.cli.cluster.command",
-    "client.cli.feature": "client.cli.feature.command",
-    "client.cli.group": "client.cli.group.command",
-    "client.cli.quota": "client.cli.quota.command",
-    "client.cli.topic": "client.cli.topic.command",
-    "client.cli.transaction": "client.cli.transaction.command",
-    "client.cli.user": "client.cli.user.command",
+    "cli.acl": "cli.acl.command",
+    "cli.cluster": "cli.cluster.command",
+    "cli.feature": "cli.feature.command",
+    "cli.group": "cli.group.command",
+    "cli.quota": "cli.quota.command",
+    "cli.topic": "cli.topic.command",
+    "cli.transaction": "cli.transaction.command",
+    "cli.user": "cli.user.command",
     "client.consumer": "client.consumer.consumer",
     "client.producer": "client.producer.producer",
 }
@@ -98,7 +133,7 @@ RENAMED: Final = {
     "client.admin.groups": {
         "GroupHappening": "RebalanceEvent",
     },
-    "client.cli.acl.rules": {
+    "cli.acl.rules": {
         "operation_of": "parse_operation",
         "principal_of": "normalize_principal",
         "resources_of": "group_resources",
@@ -107,14 +142,14 @@ RENAMED: Final = {
     "client.admin.health": {
         "Health.missing": "Health.missing_brokers",
     },
-    "client.cli.cluster.health_view": {
+    "cli.cluster.health_view": {
         "Health.broker_rows": "_broker_rows",
     },
-    "client.cli.failures": {
+    "cli.failures": {
         "describe": "format_error",
         "end_with": "fail_on_errors",
     },
-    "client.cli.group.view": {
+    "cli.group.view": {
         "age": "format_age",
         "described": "format_description",
         "in_words": "summary_sentences",
@@ -123,40 +158,40 @@ RENAMED: Final = {
         "listed": "format_list",
         "moved": "format_offset_changes",
     },
-    "client.local_cluster": {
+    "tools.local_cluster": {
         "temporary_cluster": "find_temporary_cluster",
         "way_on": "restart_advice",
     },
-    "client.cli.options": {
+    "cli.options": {
         "ENVIRONMENT": "SERVERS_VARIABLE",
         "SERVE_SERVER": "DEFAULT_SERVE_ADDRESS",
         "servers_of": "read_bootstrap_servers",
     },
-    "client.cli.output": {
+    "cli.output": {
         "joined": "join_ids",
     },
-    "client.cli.records.deleted_topics": {
+    "cli.records.deleted_topics": {
         "Absence": "DeletionCheck",
         "GONE_MS": "DELETED_AFTER_MS",
     },
-    "client.cli.records.run_consume": {
+    "cli.records.run_consume": {
         "ConsumeOptions.names": "ConsumeOptions.topic_list",
         "Wanted": "ConsumeOptions",
     },
-    "client.cli.records.run_produce": {
+    "cli.records.run_produce": {
         "LineFormat.is_nothing": "LineFormat.should_skip",
         "Shape": "LineFormat",
     },
-    "client.cli.records.standard_input": {
+    "cli.records.standard_input": {
         "read_pieces": "read_chunks",
     },
-    "client.cli.terminal": {
+    "cli.terminal": {
         "say": "echo",
     },
-    "client.reports.guarantee": {
+    "tools.reports.guarantee": {
         "Durability.in_words": "Durability.describe",
     },
-    "client.cli.topic.view": {
+    "cli.topic.view": {
         "created": "format_created",
         "described": "format_description",
         "headline": "format_headline",
@@ -164,7 +199,7 @@ RENAMED: Final = {
         "listed": "format_list",
         "state": "format_state",
     },
-    "client.cli.transaction.view": {
+    "cli.transaction.view": {
         "described": "format_description",
         "hanging": "format_hanging",
         "listed": "format_list",

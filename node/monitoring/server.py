@@ -14,7 +14,7 @@ import uvicorn
 from cluster.config.node import NodeConfig
 from node.monitoring.channel import Channel
 from node.monitoring.endpoints import Endpoints, text_page
-from node.monitoring.http_protocol import EvictingHttpProtocol
+from tools.http.protocol import EvictingHttpProtocol
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,6 @@ from typing import Any, Final
 from urllib.parse import parse_qs, unquote
 
 from client.schemas.format import InvalidSchema
-from cluster.config.addresses import is_loopback
 from cluster.errors import ErrorCode, KafkaError
 from cluster.security.acls import AclOperation
 from node.registry.content import Json
@@ -19,6 +18,7 @@ from node.registry.logins import Logins
 from node.registry.parsing import SchemaCache
 from node.registry.routes import Action, BareText, Call, Route, find_route
 from node.registry.store import Store
+from tools.http.access import is_from_web_page
 
 log = logging.getLogger(__name__)
 
@@ -116,9 +116,7 @@ class App:
 
     def _refuse_web_pages(self, headers: Mapping[str, str]) -> None:
         """Any page can make a browser send requests to a loopback address, also under a DNS name of its own."""
-        host = headers.get("host", "").rpartition(":")[0].strip("[]")
-        is_rebound = self._is_on_loopback and "Mozilla" in headers.get("user-agent", "") and not is_loopback(host)
-        if "origin" in headers or is_rebound:
+        if is_from_web_page(headers, is_on_loopback=self._is_on_loopback):
             raise RegistryError(
                 Code.FORBIDDEN, "The registry does not serve web pages: send the request from a program"
             )

@@ -15,13 +15,13 @@ from cluster.config.tls import CertificateStores
 from cluster.errors import KafkaError
 from cluster.ids import Endpoint
 from cluster.net.key_stores import read_file, read_key_pair
-from node.monitoring.http_protocol import EvictingHttpProtocol
 from node.registry.app import App
 from node.registry.errors import RegistryError
 from node.registry.logins import Logins
 from node.registry.settings import RegistrySettings
 from node.registry.store import Store
 from node.registry.topic import Topic
+from tools.http.protocol import EvictingHttpProtocol
 
 log = logging.getLogger(__name__)
 

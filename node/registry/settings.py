@@ -3,10 +3,10 @@
 from dataclasses import dataclass
 
 from client.config import ClientConfig, client_config
-from client.target import Target
 from cluster.config.addresses import is_loopback
 from cluster.config.tls import CertificateStores
 from cluster.config.values import ConfigError
+from tools.target import Target
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

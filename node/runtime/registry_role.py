@@ -21,9 +21,9 @@ _TIMEOUT_MS: Final = 10_000
 def run_registry(config: NodeConfig) -> int:
     """Serve until SIGTERM, and return the exit code."""
     # Imported after the fork, so that no other process loads the HTTP server and the parsers of schemas.
-    from client.target import Target
     from node.registry.server import listen_and_serve
     from node.registry.settings import RegistrySettings
+    from tools.target import Target
 
     set_up_logging(f"registry-{config.node_id}", config)
     assert config.registry_bind is not None, "the registry runs only on a node with its listener"

@@ -12,10 +12,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
-from client.verify.history import EXAMPLES_MAX, Anomaly, analyse
 from tests.chaos.lab import NODES, Lab
 from tests.chaos.load import Load
 from tests.e2e.harness import wait_for
+from tools.verify.history import EXAMPLES_MAX, Anomaly, analyse
 
 #: The timeout for recovery after healing; many times the usual duration.
 RECOVERY_S: Final = 60.0

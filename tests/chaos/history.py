@@ -8,7 +8,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from client.verify.history import Kind, Operation, dump
+from tools.verify.history import Kind, Operation, dump
 
 
 @dataclass(slots=True)

@@ -18,8 +18,8 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from cluster.config.properties import render_properties
-from node.local.cluster import LocalCluster, LocalNode
-from node.local.readiness import brokers_seen_by
+from testkit.local.cluster import LocalCluster, LocalNode
+from testkit.local.readiness import brokers_seen_by
 from tests.chaos.disks import Disk
 from tests.chaos.intercept import Intercept, compile_library
 from tests.chaos.machine import CommandFailed, NotAllowed, owned_name, require_root, run, sweep
@@ -277,7 +277,7 @@ class Lab(Cluster):
     def _launch(self, node: LocalNode) -> "subprocess.Popen[bytes]":
         intercept = self.intercepts.get(node.node_id)
         settings = [f"{key}={value}" for key, value in intercept.environment().items()] if intercept else []
-        serve = [sys.executable, "-P", "-m", "node.main", "serve", "-c", str(node.properties_file)]
+        serve = [sys.executable, "-P", "-m", "blumfeld", "serve", "-c", str(node.properties_file)]
         # Enter only the network namespace: a copy of the mount table would keep disks busy when we unmount them.
         inside = self.network.command_inside(node.node_id, "env", *settings, *serve)
         with node.log_file.open("ab") as output:

@@ -16,9 +16,9 @@ from typing import Final
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from client.verify.history import Kind
 from tests.chaos.history import History, Send
 from tests.e2e.harness import read_all, wait_for
+from tools.verify.history import Kind
 
 #: The size of each producer's range of consecutive values.
 VALUES_PER_PRODUCER: Final = 1_000_000_000

@@ -7,8 +7,8 @@ from contextlib import contextmanager
 from http.client import HTTPConnection
 from urllib.parse import urlencode, urlsplit
 
-from node.local.cluster import load
-from node.local.free_ports import free_ports
+from testkit.local.cluster import load
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import BLUMFELD, Cluster, blumfeld
 
 

@@ -18,12 +18,12 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from client.verify.history import EXAMPLES_MAX, Kind, Operation, analyse
-from node.local.cluster import LocalCluster, LocalNode, load, signal_node, wait_until_down
-from node.local.free_ports import free_ports
-from node.local.up import start_nodes
+from testkit.local.cluster import LocalCluster, LocalNode, load, signal_node, wait_until_down
+from testkit.local.free_ports import free_ports
+from testkit.local.up import start_nodes
+from tools.verify.history import EXAMPLES_MAX, Kind, Operation, analyse
 
-BLUMFELD = (sys.executable, "-P", "-m", "node.main")
+BLUMFELD = (sys.executable, "-P", "-m", "blumfeld")
 _SEGMENT = re.compile(r"[0-9]{20}")
 #: A traceback, with the message before it.
 _TRACEBACK = re.compile(r"^(.*\n)?.*Traceback \(most recent call last\)(.*\n?){1,60}", re.MULTILINE)

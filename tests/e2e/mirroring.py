@@ -4,12 +4,12 @@ import asyncio
 import subprocess
 from contextlib import contextmanager
 
-from client.backup.calls import BackupAdmin
-from client.backup.fetched_batches import whole_batches
 from client.offsets import EARLIEST
 from cluster.ids import TopicPartition
 from cluster.records.batch import iterate_batches, stamp
 from tests.e2e.harness import BLUMFELD
+from tools.backup.calls import BackupAdmin
+from tools.backup.fetched_batches import whole_batches
 
 
 @contextmanager

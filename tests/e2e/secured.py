@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.config.properties import render_properties
-from node.local.cluster import HOST, create
-from node.local.free_ports import free_ports
+from testkit.local.cluster import HOST, create
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import Cluster, blumfeld
 
 CLUSTER_ID = "ahjGwp6QSMyYBtzXS4iAXg"

@@ -7,7 +7,7 @@ from pathlib import Path
 from confluent_kafka import Producer
 
 from blumfeld.sync import Admin
-from node.local.cluster import load
+from testkit.local.cluster import load
 from tests.e2e.harness import Cluster, blumfeld, free_ports
 
 

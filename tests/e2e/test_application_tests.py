@@ -14,8 +14,8 @@ from click.testing import CliRunner
 from blumfeld import ConfigResource, NewTopic, ResourceType, SchemaRegistry, TopicPartition
 from blumfeld.sync import Admin, Consumer, Producer, ShareConsumer
 from blumfeld.testing import Cluster, ClusterError, local_cluster
-from client.cli.records.consume import consume
-from client.cli.records.produce import produce
+from cli.records.consume import consume
+from cli.records.produce import produce
 from client.schemas.records.wire import id_prefix, write_path
 from client.schemas.registry import SchemaReference, SchemaText
 from tests.e2e.harness import wait_for

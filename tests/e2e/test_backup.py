@@ -18,7 +18,7 @@ from client.admin.admin import ConfigChange, ConfigResource, ResourceType
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition as Key
 from cluster.metadata.balancing import DRAINED_BROKERS
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import BLUMFELD, Load, blumfeld, running_cluster, wait_for
 from tests.e2e.processes import is_connected
 

@@ -5,12 +5,12 @@ import asyncio
 import pytest
 
 from blumfeld import Admin, NewTopic, OffsetAndMetadata, Producer, TopicPartition
-from client.backup import calls
-from client.backup.calls import BackupAdmin
-from client.backup.cut import take_cut
-from client.backup.folder import Folder
 from client.group.membership import Identity
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
+from tools.backup import calls
+from tools.backup.calls import BackupAdmin
+from tools.backup.cut import take_cut
+from tools.backup.folder import Folder
 
 PLAIN, OUTPUT = TopicPartition("plain", 0), TopicPartition("output", 0)
 

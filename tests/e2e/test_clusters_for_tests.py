@@ -10,10 +10,10 @@ import pytest
 
 from blumfeld.sync import Producer
 from blumfeld.testing import ClusterError, local_cluster
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, wait_for
 
-_RUN = (sys.executable, "-P", "-m", "node.main", "run", "-n", "1", "--")
+_RUN = (sys.executable, "-P", "-m", "blumfeld", "run", "-n", "1", "--")
 
 
 def pytest_on(directory, source, *options):

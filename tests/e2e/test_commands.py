@@ -21,7 +21,7 @@ def test_topic_commands_reassign_delete_records_and_describe(cluster: Cluster) -
     where = ("-b", cluster.bootstrap)
     blumfeld("topic", "create", "moving", "-p", "1", "-r", "1", *where)
     subprocess.run(
-        [sys.executable, "-P", "-m", "node.main", "produce", "moving", "-q", *where], input=b"a\nb\nc\n", check=True
+        [sys.executable, "-P", "-m", "blumfeld", "produce", "moving", "-q", *where], input=b"a\nb\nc\n", check=True
     )
     output = blumfeld("topic", "delete-records", "moving", "--before", "-1", *where).stdout
     assert output == "moving/0 now has the log start offset 2\n"
@@ -78,7 +78,7 @@ def test_environment_variables_configure_a_node_as_in_kafka_images(tmp_path: Pat
         "KAFKA_HEAP_OPTS": "-Xmx1G",
         "CLUSTER_ID": "5L6g3nShT-eMCtK--X86sw",
     }
-    node = subprocess.Popen([sys.executable, "-P", "-m", "node.main", "serve"], env={**os.environ, **variables})
+    node = subprocess.Popen([sys.executable, "-P", "-m", "blumfeld", "serve"], env={**os.environ, **variables})
     try:
         status = ("cluster", "status", "--wait", "--timeout", "30s", "--format", "json", "-b", f"127.0.0.1:{port}")
         output = json.loads(blumfeld(*status).stdout)

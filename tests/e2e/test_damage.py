@@ -22,7 +22,7 @@ from cluster.records.batch import checksum_matches, iterate_batches
 from cluster.records.record import decode_records
 from cluster.storage import RESERVE_FILE
 from cluster.wire.codec import records_view
-from node.local.cluster import ClusterError
+from testkit.local.cluster import ClusterError
 from tests.e2e.harness import Cluster, Load, blumfeld, read_all, running_cluster, wait_for
 from tests.e2e.processes import is_running
 from tests.e2e.raw import Raw

@@ -8,7 +8,7 @@ import sys
 import psutil
 import pytest
 
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import wait_for
 
 

@@ -5,7 +5,7 @@ import re
 import subprocess
 import sys
 
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, running_cluster
 from tests.e2e.test_first_pages import ROOT, run_page
 from tests.e2e.test_testing_page import run

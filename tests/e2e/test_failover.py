@@ -13,8 +13,8 @@ import pytest
 from confluent_kafka import Producer
 
 from cluster.wire.messages.metadata import MetadataRequest
-from node.local.cluster import HOST
-from node.local.readiness import brokers_seen_by
+from testkit.local.cluster import HOST
+from testkit.local.readiness import brokers_seen_by
 from tests.e2e.harness import Cluster, Load, read_all, running_cluster, wait_for
 from tests.e2e.raw import Raw
 

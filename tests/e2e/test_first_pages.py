@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.test_testing_page import run
 
 ROOT = Path(__file__).parents[2]
@@ -32,4 +32,4 @@ def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
         assert "item='tea' count=2" in output
     finally:
         for cluster in tmp_path.glob("*/cluster.json"):
-            subprocess.run([sys.executable, "-P", "-m", "node.main", "down", "--dir", cluster.parent], check=False)
+            subprocess.run([sys.executable, "-P", "-m", "blumfeld", "down", "--dir", cluster.parent], check=False)

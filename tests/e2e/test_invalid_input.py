@@ -548,7 +548,7 @@ def test_a_whole_cluster_stops_cleanly_without_waiting_for_a_timeout(tmp_path: P
 def test_ctrl_c_stops_a_node_gracefully(tmp_path: Path) -> None:
     """A terminal sends SIGINT to all processes of the node at once."""
     listeners = own_listeners()
-    command = [sys.executable, "-P", "-m", "node.main", "serve", f"--set={listeners}", f"--set=log.dir={tmp_path}"]
+    command = [sys.executable, "-P", "-m", "blumfeld", "serve", f"--set={listeners}", f"--set=log.dir={tmp_path}"]
     with subprocess.Popen(command, start_new_session=True, stderr=subprocess.PIPE, text=True) as process:
         assert process.stderr is not None
         lines = []

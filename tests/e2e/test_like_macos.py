@@ -4,8 +4,8 @@ import os
 import signal
 from urllib.request import ProxyHandler, build_opener
 
-from node.local import faults
-from node.local.free_ports import free_ports
+from testkit.local import faults
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import Load, running_cluster, wait_for
 from tests.e2e.processes import command_line, is_running, roles
 

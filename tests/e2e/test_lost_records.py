@@ -5,7 +5,7 @@ import shlex
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from node.verdict.scenarios import SCENARIOS
+from testkit.verdict.scenarios import SCENARIOS
 from tests.e2e.test_testing_page import run
 
 PAGE = (Path(__file__).parents[2] / "docs" / "lost-records.md").read_text()

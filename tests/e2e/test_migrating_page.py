@@ -10,13 +10,13 @@ from click.testing import CliRunner
 
 from blumfeld import SchemaReference, SchemaRegistry, SchemaText
 from blumfeld.sync import Producer
-from client.cli.mirror.command import mirror
-from client.mirror import switch as switching
-from client.mirror.follower import Mirror
+from cli.mirror.command import mirror
 from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.mirroring import batches, following
 from tests.e2e.test_backup import write
 from tests.e2e.test_mirror import command, commands_of, copy, side, with_mirror
+from tools.mirror import switch as switching
+from tools.mirror.follower import Mirror
 
 
 class Pair:

@@ -10,21 +10,21 @@ from click.testing import CliRunner
 from confluent_kafka import Producer
 
 from blumfeld.sync import Admin
+from cli.mirror.command import mirror as mirror_command
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
-from client.backup.calls import BackupAdmin
-from client.backup.patterns import Patterns
-from client.cli.mirror.command import mirror as mirror_command
-from client.mirror import switch as switching
-from client.mirror.errors import MirrorError
-from client.mirror.follower import Mirror
-from client.mirror.ledger import LEDGER_TOPIC, Ledger
-from client.mirror.options import MirrorOptions
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
 from tests.e2e.mirroring import batches, following
 from tests.e2e.test_backup import bounds, read, write
+from tools.backup.calls import BackupAdmin
+from tools.backup.patterns import Patterns
+from tools.mirror import switch as switching
+from tools.mirror.errors import MirrorError
+from tools.mirror.follower import Mirror
+from tools.mirror.ledger import LEDGER_TOPIC, Ledger
+from tools.mirror.options import MirrorOptions
 
 PAGE = (Path(__file__).parents[2] / "docs" / "migrating.md").read_text()
 

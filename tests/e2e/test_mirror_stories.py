@@ -19,12 +19,6 @@ from confluent_kafka import admin as librdkafka
 
 from blumfeld.sync import Producer
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
-from client.backup.calls import BackupAdmin
-from client.backup.patterns import Patterns
-from client.mirror import switch as switching
-from client.mirror.errors import MirrorError
-from client.mirror.follower import Mirror
-from client.mirror.options import MirrorOptions
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.security.acls import AclFilter, AclOperation, AclResourceType, Permission
@@ -32,6 +26,12 @@ from tests.e2e.harness import wait_for
 from tests.e2e.mirroring import batches
 from tests.e2e.test_mirror import command, copy, side
 from tests.unit.broker.api.guards.guarded import entry
+from tools.backup.calls import BackupAdmin
+from tools.backup.patterns import Patterns
+from tools.mirror import switch as switching
+from tools.mirror.errors import MirrorError
+from tools.mirror.follower import Mirror
+from tools.mirror.options import MirrorOptions
 
 STEPS = 40
 SETTINGS = {

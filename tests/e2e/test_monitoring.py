@@ -17,8 +17,8 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from blumfeld import OffsetAndMetadata, TopicPartition
 from blumfeld.sync import Admin, Producer
-from node.local.cluster import load
-from node.local.free_ports import free_ports
+from testkit.local.cluster import load
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import Cluster, blumfeld, read_all, wait_for
 
 ROOT = Path(__file__).parents[2]

@@ -7,7 +7,7 @@ import pytest
 
 from blumfeld import NewTopic, OffsetAndMetadata, TopicPartition
 from blumfeld.sync import Admin, Producer
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.consoles import cluster_with_console
 from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.test_monitoring import get, samples, total

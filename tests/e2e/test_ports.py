@@ -17,7 +17,7 @@ from cluster.metadata.history import QUERY_HISTORY
 from cluster.metadata.messages import PROBE, SESSION, STATUS, SUBMIT, WATCH
 from cluster.net.grpc_net import PEER_KEY
 from controller.raft.transport import METHOD as RAFT
-from node.local.cluster import CONTROLLER_PORT_OFFSET, HOST
+from testkit.local.cluster import CONTROLLER_PORT_OFFSET, HOST
 from tests.e2e.harness import Load, wait_for, write_in_a_transaction
 from tests.e2e.secured import secured_cluster
 from tests.unit.cluster.security.certificate_authority import Authority

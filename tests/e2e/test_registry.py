@@ -17,8 +17,8 @@ from urllib.request import Request, urlopen
 import pytest
 
 from blumfeld.testing import _wait_for, local_cluster
-from node.local.cluster import CONTROLLER_PORT_OFFSET
-from node.local.free_ports import free_ports
+from testkit.local.cluster import CONTROLLER_PORT_OFFSET
+from testkit.local.free_ports import free_ports
 
 
 @contextmanager

@@ -21,9 +21,9 @@ from google.protobuf.message_factory import GetMessageClass
 from blumfeld import Avro, JsonSchema, Protobuf, SchemaRegistry, SchemaRegistryError, SchemaText, SerializationContext
 from blumfeld.sync import Producer
 from blumfeld.testing import local_cluster
+from cli.main import main
 from client.schemas.format import parse
 from client.schemas.records.as_json import JsonDecoder
-from node.main import main
 from tests.e2e.harness import free_ports
 
 AVRO = json.dumps(

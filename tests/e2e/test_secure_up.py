@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from blumfeld.sync import Consumer, Producer
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld
 
-COMMAND = (sys.executable, "-P", "-m", "node.main")
+COMMAND = (sys.executable, "-P", "-m", "blumfeld")
 
 
 @pytest.mark.promise

@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.test_testing_page import run
 
 PAGE = (Path(__file__).parents[2] / "docs" / "security.md").read_text()

@@ -14,7 +14,7 @@ import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from blumfeld.sync import Producer
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.chaos.disks import Disk
 from tests.chaos.machine import CommandFailed
 from tests.e2e.harness import BLUMFELD, blumfeld, read_all, wait_for

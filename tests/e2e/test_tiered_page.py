@@ -5,15 +5,15 @@ import json
 import re
 from pathlib import Path
 
-from client.backup.bucket_contents import find_cluster, read_contents
-from client.backup.manifest import BackupError
-from client.backup.progress import Progress
 from cluster.config.store import parse_store_url
 from cluster.host.stores import open_bucket
 from cluster.seams import StoreError
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.test_testing_page import run
+from tools.backup.bucket_contents import find_cluster, read_contents
+from tools.backup.manifest import BackupError
+from tools.backup.progress import Progress
 
 PAGE = (Path(__file__).parents[2] / "docs" / "tiered-storage.md").read_text()
 

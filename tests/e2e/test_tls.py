@@ -3,8 +3,8 @@
 import shutil
 from pathlib import Path
 
-from node.local.cluster import HOST, start_node
-from node.local.readiness import brokers_seen_by
+from testkit.local.cluster import HOST, start_node
+from testkit.local.readiness import brokers_seen_by
 from tests.e2e.harness import Load, blumfeld, running_cluster, wait_for
 
 

@@ -8,7 +8,7 @@ import sys
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import wait_for
 from tests.e2e.token_issuer import AUDIENCE, TokenIssuer
 

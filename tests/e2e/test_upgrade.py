@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blumfeld.sync import Admin
-from node.local.cluster import secure
+from testkit.local.cluster import secure
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.secured import lay_out
 from tests.e2e.test_testing_page import run
@@ -21,7 +21,6 @@ STATIC_VOTERS_RELEASE = "a4c0d31"
     r"```sh\n(.*?)```", (Path(__file__).parents[2] / "docs/upgrading.md").read_text(), re.DOTALL
 )
 OLD_CODE_MARK = "an earlier release runs"
-PACKAGES = ("blumfeld", "broker", "client", "cluster", "controller", "node")
 #: The inter-broker listener requires SASL, but the brokers have no credentials for it.
 NO_BROKER_CREDENTIALS = {
     "inter.broker.listener.name": "USERS",
@@ -32,7 +31,9 @@ NO_BROKER_CREDENTIALS = {
 
 def extract(release, directory):
     """Write the source code of `release` into `directory`. Its brokers log OLD_CODE_MARK."""
-    archive = subprocess.run(["git", "archive", release, *PACKAGES], cwd=Path(__file__).parents[2], capture_output=True)
+    archive = subprocess.run(
+        ["git", "archive", release, "--", ".", ":!tests"], cwd=Path(__file__).parents[2], capture_output=True
+    )
     if archive.returncode:
         pytest.skip(f"this checkout does not have commit {release}")
     directory.mkdir(parents=True, exist_ok=True)

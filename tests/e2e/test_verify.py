@@ -5,9 +5,9 @@ import signal
 import subprocess
 from contextlib import contextmanager
 
-from client.verify.history import analyse, load, lost_values
-from node.local import faults
+from testkit.local import faults
 from tests.e2e.harness import BLUMFELD, blumfeld, wait_for
+from tools.verify.history import analyse, load, lost_values
 
 
 @contextmanager

@@ -8,8 +8,8 @@ import time
 from contextlib import contextmanager, suppress
 
 from blumfeld.sync import Admin
-from node.local.cluster import load
-from node.local.free_ports import free_ports
+from testkit.local.cluster import load
+from testkit.local.free_ports import free_ports
 from tests.e2e.consoles import Console
 from tests.e2e.harness import BLUMFELD, Cluster, Load, blumfeld, read_all, running_cluster, wait_for
 

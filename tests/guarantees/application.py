@@ -6,11 +6,11 @@ from contextlib import suppress
 from itertools import count
 
 from client.admin.admin import NewTopic
-from client.backup.calls import BackupAdmin
 from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
+from tools.backup.calls import BackupAdmin
 
 PARTITIONS = 3
 #: Longer than a group's session and a transaction's timeout together.

@@ -23,7 +23,7 @@ from tests.helm.containers import environment, expand, pod_fields
 
 ROOT = Path(__file__).parents[2]
 _HOSTS_BYTES = 8192
-_ENTRY_POINT = ["python", "-P", "-m", "blumfeld.node.container"]
+_ENTRY_POINT = ["python", "-P", "-m", "blumfeld.cli.container"]
 
 
 def shell(line):

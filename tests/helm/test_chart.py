@@ -14,11 +14,11 @@ import kubernetes_validate
 import pytest
 import yaml
 
+from cli.container.settings import read_container
 from client import VERSION
 from cluster.config.further_brokers import further_brokers
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
-from node.container.settings import read_container
 from tests.helm.containers import environment, expand, pod_fields
 
 pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="run it with: make chart")

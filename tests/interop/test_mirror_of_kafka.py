@@ -12,7 +12,7 @@ from client.offsets import OffsetAndMetadata
 from cluster.config.properties import render_properties
 from cluster.ids import TopicPartition
 from cluster.security.acls import AclOperation, AclResourceType
-from node.local.free_ports import free_ports
+from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
 from tests.e2e.logins import librdkafka
 from tests.e2e.mirroring import batches, following

@@ -16,7 +16,7 @@ from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceT
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.batch import parse_header
-from node.local.cluster import ClusterError
+from testkit.local.cluster import ClusterError
 from tests.e2e.harness import blumfeld, describe_partitions, running_cluster, wait_for
 from tests.e2e.mirroring import batches, following
 from tests.e2e.test_backup import bounds, read, write

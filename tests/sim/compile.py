@@ -13,10 +13,10 @@ from mypyc.build import mypycify
 from setuptools import setup
 
 ROOT = Path(__file__).resolve().parents[2]
-_PACKAGES = ("broker", "client", "cluster", "controller", "node", "tests")
+_PACKAGES = ("broker", "cli", "client", "cluster", "controller", "node", "testkit", "tests", "tools")
 _SIMULATOR = ("bounds", "disk", "host", "invariants", "loop", "net", "replicas", "tcp", "wire")
 _BUILD = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["blumfeld"]
-MODULES = [*_BUILD["compiled"], "client/verify/history.py", *(f"tests/sim/{name}.py" for name in _SIMULATOR)]
+MODULES = [*_BUILD["compiled"], "tools/verify/history.py", *(f"tests/sim/{name}.py" for name in _SIMULATOR)]
 #: The simulated loop overrides asyncio's methods to return its own steps instead of handles.
 _OPTIONS = (*_BUILD["mypyc-options"], "--disable-error-code=override")
 

@@ -3,8 +3,8 @@
 from dataclasses import dataclass, field
 from typing import Final
 
-from client.verify.history import Kind, Operation
 from cluster.ids import TopicPartition
+from tools.verify.history import Kind, Operation
 
 #: The name of the process that reads everything at the end.
 FINAL: Final = "final"

@@ -14,10 +14,10 @@ from tests.sim.run import Result
 PATH: Final = Path(__file__).resolve().with_name("ledger.tsv")
 _HEADER: Final = "date\tcommit\tseeds\tsimulated hours\tfaults\tacknowledged writes\tviolations\tfixed in\tfix changed"
 _ROOT: Final = PATH.parents[2]
-#: What no seed runs: the command line, the simulator's own tests, and the ledger.
-_NOT_RUN: Final = ("client/cli", "tests/sim/test_*", PATH.relative_to(_ROOT))
+#: What no seed runs: the console, the simulator's own tests, and the ledger.
+_NOT_RUN: Final = ("tools/console", "tests/sim/test_*", PATH.relative_to(_ROOT))
 #: The simulated code and the simulator, as Git pathspecs.
-_CODE: Final = ("broker", "client", "cluster", "controller", "tests/sim", *(f":!{path}" for path in _NOT_RUN))
+_CODE: Final = ("broker", "client", "cluster", "controller", "tools", "tests/sim", *(f":!{path}" for path in _NOT_RUN))
 #: The suffix for a commit with uncommitted changes. Such code cannot be identified later.
 _CHANGED: Final = "+"
 

@@ -17,7 +17,6 @@ from typing import Any, Final
 from broker.log.producers.state import WINDOW
 from client.errors import ClientError
 from client.network.connection import Connection
-from client.verify.history import Kind
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.records.record import NewRecord, build_batch
@@ -28,6 +27,7 @@ from tests.sim.history import History, Write
 from tests.sim.host import WALL_START_MS
 from tests.sim.invariants import Observer
 from tests.sim.loop import Violation
+from tools.verify.history import Kind
 
 #: How long an idempotent producer retries one batch.
 DELIVERY_TIMEOUT_S: Final = 8.0

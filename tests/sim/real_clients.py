@@ -1,6 +1,5 @@
 """The clients of `client/`, on the simulated clock and network."""
 
-from client.backup.calls import BackupAdmin
 from client.config import client_config, consumer_config, producer_config, share_consumer_config
 from client.consumer.consumer import Consumer
 from client.network.client import Cluster
@@ -8,6 +7,7 @@ from client.producer.producer import Producer
 from client.share.consumer import ShareConsumer
 from tests.sim.host import SimClock, SimRng
 from tests.sim.world import bootstrap
+from tools.backup.calls import BackupAdmin
 
 _CONFIGS = {
     BackupAdmin: client_config,

@@ -1,15 +1,15 @@
 """Restores a new simulated cluster from what a store has held at some moment, and judges the job in it."""
 
-from client.backup.bucket_check import find_losses
-from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
-from client.backup.bucket_restore import BucketRestore
-from client.backup.manifest import only_topics
-from client.backup.progress import Progress
-from client.backup.restore import RestoreOptions
 from cluster.bucket.bucket import Bucket
 from tests.sim import stored_job
 from tests.sim.loop import Violation
 from tests.sim.tiered_cluster import TieredCluster
+from tools.backup.bucket_check import find_losses
+from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
+from tools.backup.bucket_restore import BucketRestore
+from tools.backup.manifest import only_topics
+from tools.backup.progress import Progress
+from tools.backup.restore import RestoreOptions
 
 
 def restore_job(objects, *, is_consistent, may_lack_objects=False):

@@ -18,7 +18,6 @@ from typing import Any
 from unittest.mock import patch
 
 from broker.metadata.link import watch
-from client.verify.history import EXAMPLES_MAX, analyse
 from cluster.ids import TopicIdPartition
 from tests.sim.balancing import Balancing
 from tests.sim.bounds import idle_tasks_max, running_tasks
@@ -33,6 +32,7 @@ from tests.sim.tiering import Tiering
 from tests.sim.unclean_elections import UncleanElections
 from tests.sim.workload import Workload
 from tests.sim.world import World
+from tools.verify.history import EXAMPLES_MAX, analyse
 
 START_S = 30.0
 RECOVERY_S = 30.0

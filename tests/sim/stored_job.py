@@ -11,12 +11,12 @@ import asyncio
 from contextlib import suppress
 
 from client.admin.admin import NewTopic
-from client.backup.calls import BackupAdmin
 from client.group.membership import Identity
 from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from tests.sim.loop import Violation
+from tools.backup.calls import BackupAdmin
 
 GROUP = "job"
 INPUT, OUTPUT, STATE = (TopicPartition(f"job-{name}", 0) for name in ("input", "output", "state"))

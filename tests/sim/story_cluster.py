@@ -4,13 +4,13 @@ import asyncio
 import logging
 from dataclasses import replace
 
-from client.backup.calls import BackupAdmin
 from tests.sim.host import SimClock
 from tests.sim.real_clients import connect
 from tests.sim.run import run_story
 from tests.sim.scenario import draw
 from tests.sim.wire import Weather
 from tests.sim.world import World
+from tools.backup.calls import BackupAdmin
 
 
 class StoryCluster:

@@ -75,7 +75,7 @@ def test_a_line_names_a_commit_that_has_the_same_code(tmp_path: Path) -> None:
     commit = ledger.resume(tmp_path / "ledger.tsv").commit.rstrip("+")
     if commit == "unknown":
         pytest.skip("this is no repository")
-    code = (":/broker", ":/client", ":/cluster", ":/controller", ":/tests/sim")
-    not_run = [f":(top,exclude){path}" for path in ("client/cli", "tests/sim/test_*", "tests/sim/ledger.tsv")]
+    code = (":/broker", ":/client", ":/cluster", ":/controller", ":/tools", ":/tests/sim")
+    not_run = [f":(top,exclude){path}" for path in ("tools/console", "tests/sim/test_*", "tests/sim/ledger.tsv")]
     command = ["git", "diff", "--name-only", commit, "HEAD", "--", *code, *not_run]
     assert subprocess.run(command, cwd=Path(__file__).parent, capture_output=True, text=True, check=True).stdout == ""

@@ -5,9 +5,6 @@ import asyncio
 import pytest
 
 from broker.tiering import collector, service
-from client.backup import bucket_check
-from client.backup.bucket_contents import find_cluster, read_contents
-from client.backup.progress import Progress
 from client.producer.producer import Producer
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
@@ -15,6 +12,9 @@ from cluster.metadata.releases import CURRENT, V0_7
 from tests.sim.test_store_faults import lose
 from tests.sim.test_tiered_changes import garbage
 from tests.sim.tiered_cluster import T0, TieredCluster, simulated, values
+from tools.backup import bucket_check
+from tools.backup.bucket_contents import find_cluster, read_contents
+from tools.backup.progress import Progress
 
 
 async def fill(lab, end=100):

@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from client.verify.history import analyse
 from tests.sim.run import RECOVERY_S, START_S, run_story
 from tests.sim.scenario import NODES, draw_without_share_group
 from tests.sim.wire import Weather
 from tests.sim.workload import Workload
 from tests.sim.world import CLIENT_PORT, World, _config
+from tools.verify.history import analyse
 
 #: The host of each node. Each host has one controller.
 HOSTS = {host + 3 * index: host for index in range(3) for host in NODES}

@@ -5,11 +5,6 @@ from functools import cache
 
 import pytest
 
-from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
-from client.backup.bucket_restore import BucketRestore
-from client.backup.manifest import BackupError
-from client.backup.progress import Progress
-from client.backup.restore import RestoreOptions
 from client.offsets import OffsetAndMetadata
 from client.producer.producer import Producer
 from cluster.bucket import names
@@ -19,6 +14,11 @@ from tests.sim.test_restore_points import COMPACTED, COPYING, lost_after, next_p
 from tests.sim.test_tiered_changes import restore
 from tests.sim.tiered_cluster import T0, TieredCluster, values
 from tests.sim.tiering import newest_point
+from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
+from tools.backup.bucket_restore import BucketRestore
+from tools.backup.manifest import BackupError
+from tools.backup.progress import Progress
+from tools.backup.restore import RestoreOptions
 
 TIERED = TopicPartition("tiered", 0)
 

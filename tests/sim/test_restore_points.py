@@ -7,11 +7,6 @@ import pytest
 
 from broker.tiering.points.member import PointMember
 from broker.tiering.service import Tiering
-from client.backup.bucket_check import find_losses
-from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
-from client.backup.bucket_report import group_lines
-from client.backup.manifest import BackupError
-from client.backup.progress import Progress
 from client.offsets import OffsetAndMetadata
 from client.producer.producer import Producer
 from cluster.bucket import names
@@ -24,6 +19,11 @@ from tests.sim.test_store_faults import REFUSAL, lose, restart_all
 from tests.sim.test_tiered_changes import restore
 from tests.sim.tiered_cluster import T0, TieredCluster, values
 from tests.sim.tiering import newest_point
+from tools.backup.bucket_check import find_losses
+from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
+from tools.backup.bucket_report import group_lines
+from tools.backup.manifest import BackupError
+from tools.backup.progress import Progress
 
 COPYING = {
     "blumfeld.remote.copied.topics": "t,job-*",

@@ -5,8 +5,8 @@ import copy
 
 import pytest
 
+from cli.topic.unclean import format_outlook, read_outlooks
 from client.admin.admin import ConfigChange, ConfigResource, ResourceType
-from client.cli.topic.unclean import format_outlook, read_outlooks
 from cluster.bucket import names
 from cluster.bucket.documents import frame, unframe
 from cluster.ids import TopicPartition

@@ -6,11 +6,6 @@ import pytest
 
 from broker.tiering import state_export
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
-from client.backup.bucket_contents import RestoreMode, find_cluster, read_contents
-from client.backup.bucket_restore import BucketRestore
-from client.backup.manifest import BackupError
-from client.backup.progress import Progress
-from client.backup.restore import RestoreOptions
 from client.offsets import OffsetAndMetadata
 from cluster.bucket.bucket import Bucket
 from cluster.errors import ErrorCode, KafkaError
@@ -22,6 +17,11 @@ from tests.sim.clients import NAMES_ONLY
 from tests.sim.store import SimStore, StoreWeather
 from tests.sim.tiered_cluster import T0, TIERED, TieredCluster, simulated, value, values
 from tests.sim.tiering import needed_by
+from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
+from tools.backup.bucket_restore import BucketRestore
+from tools.backup.manifest import BackupError
+from tools.backup.progress import Progress
+from tools.backup.restore import RestoreOptions
 
 NO_STORE = {"blumfeld.remote.storage.url": ""}
 

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from node.cli.config_check import check_settings
-from node.local.certificate_authority import make_certificates
+from cli.nodes.config_check import check_settings
 from node.runtime.settings import read_settings
+from testkit.local.certificate_authority import make_certificates
 
 DOCS = Path(__file__).parents[2] / "docs"
 EXAMPLES = [

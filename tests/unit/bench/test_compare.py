@@ -8,7 +8,7 @@ import pages
 import plan
 import pytest
 import results
-import tools
+import toolchain
 from compare import OURS, THEIRS
 
 
@@ -21,7 +21,7 @@ def _no_machine(monkeypatch, tmp_path):
 
 def test_the_main_workloads_run_first_and_the_pages_have_their_marks():
     assert compare.parse(["--pick=main"]).picked == list(plan.MAIN) == compare.parse([]).picked[: len(plan.MAIN)]
-    assert all(pages.BEGIN in (tools.ROOT / page).read_text() for page in ("docs/performance.md", "README.md"))
+    assert all(pages.BEGIN in (toolchain.ROOT / page).read_text() for page in ("docs/performance.md", "README.md"))
 
 
 def test_an_interrupted_run_keeps_its_complete_workloads_and_their_failures(monkeypatch):

@@ -12,9 +12,9 @@ from broker.log.deletion.set_aside import DIRECTORY
 from broker.log.epochs import EpochEnd
 from broker.log.retention import AgreedTime
 from broker.maintenance.deleted_records import DeletedRecords
+from cli.salvage.command import salvage
 from cluster.bucket.manifest import RemoteSegment
 from cluster.config.properties import BrokerProperties
-from node.salvage.commands import salvage
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.logs import NOW, SMALL, Broker, load_all, open_directory, plain, read_values

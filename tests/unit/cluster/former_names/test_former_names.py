@@ -56,7 +56,7 @@ def test_a_former_name_is_an_alias_of_the_current_name(module_name, former, curr
 
 def test_each_kind_of_use_warns_at_its_own_line_and_current_names_do_not():
     program = """\
-from client.group.poll_timer import PollTimer; from client.producer import producer; import node.main
+from client.group.poll_timer import PollTimer; from client.producer import producer; import cli.main
 import client.retry
 from client.producer import Producer
 from client.group.poll_timer import Attendance

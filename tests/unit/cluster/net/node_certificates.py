@@ -6,8 +6,8 @@ from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.config.tls import CertificateStores, Store
 from cluster.net.loop_net import LoopNet
-from node.local.certificate_authority import make_certificates
 from node.runtime.node_auth import NodeAuth
+from testkit.local.certificate_authority import make_certificates
 
 
 def files_of(directory: Path, *node_ids: int) -> dict[int, CertificateStores]:

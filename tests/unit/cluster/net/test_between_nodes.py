@@ -20,7 +20,7 @@ from cluster.net.certificates import RenewableCertificates, RenewableContext, lo
 from cluster.net.channels import Channels
 from cluster.net.loop_net import LoopNet
 from cluster.seams import Net, Stream, StreamBroken, Unavailable
-from node.local import certificate_authority
+from testkit.local import certificate_authority
 from tests.fakes.grpc_peer import GrpcPeer
 from tests.unit.cluster.net.node_certificates import files_of, key_file, tls_node
 

@@ -5,7 +5,7 @@ import time
 import pytest
 
 from cluster.net.certificates import RenewableCertificates
-from node.local import certificate_authority
+from testkit.local import certificate_authority
 from tests.unit.cluster.net.node_certificates import files_of
 
 

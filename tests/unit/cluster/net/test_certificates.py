@@ -17,7 +17,7 @@ from cluster.net.certificates import CertificateRefused, load_certificates
 from cluster.net.identity import authenticates
 from cluster.net.loop_net import LoopNet
 from cluster.seams import Stream, Unavailable
-from node.local import certificate_authority
+from testkit.local import certificate_authority
 from tests.unit.cluster.net.node_certificates import files_of, key_file, tls_node, trust_file
 
 ANY_PORT = Endpoint("127.0.0.1", 0)

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import NameOID
 
-from node.local.certificate_authority import key_usage
+from testkit.local.certificate_authority import key_usage
 
 
 def _name(text: str) -> x509.Name:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from node.cli.config_check import check_settings
+from cli.nodes.config_check import check_settings
 from node.runtime.settings import read_settings
 
 

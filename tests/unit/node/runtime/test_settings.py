@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from cli.nodes.config_check import check_settings
 from cluster.config.values import ConfigError
-from node.cli.config_check import check_settings
 from node.runtime.serving import Settings, read_settings
 
 FILE = "node.id=1\nbroker.rack=a\nnum.partitions=1\n"

@@ -37,7 +37,7 @@ from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
 from tests.unit.broker.api.rig import Broker, cluster_image, commit, partition_image, topic_id
 from tests.unit.broker.network.wire_rig import on_loop
 from tests.unit.broker.replication.rig import Stream, content, image, replica
-from tests.unit.client.backup.rig import batch_at
+from tests.unit.tools.backup.rig import batch_at
 
 RECORD = batch_at(0, "a")[HEADER_SIZE:]
 

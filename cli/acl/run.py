@@ -1,0 +1,137 @@
+"""Implements the `acl` commands. Imported only when one of them runs."""
+
+from collections.abc import Iterable, Sequence
+from itertools import groupby
+
+from cli.acl.rules import Rules, group_resources, parse_operation
+from cli.connection import open_admin
+from cli.failures import EXIT_NOT_FOUND, CommandFailed, fail_on_errors
+from cli.options import Target
+from cli.output import as_json, count, table
+from cli.terminal import echo
+from cluster.diagnostics.printable import one_line
+from cluster.errors import KafkaError
+from cluster.security.acls import Acl, AclFilter, PatternType, pattern_of
+
+
+def rules(
+    *,
+    topics: Sequence[str],
+    groups: Sequence[str],
+    transactional_ids: Sequence[str],
+    tokens: Sequence[str],
+    users: Sequence[str],
+    cluster: bool,
+    operations: Sequence[str],
+    pattern: str | None,
+    principals: Sequence[str] = (),
+    allowed: Sequence[str] = (),
+    denied: Sequence[str] = (),
+    allowed_hosts: Sequence[str] = (),
+    denied_hosts: Sequence[str] = (),
+    producer: bool = False,
+    consumer: bool = False,
+    idempotent: bool = False,
+) -> Rules:
+    """Parse a command's options into `Rules`. Raises RuleError."""
+    return Rules(
+        resources=group_resources(topics, groups, transactional_ids, tokens, users, cluster=cluster or idempotent),
+        pattern=None if pattern is None else PatternType[pattern.upper()],
+        allowed=allowed,
+        denied=denied,
+        anyhow=principals,
+        allowed_hosts=allowed_hosts,
+        denied_hosts=denied_hosts,
+        operations=[parse_operation(text) for text in operations],
+        for_producer=producer,
+        for_consumer=consumer,
+    )
+
+
+async def add(target: Target, entries: Sequence[Acl], style: str) -> None:
+    async with open_admin(target) as admin:
+        results = await admin.create_acls(entries)
+    errors = [error for error in results.values() if error is not None]
+    _print([acl for acl, error in results.items() if error is None], style, "added")
+    fail_on_errors(_distinct(errors))
+
+
+async def list_entries(target: Target, filters: Sequence[AclFilter], style: str) -> None:
+    async with open_admin(target) as admin:
+        matches = {acl for each in filters for acl in await admin.describe_acls(each)}
+    _print(sorted(matches), style)
+    if not matches and style == "table":
+        echo("no such entries -> create one: blumfeld acl add --help", err=True)
+
+
+async def remove(target: Target, filters: Sequence[AclFilter], style: str, *, dry_run: bool) -> None:
+    async with open_admin(target) as admin:
+        matches: set[Acl] = set()
+        errors = []
+        if dry_run:
+            matches = {acl for each in filters for acl in await admin.describe_acls(each)}
+        else:
+            for result in (await admin.delete_acls(filters)).values():
+                if isinstance(result, KafkaError):
+                    errors.append(result)
+                else:
+                    matches.update(result)
+    _print(sorted(matches), style, "would be removed" if dry_run else "removed")
+    fail_on_errors(_distinct(errors))
+    if not matches:
+        raise CommandFailed("there are no such entries -> list all entries: blumfeld acl list", EXIT_NOT_FOUND)
+
+
+def _print(entries: Sequence[Acl], style: str, action: str = "") -> None:
+    if style == "json":
+        echo(as_json([_to_json(acl) for acl in entries]))
+    elif style == "kafka":
+        echo(_kafka_format(entries), nl=bool(entries))
+    elif entries:
+        echo(table(("PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME", "HOST"), map(_row, entries)))
+        if action:
+            echo(f"{count(len(entries), 'entry', 'entries')} {action}")
+
+
+def _row(acl: Acl) -> tuple[str, ...]:
+    return (
+        acl.principal,
+        acl.permission.name,
+        acl.operation.name,
+        acl.resource_type.name,
+        acl.pattern_type.name,
+        acl.resource_name,
+        acl.host,
+    )
+
+
+def _to_json(acl: Acl) -> dict[str, str]:
+    return {
+        "principal": acl.principal,
+        "permission": acl.permission.name,
+        "operation": acl.operation.name,
+        "resource_type": acl.resource_type.name,
+        "resource_name": acl.resource_name,
+        "pattern_type": acl.pattern_type.name,
+        "host": acl.host,
+    }
+
+
+def _kafka_format(entries: Sequence[Acl]) -> str:
+    """Format the entries like kafka-acls.sh."""
+    lines = []
+    for (resource_type, name, pattern), acls in groupby(sorted(entries), key=pattern_of):
+        resource = f"resourceType={resource_type.name}, name={one_line(name)}, patternType={pattern.name}"
+        lines.append(f"Current ACLs for resource `ResourcePattern({resource})`:")
+        lines += [
+            f"\t(principal={one_line(acl.principal)}, host={one_line(acl.host)}, operation={acl.operation.name}, "
+            f"permissionType={acl.permission.name})"
+            for acl in acls
+        ]
+        lines.append("")
+    return "\n".join(lines)
+
+
+def _distinct(errors: Iterable[KafkaError]) -> list[KafkaError]:
+    """Deduplicate errors by text, so that one cause is not reported for every entry."""
+    return list({str(error): error for error in errors}.values())

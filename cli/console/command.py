@@ -1,0 +1,87 @@
+"""`blumfeld console`: serves the web page for any cluster."""
+
+import os
+import secrets
+import socket
+
+import click
+
+from cli.nodes.errors import reporting_errors
+from cli.options import HELP_OPTIONS, target_options
+from cli.schema.options import registry_options
+from cluster.config.addresses import is_loopback
+from tools.registry_target import RegistryTarget
+
+_TOKEN_LENGTH_MIN = 16
+_LOOPBACK_BY_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}
+
+
+@click.command(context_settings=HELP_OPTIONS)
+@click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
+@click.option("--port", type=click.IntRange(0, 65535), help="The port to listen on.  [default: 19080, or a free one]")
+@click.option("--allow-host", "names", multiple=True, metavar="NAME", help="A DNS name under which browsers reach it.")
+@click.option("--read-only", is_flag=True, help="Refuse every request that would change the cluster.")
+@click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
+@target_options
+@registry_options
+def console(
+    host: str,
+    port: int | None,
+    names: tuple[str, ...],
+    read_only: bool,
+    descriptor: int | None,
+    registry: RegistryTarget,
+) -> None:
+    """Serve a live web page for any Kafka-compatible cluster, until Ctrl-C.
+
+    The page has the rights of the client settings given here. If they include a login, or --host is not a loopback
+    address, it needs a token: BLUMFELD_CONSOLE_TOKEN, or else a random one that is part of the printed address. With
+    --dir, the page can also kill, pause and cut off nodes.
+
+    \b
+      blumfeld console -b kafka:9092
+      blumfeld console -b kafka:9093 -F admin.properties --host 0.0.0.0 --allow-host console.example.org
+    """
+    from cli import failures
+    from testkit.local.console_process import TOKEN_VARIABLE, listen
+    from testkit.local.node_control import LocalNodeControl
+    from tools.console.server import serve
+    from tools.http.access import AccessPolicy
+
+    token = os.environ.pop(TOKEN_VARIABLE, None) or None
+    if token is not None and not (len(token) >= _TOKEN_LENGTH_MIN and token.isascii() and _is_url_safe(token)):
+        raise click.UsageError(f"{TOKEN_VARIABLE} needs at least {_TOKEN_LENGTH_MIN} letters, digits, - or _")
+    with reporting_errors("the console cannot listen"):
+        listener = listen(host, port) if descriptor is None else socket.socket(fileno=descriptor)
+    address, bound_port = listener.getsockname()[:2]
+    if token is None and descriptor is None and (not is_loopback(address) or _has_login(registry)):
+        token = secrets.token_urlsafe(24)
+    policy = AccessPolicy(token=token, hosts=frozenset(name.lower() for name in (*names, host)), read_only=read_only)
+    if descriptor is None:
+        click.echo(announcement(names[0] if names else None, host, address, bound_port, token))
+    nodes = None if registry.directory is None else LocalNodeControl(registry.directory)
+    failures.run(serve(registry, listener, policy, nodes))
+
+
+def announcement(name: str | None, host: str, address: str, port: int, token: str | None) -> str:
+    """Say where the page is. `host` is what the user asked for, and `address` what the socket is bound to."""
+    from testkit.local.console_process import console_url
+
+    if address not in _LOOPBACK_BY_WILDCARD:
+        return f"console: {console_url(name or host, port, token)}"
+    return (
+        f"console: {console_url(name or _LOOPBACK_BY_WILDCARD[address], port, token)}\n"
+        f"it listens on every interface ({address}) without TLS: anyone with the token can use port {port}"
+    )
+
+
+def _is_url_safe(token: str) -> bool:
+    return token.replace("-", "a").replace("_", "a").isalnum()
+
+
+def _has_login(registry: RegistryTarget) -> bool:
+    """Return whether the client settings may give rights that other users of this machine do not have."""
+    return (
+        registry.has_login()
+        or str(registry.target.config().get("security.protocol", "PLAINTEXT")).upper() != "PLAINTEXT"
+    )

@@ -1,0 +1,115 @@
+"""The container's entry point: `python -P -m blumfeld.cli.container [COMMAND...]`
+
+Without arguments it runs a node configured by `read_container`, or a schema registry if the variables of Confluent's
+image name its cluster. With arguments it acts as the `blumfeld` command, unless they name a shell or a program's path.
+"""
+
+import os
+import signal
+import sys
+from collections.abc import Sequence
+
+#: The input of the image's health check. Its four lines are the host, the port, the node id (if the broker can be
+#: queried without a login) and the readiness file (for a broker). It is in /dev/shm so that the root file system can be
+#: read-only.
+HEALTH_FILE = "/dev/shm/blumfeld-node"
+_REGISTRY_VARIABLE = "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"
+#: The commands whose normal end is a signal.
+_SERVERS = ("serve", "console", "registry")
+_SHELLS = ("sh", "bash")
+_READINESS_KEY = "blumfeld.readiness.file"
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Run a node or a command and return the exit code."""
+    if arguments and (arguments[0] in _SHELLS or os.path.isabs(arguments[0])):
+        return run_program(arguments)
+    is_server = not arguments or arguments[0] in _SERVERS
+    # Do this first: PID 1 ignores these signals until it installs a handler.
+    for number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(number, lambda received, _: os._exit(0 if is_server else 128 + received))
+    if not arguments:
+        return run_registry() if _REGISTRY_VARIABLE in os.environ else run_node()
+    from cli.main import main as command
+
+    if not is_server:
+        # Commands clean up after Ctrl-C, and say how far they got.
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+    command(list(arguments), prog_name="blumfeld")
+    return 0
+
+
+def run_program(arguments: Sequence[str]) -> int:
+    """Replace this process with another program. Return an exit code if that fails."""
+    # Python ignores this signal, and the program would inherit that.
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    try:
+        os.execvp(arguments[0], list(arguments))
+    except OSError as error:
+        print(
+            f"Error: cannot run {arguments[0]}: {error.strerror}. `--help` lists the image's commands", file=sys.stderr
+        )
+        return 127
+
+
+def run_registry() -> int:
+    """Run a schema registry and return the exit code."""
+    from cli.container.registry import read_registry
+    from cli.container.settings import local_address
+    from cluster.config.values import ConfigError
+    from node.registry.server import listen_and_serve
+    from node.runtime.logs import set_up_logging
+
+    set_up_logging("registry")
+    try:
+        bind, settings = read_registry(os.environ)
+        with open(HEALTH_FILE, "w") as file:
+            file.write(f"{local_address(bind).host}\n{bind.port}\n\n\n")
+        listen_and_serve(bind, settings)
+    except (ConfigError, OSError) as error:
+        print(f"Error: the schema registry cannot start: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+def run_node() -> int:
+    """Run the container's node and return the exit code."""
+    import subprocess
+    from dataclasses import replace
+
+    from cli.container.settings import local_address, plaintext_listener, read_container
+    from cluster.config.node import node_config
+    from cluster.config.properties import BrokerProperties
+    from cluster.config.values import ConfigError
+    from node.runtime.serving import serve_settings
+
+    try:
+        settings = read_container(os.environ)
+        config = node_config(BrokerProperties.of(settings.node.values))
+        plaintext_endpoint = plaintext_listener(config)
+        if settings.topics and config.is_broker and plaintext_endpoint is None:
+            raise ConfigError(
+                "KAFKA_CREATE_TOPICS needs a listener without authentication: add one to this node, "
+                "such as LOCAL://127.0.0.1:29092 with LOCAL:PLAINTEXT in listener.security.protocol.map"
+            )
+        bind = config.listeners[0].bind if config.listeners else config.controller_bind
+        assert bind is not None, "a node without a broker has a controller"
+        endpoint = plaintext_endpoint or local_address(bind)
+        readiness_file = settings.node.values.get(_READINESS_KEY) or f"{HEALTH_FILE}-readiness"
+        # If every listener requires a login, the health check only tests that it can connect.
+        checked_id = "" if plaintext_endpoint is None else config.node_id
+        with open(HEALTH_FILE, "w") as file:
+            file.write(
+                f"{endpoint.host}\n{endpoint.port}\n{checked_id}\n{readiness_file if config.is_broker else ''}\n"
+            )
+        if settings.topics:
+            # This child exits on its own. The node's supervisor reaps it along with its other children.
+            subprocess.Popen([sys.executable, "-P", "-m", f"{__package__}.topics"])
+        return serve_settings(replace(settings.node, values={**settings.node.values, _READINESS_KEY: readiness_file}))
+    except (ConfigError, OSError) as error:
+        print(f"Error: this node cannot start: {error}", file=sys.stderr)
+        return 1
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,195 @@
+"""The jobs of the Helm chart: `python -P -m blumfeld.cli.container.chart_jobs check|finish CLIENT_FILE`
+
+`check` runs before an upgrade. It fails if a setting is invalid, if the upgrade would remove a voter or a broker with
+replicas, or if a restart would stop writes. `finish` runs after it: it adds voters, unregisters the brokers that were
+stopped, and creates topics. The variable WANTED holds the fields of `Wanted` as JSON. The last two fields have
+variables of their own, because an image before 0.7.0 refuses fields that it does not know.
+"""
+
+import asyncio
+import json
+import os
+import signal
+import socket
+import sys
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from cli.cluster import moves
+from cli.connection import open_admin
+from cli.container.rollout import restart_objections
+from cli.failures import CommandFailed
+from cli.options import read_client_file
+from client.admin.admin import Admin, NewTopic
+from client.admin.health import check_health
+from client.wording import count, join_ids
+from cluster.config.further_brokers import ID_STEP
+from cluster.config.properties import BrokerProperties
+from cluster.config.store import URL_KEY, parse_store_url
+from cluster.config.values import ConfigError
+from cluster.errors import ErrorCode, KafkaError
+from tools.target import Target
+
+_TIMEOUT_MS: Final = 15_000
+_RETRY_BACKOFF_S: Final = 2.0
+_THROTTLE_BYTES_PER_S: Final = 50 * 2**20
+_OVERRIDE: Final = "or accept an outage: --set jobs.allowOutage=true"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wanted:
+    """The cluster that the chart's values describe. `name` is that of the brokers' StatefulSet and service."""
+
+    name: str
+    pods: int
+    brokers_per_pod: int
+    controllers: Sequence[int]
+    topics: Sequence[NewTopic] = ()
+    settings: Mapping[str, str] = field(default_factory=dict)
+    allows_outage: bool = False
+
+    @property
+    def brokers(self) -> set[int]:
+        return {pod + index * ID_STEP for pod in range(self.pods) for index in range(self.brokers_per_pod)}
+
+    def surplus(self, hosts: Mapping[int, str]) -> list[int]:
+        """Return the brokers that the chart has started and no longer wants, given each broker's advertised host."""
+        own = {each for each, host in hosts.items() if host.startswith(f"{self.name}-{each % ID_STEP}.{self.name}.")}
+        return sorted(own - self.brokers)
+
+
+def objections(
+    wanted: Wanted, hosts: Mapping[int, str], replicas: Iterable[Collection[int]], voters: Collection[int]
+) -> Iterator[str]:
+    """Yield the reasons against the upgrade, each with its cure. `replicas` has the brokers of every partition."""
+    held = [broker for brokers in replicas for broker in brokers]
+    for broker in wanted.surplus(hosts):
+        if number := held.count(broker):
+            yield f"broker {broker} holds {count(number, 'replica')} -> first run: blumfeld cluster drain {broker}"
+    if set(voters).isdisjoint(wanted.controllers):
+        yield f"no voter would remain of {join_ids(voters)} -> restore controllers.dedicated"
+        return
+    for voter in sorted(set(voters).difference(wanted.controllers)):
+        yield f"controller {voter} is a voter -> first run: blumfeld quorum remove {voter}"
+
+
+def setting_errors(settings: Mapping[str, str]) -> Iterator[str]:
+    """Check each setting alone. The job lacks the nodes' secrets, without which it cannot judge combinations."""
+    for key, value in settings.items():
+        try:
+            # Some keys are refused only without the voters, which the chart always sets.
+            BrokerProperties.of({"controller.quorum.voters": "0@pod:9093", key: value})
+            if key == URL_KEY and value:
+                parse_store_url(value)
+        except ConfigError as error:
+            yield f"settings: {error}"
+        except ValueError as error:
+            yield f"settings: {key}: {error}"
+
+
+async def check(target: Target, wanted: Wanted, namespace: str) -> list[str]:
+    """Return the reasons against the upgrade."""
+    if errors := list(setting_errors(wanted.settings)):
+        return errors
+    try:
+        async with open_admin(target) as admin:
+            quorum, hosts = await admin.describe_quorum(), await _hosts(admin)
+            health = await check_health(admin, target.timeout_ms)
+    except (KafkaError, ConfigError) as error:
+        return await asyncio.to_thread(_check_without_response, wanted, namespace, error)
+    replicas, voters = [each.replicas for each in health.partitions], [each.node_id for each in quorum.voters]
+    outages = () if wanted.allows_outage else restart_objections(health, {*wanted.brokers, *wanted.controllers})
+    return [
+        *objections(wanted, hosts, replicas, voters),
+        *(f"{each} -> bring it back first, {_OVERRIDE}" for each in outages),
+    ]
+
+
+def _check_without_response(wanted: Wanted, namespace: str, error: KafkaError | ConfigError) -> list[str]:
+    """The upgrade may be the cure for a cluster that is down. Argo CD also runs this job before the installation."""
+    service, pod = f"{wanted.name}.{namespace}.svc", f"{wanted.name}-{wanted.pods}"
+    if _has_address(f"{pod}.{service}"):
+        return [f"pod {pod} may hold replicas, and the cluster does not tell: {error} -> keep brokers.count"]
+    is_own_fault = isinstance(error, ConfigError) or error.code is ErrorCode.SASL_AUTHENTICATION_FAILED
+    if is_own_fault and not wanted.allows_outage and _has_address(service):
+        return [f"the cluster cannot be checked: {error} -> correct the secrets, {_OVERRIDE}"]
+    print(f"nothing was checked, because the cluster does not respond: {error}")
+    return []
+
+
+async def finish(target: Target, wanted: Wanted) -> list[str]:
+    """Complete the upgrade and return what has failed for good. The job's deadline limits the retries."""
+    while True:
+        try:
+            async with open_admin(target) as admin:
+                # Topics that are created earlier would have their replicas on the first pods only.
+                missing = wanted.brokers - {each.node_id for each in (await admin.describe_cluster()).brokers}
+                if not missing:
+                    await _resize(admin, target, wanted)
+                    return await _create_topics(admin, wanted.topics)
+                print(f"waiting for brokers {join_ids(sorted(missing))}")
+        except (KafkaError, CommandFailed) as error:
+            print(f"waiting: {error}")
+        await asyncio.sleep(_RETRY_BACKOFF_S)
+
+
+async def _resize(admin: Admin, target: Target, wanted: Wanted) -> None:
+    voters = {each.node_id for each in (await admin.describe_quorum()).voters}
+    for controller in sorted(set(wanted.controllers) - voters):
+        await admin.add_voter(controller)
+        print(f"added controller {controller}")
+    for broker in wanted.surplus(await _hosts(admin)):
+        # This also moves the replicas of topics that were created after the check.
+        await moves.remove(target, broker, throttle=_THROTTLE_BYTES_PER_S)
+
+
+async def _create_topics(admin: Admin, topics: Sequence[NewTopic]) -> list[str]:
+    failures = []
+    for name, result in (await admin.create_topics(topics) if topics else {}).items():
+        if not isinstance(result, KafkaError):
+            print(f"created topic {name}")
+        elif result.code is ErrorCode.TOPIC_ALREADY_EXISTS:
+            print(f"topic {name} already exists and is left unchanged")
+        elif result.code.retriable:
+            raise result
+        else:
+            failures.append(f"topic {name} cannot be created: {result}")
+    return failures
+
+
+async def _hosts(admin: Admin) -> dict[int, str]:
+    cluster = await admin.describe_cluster()
+    return {each.node_id: each.endpoint.host for each in (*cluster.brokers, *cluster.fenced)}
+
+
+def _has_address(host: str) -> bool:
+    """Return False only if DNS says that the name does not exist."""
+    try:
+        socket.getaddrinfo(host, None)
+    except socket.gaierror as error:
+        return error.errno != socket.EAI_NONAME
+    return True
+
+
+def main(step: str, client_file: str) -> int:
+    """Run one job and return the exit code."""
+    # PID 1 ignores SIGTERM until it installs a handler.
+    signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
+    fields = json.loads(os.environ["WANTED"])
+    fields["settings"] = json.loads(os.environ.get("SETTINGS", "{}"))
+    fields["allows_outage"] = os.environ.get("ALLOW_OUTAGE") == "true"
+    wanted = Wanted(**{**fields, "topics": [NewTopic(**each) for each in fields["topics"]]})
+    settings = read_client_file(Path(client_file))
+    target = Target(bootstrap_servers=settings.pop("bootstrap.servers"), timeout_ms=_TIMEOUT_MS, settings=settings)
+    problems = asyncio.run(
+        check(target, wanted, os.environ["NAMESPACE"]) if step == "check" else finish(target, wanted)
+    )
+    for problem in problems:
+        print(f"Error: {problem}", file=sys.stderr)
+    return 1 if problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))

@@ -1,0 +1,65 @@
+"""Implements `group wait`, `group evict`, `topic clear`, `topic compact` and `cluster reset`."""
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from typing import Final
+
+from cli.failures import CommandFailed
+from cli.terminal import echo
+from client.schemas.registry import SchemaRegistryError
+from cluster.diagnostics.printable import one_line
+from tools.registry_target import RegistryTarget
+from tools.target import Target
+from tools.test_support import groups
+from tools.test_support.reset import reset
+from tools.test_support.topics import TopicAdmin
+
+_WAIT_MS: Final = 30_000
+
+
+@asynccontextmanager
+async def _connected(target: Target) -> AsyncIterator[TopicAdmin]:
+    async with TopicAdmin(target.config()) as admin:
+        await admin.open(target.timeout_ms)
+        try:
+            yield admin
+        except (TimeoutError, SchemaRegistryError) as error:
+            raise CommandFailed(one_line(str(error))) from None
+
+
+def _wait_ms(target: Target) -> int:
+    return target.timeout_ms if target.is_timeout_given else _WAIT_MS
+
+
+async def wait(target: Target, group: str, members: int | None, topics: Sequence[str], *, consumed: bool) -> None:
+    async with _connected(target) as admin:
+        if consumed:
+            await groups.wait_until_consumed(admin, replace(target, timeout_ms=_wait_ms(target)), group, topics)
+        else:
+            await groups.wait_for_members(admin, group, members, _wait_ms(target))
+
+
+async def evict(target: Target, group: str, members: Sequence[str]) -> None:
+    async with _connected(target) as admin:
+        evicted = await groups.evict(admin, group, members)
+    echo(one_line(f"evicted {', '.join(evicted)}" if evicted else f"{group} has no members"))
+
+
+async def clear(target: Target, topics: Sequence[str]) -> None:
+    async with _connected(target) as admin:
+        for topic in topics:
+            await admin.clear(topic)
+            echo(f"cleared {topic}")
+
+
+async def compact(target: Target, topic: str) -> None:
+    async with _connected(target) as admin:
+        await admin.compact(topic, _wait_ms(target))
+    echo(f"compacted {topic}")
+
+
+async def reset_cluster(registry: RegistryTarget, *, keep_topics: bool) -> None:
+    async with _connected(registry.target) as admin:
+        await reset(admin, registry.open, _wait_ms(registry.target), keep_topics=keep_topics)
+    echo(f"deleted all groups{' and records' if keep_topics else ', topics and subjects'}")

@@ -1,0 +1,214 @@
+"""Implements the `group` commands. Imported only when one of them runs."""
+
+from collections.abc import Collection, Mapping, Sequence
+
+from cli.connection import open_admin
+from cli.failures import CommandFailed, exit_code_of, fail_on_errors
+from cli.group import view as group_view
+from cli.group.dead_letters import TOPIC_KEY, dead_letter_obstacle
+from cli.group.share_view import format_share_group, share_group_json
+from cli.options import Target
+from cli.output import as_json, count, table
+from cli.terminal import echo
+from client.admin.admin import Admin, AlterOperation, ConfigChange, ConfigResource, ResourceType
+from client.admin.group_offsets import group_offsets, set_group_offsets
+from client.admin.groups import GroupDescription, PartitionLag
+from client.admin.health import offline_coordinators_warning, use_current_broker
+from client.consumer.consumer import Consumer
+from client.errors import failure
+from cluster.diagnostics.printable import one_line
+from cluster.errors import ErrorCode, KafkaError
+from cluster.host.clock import SystemClock
+from cluster.ids import TopicPartition
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
+from tools.offset_search import offsets_at
+from tools.positions import Position
+from tools.reports.topics import OPTIONAL_TIMEOUT_MS
+
+#: Timeout for fetching the oldest unread records to determine their age.
+_AGE_LOOKUP_TIMEOUT_MS: int = 2000
+
+
+async def list_groups(target: Target, states: Collection[str], style: str) -> None:
+    async with open_admin(target) as admin:
+        await use_current_broker(admin, min(target.timeout_ms, OPTIONAL_TIMEOUT_MS))
+        groups = await admin.list_groups(states=states)
+        warning = await offline_coordinators_warning(admin, CONSUMER_OFFSETS)
+    if warning:
+        echo(f"warning: {warning}", err=True)
+    if style == "json":
+        echo(group_view.list_json(groups))
+    elif style == "kafka":
+        for each in groups:
+            echo(one_line(each.group_id))
+    elif groups:
+        echo(group_view.format_list(groups))
+    elif not warning:
+        echo("no groups yet -> create one: blumfeld consume orders --group billing", err=True)
+
+
+async def describe(target: Target, names: Sequence[str], style: str) -> None:
+    async with open_admin(target) as admin:
+        await use_current_broker(admin, min(target.timeout_ms, OPTIONAL_TIMEOUT_MS))
+        descriptions, errors = await _describe_all(admin, names)
+        views = [await _description_view(admin, each, style) for each in descriptions]
+    _echo_views(views, style)
+    fail_on_errors(errors)
+
+
+async def _description_view(admin: Admin, group: GroupDescription, style: str) -> object:
+    if group.type == "share":
+        return await _share_view(admin, group, style, with_members=True)
+    lags = await admin.group_lag(group.group_id)
+    if style == "json":
+        return group_view.group_json(group, lags)
+    if style == "kafka":
+        return group_view.format_kafka_description(group, lags)
+    return group_view.format_description(group, lags, SystemClock().wall_ms())
+
+
+async def lag(target: Target, names: Sequence[str], style: str) -> None:
+    async with open_admin(target) as admin:
+        await use_current_broker(admin, min(target.timeout_ms, OPTIONAL_TIMEOUT_MS))
+        descriptions, errors = await _describe_all(admin, names)
+        views = [await _lag_view(target, admin, each, style) for each in descriptions]
+    _echo_views(views, style)
+    fail_on_errors(errors)
+
+
+async def _lag_view(target: Target, admin: Admin, group: GroupDescription, style: str) -> object:
+    if group.type == "share":
+        return await _share_view(admin, group, style, with_members=False)
+    lags = await admin.group_lag(group.group_id)
+    view = group_view.LagView(group, tuple(lags), await _oldest_unread_ages(target, lags))
+    return group_view.lag_json(view) if style == "json" else group_view.format_lag(view, wide=style == "wide")
+
+
+async def _share_view(admin: Admin, group: GroupDescription, style: str, *, with_members: bool) -> object:
+    progress = await admin.list_share_group_offsets(group.group_id)
+    if style == "json":
+        return share_group_json(group, progress)
+    return format_share_group(group, progress, with_members=with_members)
+
+
+def _echo_views(views: Sequence[object], style: str) -> None:
+    """Print one view for each group: a JSON value, or else text."""
+    if style == "json":
+        echo(as_json(views))
+    else:
+        echo("\n\n".join(map(str, views)), nl=bool(views))
+
+
+async def config(target: Target, name: str, changes: Mapping[str, str], resets: Sequence[str]) -> None:
+    """Apply the changes. Without any, print all settings of the group."""
+    resource = ConfigResource(ResourceType.GROUP, name)
+    async with open_admin(target) as admin:
+        if changes or resets:
+            alterations = [ConfigChange(key, value) for key, value in changes.items()]
+            alterations += [ConfigChange(key, None, AlterOperation.DELETE) for key in resets]
+            await admin.alter_configs(resource, alterations)
+            echo(one_line(f"changed {name}: {', '.join([*changes, *resets])}"))
+            if (topic := changes.get(TOPIC_KEY)) and (obstacle := await dead_letter_obstacle(admin, topic)):
+                echo(one_line(f"warning: {topic} will get no dead letters: {obstacle}"), err=True)
+            return
+        entries = (await admin.describe_configs([resource]))[resource]
+    if isinstance(entries, KafkaError):
+        raise entries
+    echo(table(("KEY", "VALUE"), sorted((entry.name, entry.value or "-") for entry in entries)))
+
+
+async def seek(
+    target: Target,
+    name: str,
+    position: Position,
+    topics: Sequence[tuple[str, tuple[int, ...]]],
+    *,
+    dry_run: bool,
+    share: bool = False,
+) -> None:
+    async with Admin(target.config()) as admin, Consumer(target.config(allow_auto_create_topics=False)) as consumer:
+        await admin.open(target.timeout_ms)
+        described = (await admin.describe_groups([name]))[name]
+        if isinstance(described, GroupDescription):
+            share = share or described.type == "share"
+        committed = await group_offsets(admin, name, share=share)
+        partitions = await _selected_partitions(consumer, topics) if topics else sorted(committed)
+        if not partitions:
+            raise CommandFailed(
+                f"{name} has no committed offsets -> specify the topics: blumfeld group seek {name} --to ... -t orders",
+                exit_code_of(failure(ErrorCode.GROUP_ID_NOT_FOUND)),
+            )
+        ends = await consumer.end_offsets(partitions)
+        new_offsets = await offsets_at(consumer, position, ends)
+        errors: dict[TopicPartition, KafkaError | None] = {}
+        if not dry_run:
+            if isinstance(described, GroupDescription) and described.members:
+                raise failure(
+                    ErrorCode.NON_EMPTY_GROUP,
+                    name,
+                    f"the group has {count(len(described.members), 'member')}, which would keep the old position",
+                )
+            errors = await set_group_offsets(admin, name, new_offsets, share=share)
+    echo(
+        group_view.format_offset_changes(
+            committed, new_offsets, {each for each, error in errors.items() if error is not None}
+        )
+    )
+    if dry_run:
+        echo("nothing was changed (--dry-run)", err=True)
+    fail_on_errors([error for error in errors.values() if error is not None])
+
+
+async def delete(target: Target, names: Sequence[str]) -> None:
+    async with open_admin(target) as admin:
+        results = await admin.delete_groups(names)
+    for name, error in results.items():
+        if error is None:
+            echo(f"deleted {name}")
+    fail_on_errors([error for error in results.values() if error is not None])
+
+
+async def _describe_all(admin: Admin, names: Sequence[str]) -> tuple[list[GroupDescription], list[KafkaError]]:
+    descriptions, errors = [], []
+    for result in (await admin.describe_groups(names)).values():
+        if isinstance(result, KafkaError):
+            errors.append(result)
+        else:
+            descriptions.append(result)
+    return descriptions, errors
+
+
+async def _selected_partitions(
+    consumer: Consumer, topics: Sequence[tuple[str, tuple[int, ...]]]
+) -> list[TopicPartition]:
+    """Expand the selection into partitions. Raises KafkaError for an unknown topic or partition."""
+    selected = []
+    for topic, numbers in topics:
+        existing = (await consumer.partitions_for(topic)).partitions
+        for number in numbers:
+            if number not in existing:
+                raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{topic}/{number}")
+        selected += [TopicPartition(topic, number) for number in numbers or existing]
+    return selected
+
+
+async def _oldest_unread_ages(target: Target, lags: Sequence[PartitionLag]) -> dict[TopicPartition, int]:
+    """Return the age in ms of each partition's oldest unread record. Partitions that time out are omitted."""
+    starts = {each.partition: each.committed.offset for each in lags if each.lag and each.committed is not None}
+    ages: dict[TopicPartition, int] = {}
+    if not starts:
+        return ages
+    clock = SystemClock()
+    deadline_ms = clock.now_ms() + _AGE_LOOKUP_TIMEOUT_MS
+    config = target.config(auto_offset_reset="earliest", max_partition_fetch_bytes=1, fetch_max_wait_ms=100)
+    async with Consumer(config) as consumer:
+        consumer.assign(starts)
+        for partition, offset in starts.items():
+            consumer.seek(partition, offset)
+        while len(ages) < len(starts) and clock.now_ms() < deadline_ms:
+            for record in await consumer.poll(max(1, deadline_ms - clock.now_ms())):
+                partition = TopicPartition(record.topic, record.partition)
+                if partition not in ages and record.timestamp >= 0:
+                    ages[partition] = max(0, clock.wall_ms() - record.timestamp)
+                    consumer.pause(partition)
+    return ages

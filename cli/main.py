@@ -1,0 +1,133 @@
+"""The `blumfeld` command. It imports only the subcommand that is being run."""
+
+import atexit
+import gc
+from importlib import import_module
+from typing import Any
+
+import click
+
+from cluster import PACKAGE_PREFIX
+
+#: Subcommand -> its one-line summary, in the order shown by --help.
+COMMANDS = {
+    "demo": "Show a leader failover on three nodes in ten seconds.",
+    "up": "Start a cluster on this machine.",
+    "down": "Stop a local cluster.",
+    "run": "Run a command with a temporary cluster; test it for lost records.",
+    "node": "Add, remove, kill, stop, pause, cut off nodes of a local cluster.",
+    "chaos": "Inject faults into a local cluster on a random schedule.",
+    "fault": "Delay, hold, refuse requests to a local cluster; lose responses.",
+    "console": "Serve a live web page for any cluster.",
+    "registry": "Serve a schema registry for any cluster.",
+    "watch": "Show nodes, leaders and decisions live in the terminal.",
+    "verify": "Check any cluster for lost, duplicated, reordered records.",
+    "explain": "Show what changed in a cluster, when and why.",
+    "doctor": "Find out why a client cannot use a cluster.",
+    "backup": "Copy a running cluster into a folder.",
+    "restore": "Restore a backup into a new cluster.",
+    "store": "Check an object store; list the objects that are needed.",
+    "mirror": "Copy and follow any Kafka with every offset kept.",
+    "salvage": "Recover metadata or records after disks were lost.",
+    "serve": "Run one node from a server.properties.",
+    "config": "Check a server.properties; look up its keys.",
+    "cluster": "Check a cluster's health; configure, balance its brokers.",
+    "topic": "Create, list, describe, move, delete topics.",
+    "produce": "Send lines of standard input as records.",
+    "consume": "Print records.",
+    "cat": "Produce, consume and list with the flags of kcat.",
+    "schema": "List, show, register, check, compare, delete schemas.",
+    "group": "List, describe, seek, delete consumer groups.",
+    "transaction": "List, describe, abort transactions; find hanging ones.",
+    "user": "Create, list, delete users and their passwords.",
+    "acl": "Manage access control lists.",
+    "quota": "Set and list client quotas.",
+    "quorum": "Show the controllers; add and remove voters while the cluster runs.",
+    "feature": "List features of a cluster; raise and lower their levels.",
+    "completion": "Print a shell completion script.",
+}
+
+
+#: Subcommand -> its module, for those that are not in `cli.NAME.command`.
+_MODULES = {
+    **dict.fromkeys(("demo", "up", "down", "node", "serve", "config", "completion"), "cli.nodes.commands"),
+    **{name: f"cli.records.{name}" for name in ("produce", "consume", "cat")},
+    **dict.fromkeys(("restore", "store"), "cli.backup.command"),
+    "fault-proxy": "cli.fault.command",
+}
+
+
+def load_command(name: str) -> click.Command:
+    """Import and return one subcommand of `COMMANDS`."""
+    module = import_module(PACKAGE_PREFIX + _MODULES.get(name, f"cli.{name}.command"))
+    command = getattr(module, name.replace("-", "_"))
+    assert isinstance(command, click.Command), f"{name} is a command"
+    return command
+
+
+def _is_encoding_error(error: ValueError) -> bool:
+    """Return whether the error comes from an argument that is not valid UTF-8, the only text that fails to encode."""
+    causes = (error, error.__context__)
+    return any(isinstance(cause, UnicodeEncodeError) and cause.encoding == "utf-8" for cause in causes)
+
+
+class LazyGroup(click.Group):
+    """A command group that imports a subcommand when it is called, so that each starts fast."""
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        """Run as a program. A garbage collection at the exit would slow every short command."""
+        atexit.register(gc.freeze)
+        return super().__call__(*args, **kwargs)
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return list(COMMANDS)
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        return load_command(cmd_name) if cmd_name in COMMANDS or cmd_name in _MODULES else None
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except ValueError as error:
+            if _is_encoding_error(error):
+                raise click.UsageError("a name or value is not UTF-8: set your terminal's encoding to UTF-8") from None
+            raise
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        with formatter.section("Commands"):
+            formatter.write_dl(list(COMMANDS.items()))
+
+
+def _show_version(context: click.Context, _: click.Parameter, is_set: bool) -> None:
+    if is_set and not context.resilient_parsing:
+        # Imported late because only --version needs these.
+        from importlib.metadata import version
+
+        from node.runtime.build import describe_build
+
+        click.echo(f"blumfeld, version {version('blumfeld')}\n{describe_build()}")
+        context.exit()
+
+
+@click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})
+@click.option(
+    "--version",
+    is_flag=True,
+    is_eager=True,
+    expose_value=False,
+    callback=_show_version,
+    help="Show the version and the build, and exit.",
+)
+def main() -> None:
+    """A replicated event log that speaks the Kafka protocol.
+
+    \b
+      blumfeld up                                    three nodes on this machine
+      blumfeld topic create orders -p 3 -r 3         a topic with 3 partitions and 3 replicas
+      echo hello | blumfeld produce orders
+      blumfeld consume orders --from beginning -e
+    """
+
+
+if __name__ == "__main__":
+    main(prog_name="blumfeld")

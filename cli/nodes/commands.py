@@ -1,0 +1,381 @@
+"""The commands that run nodes: `serve`, `up`, `down` and `node ...`."""
+
+import os
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+
+from cli.nodes.errors import reporting_errors
+from cli.options import reduce_replicas_option, throttle_option
+from tools.local_cluster import DIRECTORY_VARIABLE
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+SET_HELP = "A key of server.properties, as key=value; may be repeated. Not for secrets: `ps` shows it."
+FAULTS_HELP = "Start a proxy for clients, whose faults `blumfeld fault` controls."
+PATH = click.Path(path_type=Path)
+
+
+def _settings_options(command: F) -> F:
+    """Add the options that configure a node: a properties file, --set and --no-environment."""
+    for option in (
+        click.option(
+            "--no-environment",
+            "no_environment",
+            is_flag=True,
+            help="Ignore KAFKA_* variables, which otherwise override the file (--set overrides both).",
+        ),
+        click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP),
+        click.option("-c", "--config", "config_option", type=PATH, metavar="FILE", help="The same as FILE."),
+        click.argument("file", type=PATH, required=False),
+    ):
+        command = option(command)
+    return command
+
+
+def _config_file(file: Path | None, config_option: Path | None) -> Path | None:
+    if file is not None and config_option is not None:
+        raise click.UsageError(f"both {file} and -c {config_option} were given; pass only one config file")
+    return file or config_option
+
+
+@click.command()
+@_settings_options
+@click.option(
+    "--partitionable",
+    envvar="BLUMFELD_PARTITIONABLE",
+    is_flag=True,
+    hidden=True,
+    help="Obey `blumfeld node cut`; for nodes of `up`.",
+)
+def serve(
+    file: Path | None,
+    config_option: Path | None,
+    assignments: tuple[str, ...],
+    no_environment: bool,
+    partitionable: bool,
+) -> None:
+    """Run one node in the foreground, until SIGTERM or Ctrl-C.
+
+    FILE is its server.properties. Without one, the node runs as a one-node cluster on 127.0.0.1:9092, with its data in
+    ./blumfeld-data. Variables such as KAFKA_NODE_ID (or KAFKA_CFG_NODE_ID) set the key node.id.
+
+    \b
+      blumfeld serve server.properties
+      blumfeld serve server.properties --set broker.rack=b
+    """
+    from node.runtime.serving import serve_node
+
+    file = _config_file(file, config_option)
+    with reporting_errors("this node cannot start"):
+        wrap_net = None
+        if partitionable and file is not None:
+            from testkit.local import network_faults
+            from testkit.local.cluster import load
+
+            nodes = {node.directory.name: node for node in load(file.parent.parent).nodes}
+            wrap_net = network_faults.partitionable(nodes[file.parent.name])
+        sys.exit(serve_node(file, assignments, {} if no_environment else os.environ, wrap_net))
+
+
+@click.command()
+@click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
+@click.pass_context
+def completion(ctx: click.Context, shell: str) -> None:
+    """Print a shell completion script.
+
+    \b
+      blumfeld completion bash > ~/.local/share/bash-completion/completions/blumfeld
+      blumfeld completion zsh > "${fpath[1]}/_blumfeld"
+      blumfeld completion fish > ~/.config/fish/completions/blumfeld.fish
+    """
+    from click.shell_completion import get_completion_class
+
+    completion_class = get_completion_class(shell)
+    assert completion_class is not None, f"click supports {shell}"
+    click.echo(completion_class(ctx.find_root().command, {}, "blumfeld", "_BLUMFELD_COMPLETE").source())
+
+
+@click.group()
+def config() -> None:
+    """Check the configuration of a node, and look up its keys."""
+
+
+@config.command()
+@_settings_options
+def check(file: Path | None, config_option: Path | None, assignments: tuple[str, ...], no_environment: bool) -> None:
+    """Validate FILE and print the node's roles and ports, without starting the node.
+
+    \b
+      blumfeld config check server.properties
+    """
+    from cli.nodes.config_check import check_settings
+    from node.runtime.serving import read_settings
+
+    with reporting_errors("this node cannot start"):
+        settings = read_settings(_config_file(file, config_option), assignments, {} if no_environment else os.environ)
+        errors, lines = check_settings(settings)
+    for line in (*errors, *lines):
+        click.echo(line, err=bool(errors))
+    sys.exit(1 if errors else 0)
+
+
+@config.command()
+@click.argument("words", nargs=-1, metavar="[WORD]...")
+def keys(words: tuple[str, ...]) -> None:
+    """List the keys of server.properties with their defaults: all, or those that contain every WORD."""
+    from cluster.config.keys import BROKER_KEYS
+
+    for name, key in sorted(BROKER_KEYS.items()):
+        if all(word.lower() in f"{name} {key.doc}".lower() for word in words):
+            click.echo(f"{name}={'' if key.default is None else key.default}\n    {key.doc}")
+
+
+@click.command()
+@click.option("-n", "--nodes", type=click.IntRange(1, 99), help="Number of nodes in a new cluster.  [default: 3]")
+@click.option("--dir", "directory", type=PATH, help="The cluster's directory; by default a temporary one.")
+@click.option(
+    "--port",
+    type=click.IntRange(1, 65000),
+    help="Port of the first node; the others use the next ports, and controllers add 100.  [default: 19092]",
+)
+@click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
+@click.option("--tls", is_flag=True, help="Use mutual TLS between nodes, with certificates generated for this cluster.")
+@click.option(
+    "--secure",
+    is_flag=True,
+    help="Like --tls, and clients log in over TLS. Creates a user and client config files.",
+)
+@click.option("--tiered", is_flag=True, help="Use DIR/store as the object store of tiered topics, from now on.")
+@click.option("--faults", is_flag=True, help=FAULTS_HELP)
+@click.option("--detach", is_flag=True, help="Return when the cluster is up, and leave it running.")
+@click.option(
+    "--console-port", type=click.IntRange(0, 65535), help="Port of the console.  [default: 19080, or a free one]"
+)
+@click.option(
+    "--metrics-port",
+    type=click.IntRange(1, 65000),
+    help="Serve the first node's metrics and health checks on this port; the others use the next ports.",
+)
+@click.option("--no-console", is_flag=True, help="Do not serve the console.")
+@click.option(
+    "--registry-port",
+    type=click.IntRange(0, 65535),
+    help="Port of the schema registry.  [default: 18081, or a free one]",
+)
+@click.option("--no-registry", is_flag=True, help="Do not serve the schema registry.")
+def up(
+    nodes: int | None,
+    directory: Path | None,
+    port: int | None,
+    assignments: tuple[str, ...],
+    tls: bool,
+    secure: bool,
+    tiered: bool,
+    faults: bool,
+    detach: bool,
+    console_port: int | None,
+    metrics_port: int | None,
+    no_console: bool,
+    registry_port: int | None,
+    no_registry: bool,
+) -> None:
+    """Start a cluster on this machine; Ctrl-C stops it.
+
+    Every node is a controller and a broker. If the directory already holds a cluster, that cluster is restarted
+    with all of its data. The console, a web page on 127.0.0.1, shows the cluster live.
+
+    \b
+      blumfeld up                        three nodes on 127.0.0.1:19092-19094, deleted on exit
+      blumfeld up --dir lab --detach     keep running until: blumfeld down --dir lab
+      blumfeld up -n 1 --set num.partitions=6
+      blumfeld up --secure               a cluster with TLS, users and ACLs
+    """
+    from testkit.local.up import run_up
+
+    with reporting_errors("the cluster cannot start"):
+        sys.exit(
+            run_up(
+                nodes,
+                directory,
+                port,
+                assignments,
+                tls=tls,
+                detach=detach,
+                with_sasl=secure,
+                console_port=console_port,
+                with_console=not no_console,
+                metrics_port=metrics_port,
+                tiered=tiered,
+                faults=faults,
+                registry_port=registry_port,
+                with_registry=not no_registry,
+            )
+        )
+
+
+@click.command()
+@click.option(
+    "--port",
+    type=click.IntRange(1, 65000),
+    help="Port of the first node; the others use the next ports, and controllers add 100.  [default: 19092]",
+)
+def demo(port: int | None) -> None:
+    """Show a failover: run three nodes under load, kill the leader with kill -9, and check for lost records."""
+    from cli.nodes.demo import DemoFailed, run_demo
+
+    with reporting_errors("the demo failed"):
+        try:
+            sys.exit(run_demo(port))
+        except (DemoFailed, TimeoutError) as error:
+            raise click.ClickException(f"the demo failed: {error or 'the cluster took too long'}") from None
+
+
+@click.command()
+@click.option("--dir", "directory", type=PATH, required=True, help="The cluster's directory.")
+def down(directory: Path) -> None:
+    """Stop every node of a local cluster and keep its data."""
+    from testkit.local.cluster import load, stop_all
+    from testkit.local.console_process import stop_console
+    from testkit.local.proxy_process import stop_proxy
+    from testkit.local.registry_process import stop_registry
+
+    with reporting_errors("the cluster cannot be stopped"):
+        cluster = load(directory)
+        stop_console(cluster)
+        stop_registry(cluster)
+        stop_proxy(cluster)
+        running = [node.node_id for node in cluster.nodes if node.pid is not None]
+        killed = stop_all(cluster)
+        cluster.save()
+    for node_id in running:
+        click.echo(f"node {node_id} " + ("did not stop in time and was killed" if node_id in killed else "stopped"))
+    if not running:
+        click.echo("no node was running")
+
+
+@click.group()
+def node() -> None:
+    """Add and remove nodes of a local cluster; kill, stop, pause and cut them off, to test failures."""
+
+
+_NODE_ID = click.argument("node_id", metavar="N", type=int)
+directory_option = click.option(
+    "--dir",
+    "directory",
+    type=PATH,
+    envvar=DIRECTORY_VARIABLE,
+    show_envvar=True,
+    required=True,
+    help="The cluster's directory.",
+)
+
+
+@node.command()
+@click.argument("node_id", metavar="[N]", type=int, required=False)
+@directory_option
+def add(node_id: int | None, directory: Path) -> None:
+    """Add a node to the running cluster, as a broker and a voter. By default it gets the next id.
+
+    It holds only new topics until `blumfeld cluster balance`. To finish an interrupted command, run it with N.
+    """
+    from cli.nodes.resize import add_node
+    from testkit.local.cluster import load
+
+    with reporting_errors("the node cannot be added"):
+        added = add_node(load(directory), node_id)
+    click.echo(f"node {added} added; give it replicas with: blumfeld cluster balance --dir {directory}")
+
+
+@node.command()
+@_NODE_ID
+@directory_option
+@throttle_option
+@reduce_replicas_option
+def remove(node_id: int, directory: Path, throttle: int, reduce_replicas: bool) -> None:
+    """Remove node N, which may be down.
+
+    Moves its replicas to the other brokers, removes it from the voters of the quorum, and stops it.
+    """
+    from cli.nodes.resize import remove_node
+    from testkit.local.cluster import load
+
+    with reporting_errors(f"node {node_id} was not removed"):
+        removed = remove_node(load(directory), node_id, throttle=throttle, reduce_replicas=reduce_replicas)
+    click.echo(f"node {node_id} removed; you can delete {removed.directory}")
+
+
+@node.command()
+@_NODE_ID
+@directory_option
+def kill(node_id: int, directory: Path) -> None:
+    """Kill all processes of node N with SIGKILL, to simulate a crash."""
+    _apply("kill", node_id, directory)
+
+
+@node.command()
+@_NODE_ID
+@directory_option
+def stop(node_id: int, directory: Path) -> None:
+    """Stop node N gracefully, moving its partition leaderships first."""
+    _apply("stop", node_id, directory)
+
+
+@node.command()
+@_NODE_ID
+@directory_option
+def pause(node_id: int, directory: Path) -> None:
+    """Freeze node N with SIGSTOP: its connections stay open, but it does not respond."""
+    _apply("pause", node_id, directory)
+
+
+@node.command()
+@_NODE_ID
+@directory_option
+def resume(node_id: int, directory: Path) -> None:
+    """Resume the paused node N."""
+    _apply("resume", node_id, directory)
+
+
+@node.command()
+@_NODE_ID
+@directory_option
+def cut(node_id: int, directory: Path) -> None:
+    """Cut node N off from the other nodes, as in a network partition. Clients can still reach it."""
+    _apply("cut", node_id, directory)
+
+
+@node.command()
+@_NODE_ID
+@directory_option
+def rejoin(node_id: int, directory: Path) -> None:
+    """Reconnect node N after `cut`."""
+    _apply("rejoin", node_id, directory)
+
+
+@node.command()
+@_NODE_ID
+@directory_option
+def start(node_id: int, directory: Path) -> None:
+    """Restart node N with its existing data."""
+    from testkit.local import faults
+    from testkit.local.cluster import load
+
+    started_at = time.monotonic()
+    with reporting_errors(f"node {node_id} cannot start"):
+        faults.apply(load(directory), "start", node_id)
+    click.echo(f"node {node_id} started in {time.monotonic() - started_at:.2f} s")
+
+
+def _apply(action: str, node_id: int, directory: Path) -> None:
+    from testkit.local import faults
+    from testkit.local.cluster import load
+
+    past_tense = faults.ACTIONS[action].past_tense
+    with reporting_errors(f"node {node_id} was not {past_tense}"):
+        faults.apply(load(directory), action, node_id)
+    click.echo(f"node {node_id} {past_tense}")

@@ -1,0 +1,259 @@
+"""`blumfeld consume`: prints the records of a topic to standard output."""
+
+import os
+import sys
+from typing import TYPE_CHECKING
+
+import click
+
+from cli import failures
+from cli.options import HELP_OPTIONS, Target, duration_ms, target_options
+from cli.schema.options import registry_options
+from client.schemas.records.decodings import DECODINGS
+from tools.registry_target import RegistryTarget
+
+if TYPE_CHECKING:
+    from tools.reports.record_filter import RecordFilter
+
+
+@click.command(context_settings=HELP_OPTIONS)
+@click.argument("topic")
+@click.option(
+    "--from",
+    "begin",
+    metavar="WHERE",
+    help="beginning, end, an offset, -N for the last N, 2026-03-01T12:00:00, @MILLISECONDS, 10m for ten minutes ago.  "
+    "[default: end; with --until, beginning]",
+)
+@click.option(
+    "-p",
+    "--partition",
+    "partitions",
+    type=click.IntRange(min=0),
+    multiple=True,
+    metavar="N",
+    help="Only this partition; may be repeated.",
+)
+@click.option("--tail", type=click.IntRange(min=0), metavar="N", help="Start with each partition's last N: --from -N.")
+@click.option(
+    "-g",
+    "--group",
+    metavar="GROUP",
+    help="Consume as a member of this group: resume at its committed offsets and commit the printed records.",
+)
+@click.option(
+    "--share",
+    metavar="GROUP",
+    help="Work as a member of this share group: print records that no other member holds, and accept them.",
+)
+@click.option("-n", "--count", "limit", type=click.IntRange(min=1), metavar="N", help="Stop after N records.")
+@click.option("-e", "--exit", "exit_at_end", is_flag=True, help="Stop at the current end of the log.")
+@click.option("--until", metavar="WHERE", help="Stop before this offset or time, written as for --from. Implies -e.")
+@click.option("--within", metavar="DURATION", help="Stop after this time. Fail if -n or -e is not reached by then.")
+@click.option("--grep", default="", metavar="TEXT", help="Only records whose key or value contains TEXT.")
+@click.option("--key", default="", metavar="TEXT", help="Only records whose key contains TEXT.")
+@click.option("--header", default="", metavar="NAME[=TEXT]", help="Only records with this header, containing TEXT.")
+@click.option("--field", default="", metavar="PATH[=VALUE]", help="Only JSON values with this field, equal to VALUE.")
+@click.option("-i", "--ignore-case", is_flag=True, help="These four filters ignore case.")
+@click.option(
+    "-f",
+    "--format",
+    "template",
+    metavar="TEXT",
+    help=r"%t topic, %p partition, %o offset, %T time, %k key, %s value, %K %S their lengths, %h headers, \n \t.  "
+    r"[default: %s\n]",
+)
+@click.option("--json", "as_json", is_flag=True, help="A line of JSON for each record.")
+@click.option("--committed", is_flag=True, help="Skip records of open and aborted transactions.")
+@click.option(
+    "--decode/--raw",
+    default=None,
+    help="Print keys and values that have a schema id as JSON, or as stored.  [default: decode if a registry is known; "
+    "with only SCHEMA_REGISTRY_URL, on a terminal]",
+)
+@click.option(
+    "--key-as",
+    type=click.Choice(DECODINGS),
+    default="auto",
+    help="Print keys as stored text, as 8-byte integers, in hexadecimal, or by their schema id.",
+)
+@click.option("--value-as", type=click.Choice(DECODINGS), default="auto", help="The same for values.")
+@click.option("-q", "--quiet", is_flag=True, help="Print only records.")
+@target_options
+@registry_options
+def consume(
+    topic: str,
+    begin: str | None,
+    partitions: tuple[int, ...],
+    tail: int | None,
+    group: str | None,
+    share: str | None,
+    limit: int | None,
+    exit_at_end: bool,
+    until: str | None,
+    within: str | None,
+    grep: str,
+    key: str,
+    header: str,
+    field: str,
+    ignore_case: bool,
+    template: str | None,
+    as_json: bool,
+    committed: bool,
+    decode: bool | None,
+    key_as: str,
+    value_as: str,
+    quiet: bool,
+    registry: RegistryTarget,
+) -> None:
+    """Print the records of a topic, in order within each partition, and wait for new ones.
+
+    Without --group or --share no group is joined and no offset is committed.
+
+    \b
+      blumfeld consume orders                                      new records only
+      blumfeld consume orders --from beginning -e                  all existing records
+      blumfeld consume orders --from -10 -e -p 0                   the last ten of partition 0
+      blumfeld consume orders --tail 10                            the last ten, then new ones
+      blumfeld consume orders --group billing                      where the group stopped
+      blumfeld consume jobs --share workers                        one of any number of workers
+      blumfeld consume orders --from 10m -f '%p/%o %k=%s\\n'        since ten minutes ago
+      blumfeld consume orders --from beginning -e --json | jq .value
+      blumfeld consume orders --from 2h --until 1h --field customer.city=Prague
+    """
+    from tools.reports.record_filter import RecordFilter
+
+    wanted = RecordFilter(
+        key=os.fsencode(key), header=header, text=os.fsencode(grep), field=field, ignores_case=ignore_case
+    )
+    if not wanted.is_empty and (group is not None or share is not None):
+        raise click.UsageError("a group would lose the records that a filter leaves out -> omit --group and --share")
+    if share is not None and (until is not None or within is not None):
+        raise click.UsageError("--share cannot be combined with --until or --within")
+    within_ms = None if within is None else duration_ms(within)
+    if within is not None and not within_ms:
+        raise click.BadParameter(f"{within!r} is not a duration: use 500ms, 2s, 10m, 1h", param_hint="--within")
+    if share is not None and (group is not None or partitions):
+        raise click.UsageError("--share cannot be combined with --group or -p")
+    if share is not None and (begin is not None or tail is not None or committed):
+        raise click.UsageError(
+            f"a share group decides where its members start and what they see -> blumfeld group config {share} "
+            "--set share.auto.offset.reset=earliest --set share.isolation.level=read_committed"
+        )
+    if begin is not None and tail is not None:
+        raise click.UsageError("--from and --tail cannot be combined")
+    if tail is not None and group is not None:
+        raise click.UsageError("--group resumes at its committed offsets: it does not take --tail")
+    needs_registry = decode is True or "schema" in (key_as, value_as)
+    if decode is None:
+        # The variable may be meant for the program that reads the pipe, and that program expects the stored bytes.
+        decode = registry.address() is not None and (sys.stdout.isatty() or not registry.is_from_environment)
+    chosen = {"key": key_as, "value": value_as}
+    decodings = {field: "text" if each == "auto" and not decode else each for field, each in chosen.items()}
+    start(
+        registry.target,
+        topic,
+        begin=f"-{tail}" if tail is not None else begin or ("end" if until is None else "beginning"),
+        partitions=partitions,
+        group=group,
+        share=share,
+        limit=limit,
+        exit_at_end=exit_at_end or until is not None,
+        until=until,
+        within_ms=within_ms,
+        wanted=None if wanted.is_empty else wanted,
+        template=template,
+        as_json=as_json,
+        committed=committed,
+        quiet=quiet,
+        registry=registry,
+        decodings=decodings,
+        needs_registry=needs_registry,
+    )
+
+
+def start(
+    target: Target,
+    *topics: str,
+    begin: str,
+    partitions: tuple[int, ...],
+    group: str | None,
+    limit: int | None,
+    exit_at_end: bool,
+    template: str | None,
+    as_json: bool,
+    committed: bool,
+    quiet: bool,
+    share: str | None = None,
+    until: str | None = None,
+    wanted: "RecordFilter | None" = None,
+    within_ms: int | None = None,
+    like_kcat: bool = False,
+    shows_nulls: bool = False,
+    registry: RegistryTarget | None = None,
+    decodings: dict[str, str] | None = None,
+    needs_registry: bool = False,
+) -> None:
+    """Validate the options and run the consume command. Raises click exceptions.
+
+    With `like_kcat`, error messages use kcat's option names and JSON output uses kcat's fields.
+    """
+    from cli.records import run_consume
+    from cli.records.record_format import (
+        FormatError,
+        Render,
+        compile_format,
+        filtered,
+        render_json,
+        render_kcat_json,
+    )
+    from cluster.host.clock import SystemClock
+    from tools.positions import PositionError, parse_position
+
+    if as_json and template is not None:
+        raise click.UsageError(f"{'-J' if like_kcat else '--json'} and -f cannot be combined")
+    if group is not None and partitions:
+        raise click.UsageError("--group shares all partitions among its members: it does not take -p")
+    if group is not None and begin not in ("beginning", "earliest", "end", "latest"):
+        raise click.UsageError(
+            f"a group resumes at its committed offsets -> change them: blumfeld group seek {group} --to {begin}"
+        )
+    option = "--from"
+    try:
+        render: Render
+        if as_json:
+            render = render_kcat_json if like_kcat else render_json
+        else:
+            template = "%s\\n" if template is None else template
+            render = compile_format(template, for_terminal=sys.stdout.isatty(), null=b"NULL" if shows_nulls else b"")
+        now_ms = SystemClock().wall_ms()
+        position = parse_position(begin, now_ms)
+        option = "--until"
+        end = None if until is None else parse_position(until, now_ms)
+    except FormatError as error:
+        raise click.BadParameter(str(error), param_hint="-f") from None
+    except PositionError as error:
+        raise click.BadParameter(str(error), param_hint="-o" if like_kcat else option) from None
+    output = filtered(render, wanted)
+    if registry is not None and decodings and set(decodings.values()) != {"text"}:
+        from cli.records.schemas import decoding
+
+        output = decoding(render, registry, decodings, wanted, needs_registry=needs_registry)
+    if share is not None:
+        from cli.records import run_share
+
+        (topic,) = topics
+        failures.run(run_share.consume(target, topic, share, output, limit=limit, exit_at_end=exit_at_end, quiet=quiet))
+        return
+    options = run_consume.ConsumeOptions(
+        topics=topics,
+        position=position,
+        until=end,
+        within_ms=within_ms,
+        partitions=tuple(dict.fromkeys(partitions)),
+        limit=limit,
+        exit_at_end=exit_at_end,
+        committed=committed,
+        group=group,
+    )
+    failures.run(run_consume.consume(target, options, output, quiet=quiet))

@@ -1,0 +1,98 @@
+"""Turns the documents of `produce --format` into records. No I/O."""
+
+import base64
+import json
+from collections.abc import Collection
+from typing import Any, Final, NamedTuple
+
+from cli.records.documents import Document, Number, dump
+from tools.reports.record_filter import field_at
+
+_FIELDS: Final = frozenset(
+    {"topic", "partition", "offset", "timestamp", "headers"}
+    | {field + suffix for field in ("key", "value") for suffix in ("", "_base64", "_schema")}
+)
+
+
+class InputRecord(NamedTuple):
+    line: int
+    key: bytes | None
+    value: bytes | None
+    headers: tuple[tuple[str, bytes | None], ...] = ()
+    timestamp_ms: int | None = None
+    partition: int | None = None
+
+
+def value_record(document: Document, *, key_field: str | None, encoded: Collection[str]) -> InputRecord:
+    """Return a record whose value is the document. `encoded` has the fields that get a schema. Raises ValueError."""
+    key = None
+    if key_field is not None:
+        try:
+            found = field_at(document.content, key_field)
+        except LookupError:
+            names = ", ".join(list(document.content)[:20]) if isinstance(document.content, dict) else ""
+            raise ValueError(f"there is no field {key_field} for the key; the value has {names or 'none'}") from None
+        key = dump(found).encode() if "key" in encoded and found is not None else _as_bytes(found)
+    return InputRecord(document.line, key, document.text.encode())
+
+
+def exported_record(document: Document, *, keeps_partition: bool, encoded: Collection[str]) -> InputRecord:
+    """The inverse of `render_json`. Raises ValueError."""
+    content = document.content if isinstance(document.content, dict) else {}
+    unknown = sorted(content.keys() - _FIELDS)
+    if unknown or not content.keys() & {"value", "value_base64"}:
+        raise ValueError(
+            f"this is not a record of consume --json: it has {f'the field {unknown[0]}' if unknown else 'no value'} "
+            "-> to send each document as a value, use --format json-values"
+        )
+    for field, option in (("key", "--encode-key"), ("value", "--encode")):
+        if f"{field}_schema" in content and field not in encoded:
+            raise ValueError(f"the {field} was decoded with a schema -> add {option}, or export with consume --raw")
+    partition = _integer(content, "partition") if keeps_partition else None
+    if keeps_partition and partition is None:
+        raise ValueError("the record has no partition -> omit --keep-partitions")
+    key, value, headers = _typed(content, "key"), _typed(content, "value"), _headers(content.get("headers") or [])
+    return InputRecord(document.line, key, value, headers, _integer(content, "timestamp"), partition)
+
+
+def _typed(content: dict[str, Any], field: str) -> bytes | None:
+    """Return the key or the value. A decoded Protobuf message gets its `@type`, as the encoder assumes the first."""
+    data, schema = _data(content, field), content.get(f"{field}_schema")
+    name = schema.get("message") if isinstance(schema, dict) else None
+    # The JSON forms of the well-known types have no place for it.
+    if not data or not name or not isinstance(name, str) or name.startswith("google.protobuf."):
+        return data
+    message = json.loads(data, parse_int=Number, parse_float=Number)
+    return dump({"@type": name} | message).encode() if isinstance(message, dict) else data
+
+
+def _headers(given: Any) -> tuple[tuple[str, bytes | None], ...]:
+    if isinstance(given, dict):
+        given = [{"name": name, "value": value} for name, value in given.items()]
+    if not isinstance(given, list) or not all(isinstance(e, dict) and type(e.get("name")) is str for e in given):
+        raise ValueError('headers must be like [{"name": "a", "value": "b"}] or {"a": "b"}')
+    return tuple((each["name"], _data(each, "value")) for each in given)
+
+
+def _integer(content: dict[str, Any], name: str) -> int | None:
+    """Kafka's -1 stands for none."""
+    if (given := content.get(name)) in (None, "-1"):
+        return None
+    if not isinstance(given, Number) or not given.isdigit() or int(given) >= 2**63:
+        raise ValueError(f"the {name} must be a whole number from 0 to 2^63 - 1, not {dump(given)[:40]}")
+    return int(given)
+
+
+def _data(content: dict[str, Any], name: str) -> bytes | None:
+    if f"{name}_base64" not in content:
+        return _as_bytes(content.get(name))
+    if name in content:
+        raise ValueError(f"there are both {name} and {name}_base64")
+    try:
+        return base64.b64decode(content[f"{name}_base64"], validate=True)
+    except (ValueError, TypeError):
+        raise ValueError(f"{name}_base64 is not Base64") from None
+
+
+def _as_bytes(content: Any) -> bytes | None:
+    return None if content is None else (content if isinstance(content, str) else dump(content)).encode()

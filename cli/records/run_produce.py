@@ -1,0 +1,410 @@
+"""Implements `produce`: sends input lines as records and counts the acknowledgements. Imported only when it runs."""
+
+import asyncio
+import sys
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator
+from dataclasses import dataclass
+from typing import IO, Any, Final
+
+import click
+
+from cli.failures import CommandFailed, exit_code_of, format_error
+from cli.options import Target
+from cli.output import count
+from cli.records.deleted_topics import DeletionCheck
+from cli.records.documents import BadLine, CsvSplitter, Document, JsonSplitter
+from cli.records.input_records import InputRecord
+from cli.records.standard_input import read_lines, read_text
+from cli.terminal import echo
+from client.config import PRODUCER_KEYS, producer_config
+from client.errors import AbortableError, failure
+from client.network.client import Cluster
+from client.producer.producer import Producer
+from cluster.errors import ErrorCode, KafkaError
+from cluster.former_names import add_former_names
+from cluster.host.clock import SystemClock
+
+_PROGRESS_INTERVAL_MS: Final = 500
+_CHECK_INTERVAL_S: Final = 0.5
+#: How long records must be delayed before the reason is printed.
+_WARN_AFTER_MS: Final = 2000
+#: With fewer records no rate is printed, as it would only measure typing speed.
+_RATE_RECORDS_MIN: Final = 1000
+#: How long an interrupted command waits for outstanding acknowledgements.
+_FINAL_FLUSH_TIMEOUT_MS: Final = 2000
+#: JSON writes a byte as up to six characters.
+_ESCAPED_SIZE_FACTOR: Final = 6
+#: With a rate, a delay up to this is made up for.
+_CATCH_UP_MS: Final = 100
+_ACKNOWLEDGED_BY: Final = {-1: "every in-sync replica", 1: "the leader", 0: "no broker (acks=0)"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LineFormat:
+    """The rules for converting an input line to a record."""
+
+    topic: str
+    separator: bytes | None
+    key: bytes | None
+    headers: tuple[tuple[str, bytes | None], ...]
+    partition: int | None
+    tombstones: bool
+    #: kcat's rules: a line without the separator is a value, an empty line is skipped, and with `tombstones` an empty
+    #: key is null.
+    like_kcat: bool = False
+    #: These turn JSON into the bytes of a schema, or raise ValueError.
+    key_encoder: Callable[[bytes], bytes] | None = None
+    value_encoder: Callable[[bytes], bytes] | None = None
+
+    def should_skip(self, line: bytes) -> bool:
+        """Return whether to skip a line: a blank line in keyed or JSON input, or with `like_kcat` any empty line."""
+        if self.like_kcat:
+            return not line
+        if self.separator is None and self.value_encoder is not None and not self.tombstones:
+            return not line.strip()
+        return self.separator is not None and not line.strip() and self.separator not in line
+
+    def split(self, line: bytes, number: int) -> tuple[bytes | None, bytes | None]:
+        """Split a line into (key, value). Raises CommandFailed if a required separator is missing."""
+        key, value = self.key, line
+        if self.separator is not None:
+            before, separator, after = line.partition(self.separator)
+            if separator:
+                key, value = before, after
+            elif not self.like_kcat:
+                raise CommandFailed(f"line {number} has no {self.separator.decode()!r} between key and value")
+        if self.tombstones:
+            return key or (None if self.like_kcat else key), value or None
+        return key, value
+
+    def records(self, lines: list[bytes], first_number: int) -> Iterator[InputRecord]:
+        for number, line in enumerate(lines, first_number):
+            if not self.should_skip(line):
+                yield InputRecord(number, *self.split(line, number))
+
+    def encode(self, key: bytes | None, value: bytes | None, number: int) -> tuple[bytes | None, bytes | None]:
+        """Apply the encoders. Raises CommandFailed."""
+        field = "key"
+        try:
+            if key is not None and self.key_encoder is not None:
+                key = self.key_encoder(key)
+            field = "value"
+            if value is not None and self.value_encoder is not None:
+                value = self.value_encoder(value)
+        except ValueError as error:
+            raise CommandFailed(f"the {field} in line {number} cannot be encoded: {error}") from None
+        return key, value
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DocumentFormat:
+    """The rules for converting JSON or CSV input to records."""
+
+    splitter: JsonSplitter | CsvSplitter
+    #: Raises ValueError.
+    to_record: Callable[[Document], InputRecord]
+    encoding: str | None
+
+    async def read(self, source: IO[bytes], size_bytes_max: int) -> AsyncIterator[Iterable[InputRecord]]:
+        try:
+            async for text in read_text(source, self.encoding):
+                yield map(self._record, self.splitter.feed(text, is_last=False))
+                if len(self.splitter.rest) > _ESCAPED_SIZE_FACTOR * size_bytes_max:
+                    raise ValueError(f"the record is malformed, or larger than max.request.size={size_bytes_max}")
+        except ValueError as error:
+            raise BadLine(self.splitter.line, str(error)) from None
+        yield map(self._record, self.splitter.feed("", is_last=True))
+
+    def _record(self, document: Document) -> InputRecord:
+        try:
+            return self.to_record(document)
+        except (ValueError, RecursionError) as error:
+            raise BadLine(document.line, str(error)) from None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Input:
+    """The input: `files`, each sent as one record, or else `source`, as `documents` or split at `delimiter`."""
+
+    source: IO[bytes]
+    #: The record delimiter. A trailing carriage return is also removed, unless `exact` is set.
+    delimiter: bytes = b"\n"
+    exact: bool = False
+    files: tuple[str, ...] = ()
+    #: None for no limit.
+    records_max: int | None = None
+    #: If set, every sent value is also written here.
+    tee: IO[bytes] | None = None
+    documents: DocumentFormat | None = None
+    records_per_second: float | None = None
+
+    def records(self, line_format: LineFormat, size_bytes_max: int) -> AsyncIterator[Iterable[InputRecord]]:
+        """Yield the records as they arrive. Each group must be read before the next. Raises BadLine and OSError."""
+        if self.documents is not None:
+            return self.documents.read(self.source, size_bytes_max)
+        return self._line_records(line_format, size_bytes_max)
+
+    async def _line_records(self, line_format: LineFormat, size_bytes_max: int) -> AsyncIterator[Iterable[InputRecord]]:
+        number = 1
+        try:
+            async for lines in self.batches(size_bytes_max):
+                yield line_format.records(lines, number)
+                number += len(lines)
+        except ValueError as error:
+            raise BadLine(number, f"{error}; records are limited by max.request.size") from None
+
+    async def batches(self, size_bytes_max: int) -> AsyncIterator[list[bytes]]:
+        """Yield lists of raw records. Raises ValueError for an oversized record, and OSError."""
+        if not self.files:
+            async for lines in read_lines(self.source, size_bytes_max, self.delimiter, exact=self.exact):
+                yield lines
+        for name in self.files:
+            yield [_read_file(name, size_bytes_max)]
+
+
+def _read_file(name: str, size_bytes_max: int) -> bytes:
+    with open(name, "rb") as file:
+        content = file.read(size_bytes_max + 1)
+    if len(content) > size_bytes_max:
+        raise ValueError(f"{name} has more than {size_bytes_max} bytes")
+    return content
+
+
+class _Progress:
+    """Reports progress on standard error: continuously on a terminal, and as a summary at the end."""
+
+    def __init__(self, producer: Producer, topic: str, acks: int, *, quiet: bool, transactional: bool) -> None:
+        self._counters = producer.counters
+        self.topic = topic
+        self._acks = acks
+        self._quiet = quiet
+        self._is_terminal = sys.stderr.isatty() and not quiet
+        self._clock = SystemClock()
+        self._started_ms = self._reported_ms = self._clock.now_ms()
+        self.sent = 0
+        #: The number of records in committed transactions, or None without transactions.
+        self.committed = 0 if transactional else None
+
+    def report(self) -> None:
+        now_ms = self._clock.now_ms()
+        if self._is_terminal and now_ms - self._reported_ms >= _PROGRESS_INTERVAL_MS:
+            self._reported_ms = now_ms
+            line = f"{self.sent:,} sent, {self._counters.acknowledged:,} acknowledged{self._rate(now_ms)}"
+            click.echo(f"\r{line:<70}", nl=False, err=True)
+
+    def warn(self, text: str) -> None:
+        if not self._quiet:
+            echo(text, err=True)
+
+    def print_summary(self, prefix: str = "") -> None:
+        if self._is_terminal and self._reported_ms != self._started_ms:
+            click.echo("\r" + " " * 70 + "\r", nl=False, err=True)
+        if self._quiet and not prefix:
+            return
+        written = self._counters.acknowledged if self.committed is None else self.committed
+        outcome = f"acknowledged by {_ACKNOWLEDGED_BY[self._acks]}" if self.committed is None else "committed"
+        opposite = "unacknowledged" if self.committed is None else "uncommitted"
+        missing = f", {self.sent - written:,} {opposite}" if written < self.sent else ""
+        click.echo(
+            f"{prefix}{count(self.sent, 'record')} to {self.topic}: {written:,} {outcome}{missing}"
+            f"{self._rate(self._clock.now_ms())}",
+            err=True,
+        )
+
+    def _rate(self, now_ms: int) -> str:
+        elapsed_ms = now_ms - self._started_ms
+        if elapsed_ms < _PROGRESS_INTERVAL_MS or self._counters.acknowledged < _RATE_RECORDS_MIN:
+            return ""
+        return f", {self._counters.acknowledged * 1000 // elapsed_ms:,} a second"
+
+
+class _Committer:
+    """Groups the records into transactions if there is a transactional id. Otherwise it only flushes at the end."""
+
+    def __init__(self, producer: Producer, progress: _Progress, every: int | None) -> None:
+        """Commit after each `every` records, or only at the end of the input if `every` is None."""
+        self._producer = producer
+        self._progress = progress
+        self._every = every
+
+    async def begin(self) -> None:
+        if self._progress.committed is not None:
+            await self._producer.begin()
+
+    async def on_sent(self) -> None:
+        """Commit and begin a new transaction if the current one has reached its size."""
+        committed = self._progress.committed
+        if committed is not None and self._every is not None and self._progress.sent - committed >= self._every:
+            await self.end()
+            await self.begin()
+
+    async def end(self) -> None:
+        """Commit the transaction, or flush if there is none. Raises CommandFailed if the commit fails."""
+        if self._progress.committed is None:
+            await self._producer.flush()
+            return
+        try:
+            await self._producer.commit()
+        except AbortableError as error:
+            cause = error.__cause__ if isinstance(error.__cause__, KafkaError) else error
+            raise CommandFailed(format_error(cause), exit_code_of(cause)) from None
+        self._progress.committed = self._progress.sent
+
+
+async def produce(
+    target: Target,
+    shape: LineFormat,
+    given_input: Input,
+    settings: dict[str, str],
+    *,
+    create_topic: bool,
+    quiet: bool,
+    commit_every: int | None = None,
+) -> None:
+    # The topic is looked up first, so `send` can later block only on an election. Allow it the delivery timeout.
+    delivery_timeout = (
+        str(target.timeout_ms) if target.is_timeout_given else PRODUCER_KEYS["delivery.timeout.ms"].default or ""
+    )
+    client_settings = target.config(
+        PRODUCER_KEYS, delivery_timeout_ms=delivery_timeout, max_block_ms=delivery_timeout, **settings
+    )
+    config = producer_config(client_settings)
+    cluster = Cluster(config, auto_create=create_topic)
+    producer = Producer(client_settings, cluster=cluster)
+    progress = _Progress(producer, shape.topic, config.acks, quiet=quiet, transactional=bool(config.transactional_id))
+    committer = _Committer(producer, progress, commit_every)
+    try:
+        await cluster.open(target.timeout_ms)
+        await _find_topic(cluster, shape.topic, target.timeout_ms, create_topic=create_topic)
+        if sys.stdin.isatty() and not given_input.files and given_input.source.fileno() == 0 and not quiet:
+            click.echo("enter one record per line; end with Ctrl-D", err=True)
+        await _supervise(
+            _send_all(producer, shape, given_input, progress, committer, config.max_request_size),
+            producer,
+            cluster,
+            progress,
+        )
+    except asyncio.CancelledError:
+        await _on_interrupt(producer, progress)
+        raise
+    except BaseException:
+        await producer.close(timeout_ms=_FINAL_FLUSH_TIMEOUT_MS)
+        if progress.sent:
+            progress.print_summary("failed: ")
+        raise
+    await producer.close()
+    error = producer.counters.first_error
+    progress.print_summary("failed: " if error is not None else "")
+    if error is not None:
+        # After a timeout, show the underlying cause instead of only advising a longer timeout.
+        raise CommandFailed(format_error(error) if error.__cause__ is None else str(error), exit_code_of(error))
+
+
+async def _supervise(
+    sending: Coroutine[Any, Any, None], producer: Producer, cluster: Cluster, progress: _Progress
+) -> None:
+    """Run `sending` to completion, and warn if records are delayed.
+
+    Raises CommandFailed if the topic is deleted meanwhile.
+    """
+    work = asyncio.ensure_future(sending)
+    clock = SystemClock()
+    since_ms, has_warned = clock.now_ms(), False
+    deletion_check = DeletionCheck(cluster, (progress.topic,))
+    try:
+        while not (await asyncio.wait((work,), timeout=_CHECK_INTERVAL_S))[0]:
+            now_ms = clock.now_ms()
+            delay_error = producer.trouble
+            if delay_error is None:
+                since_ms, has_warned = now_ms, False
+            elif not has_warned and now_ms - since_ms >= _WARN_AFTER_MS:
+                has_warned = True
+                progress.warn(f"still trying: {format_error(delay_error)}")
+            deletion_check.check()
+        await work
+    finally:
+        work.cancel()
+
+
+async def _find_topic(cluster: Cluster, topic: str, timeout_ms: int, *, create_topic: bool) -> None:
+    """Look up the topic before sending, so that a missing topic is reported immediately."""
+    deadline = cluster.deadline(timeout_ms)
+    if create_topic:
+        await cluster.wait_for_topic(topic, deadline)
+        return
+    try:
+        await cluster.retrying(lambda: cluster.topic(topic, deadline), deadline)
+    except KafkaError as error:
+        if error.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise
+        reason = format_error(failure(error.code, topic)).partition(" -> ")[0]
+        raise CommandFailed(
+            f"{reason} -> create it: blumfeld topic create {topic}; or let the cluster create it: --create-topic",
+            exit_code_of(error),
+        ) from None
+
+
+async def _send_all(
+    producer: Producer,
+    line_format: LineFormat,
+    given_input: Input,
+    progress: _Progress,
+    committer: _Committer,
+    record_size_max: int,
+) -> None:
+    """Send records until the input ends or a record fails."""
+    await committer.begin()
+    clock = SystemClock()
+    due_ms = float(clock.now_ms())
+    try:
+        async for records in given_input.records(line_format, record_size_max):
+            for line, key, value, headers, timestamp_ms, partition in records:
+                if given_input.records_per_second:
+                    if (wait_ms := due_ms - clock.now_ms()) > 0:
+                        await clock.sleep_ms(wait_ms)
+                    due_ms = max(due_ms, clock.now_ms() - _CATCH_UP_MS) + 1000 / given_input.records_per_second
+                    progress.report()
+                    if producer.counters.first_error is not None:
+                        return
+                key = line_format.key if key is None and given_input.documents else key
+                if line_format.value_encoder or line_format.key_encoder:
+                    key, value = line_format.encode(key, value, line)
+                try:
+                    await producer.send(
+                        line_format.topic,
+                        value,
+                        key=key,
+                        partition=line_format.partition if partition is None else partition,
+                        timestamp_ms=timestamp_ms,
+                        headers=headers + line_format.headers,
+                    )
+                except ValueError as error:
+                    raise BadLine(line, str(error)) from None
+                except KafkaError as error:
+                    if error.code is not ErrorCode.MESSAGE_TOO_LARGE:
+                        raise
+                    raise CommandFailed(f"line {line}: {format_error(error)}", exit_code_of(error)) from None
+                progress.sent += 1
+                await committer.on_sent()
+                if given_input.tee is not None:
+                    given_input.tee.write(value or b"")
+                if progress.sent == given_input.records_max:
+                    await committer.end()
+                    return
+            progress.report()
+            if producer.counters.first_error is not None:
+                return
+        await committer.end()
+    except BadLine as error:
+        raise CommandFailed(str(error)) from None
+    except OSError as error:
+        raise CommandFailed(f"the input cannot be read: {error.strerror}: {error.filename or 'input'}") from None
+
+
+async def _on_interrupt(producer: Producer, progress: _Progress) -> None:
+    """After an interrupt, flush briefly and print the summary."""
+    await producer.close(timeout_ms=_FINAL_FLUSH_TIMEOUT_MS)
+    progress.print_summary("interrupted: ")
+
+
+add_former_names(__name__)

@@ -1,0 +1,82 @@
+"""How `consume` decodes keys and values, and how `produce` encodes them. Imported only if they do."""
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from cli.failures import EXIT_USAGE, CommandFailed
+from cli.records.record_format import FilteredRender, Render, filtered, render_json
+from cli.schema.run import connected
+from cli.terminal import echo
+from client.consumer.record_reader import ConsumerRecord
+from client.schemas.records.as_json import JsonDecoder, RegistryUnavailable, json_encoder
+from client.schemas.records.decodings import WITH_REGISTRY, plain_text
+from tools.registry_target import RegistryTarget
+from tools.reports.record_filter import RecordFilter
+
+
+def decoding(
+    render: Render,
+    registry: RegistryTarget,
+    decodings: Mapping[str, str],
+    wanted: RecordFilter | None = None,
+    *,
+    needs_registry: bool,
+) -> FilteredRender:
+    """Return `render` with the `decodings` of key and value. What cannot be decoded stays as it is, with one warning.
+
+    With `needs_registry`, a failure of the registry ends the command instead.
+    """
+    decoders = {}
+    if fields := [field for field, chosen in decodings.items() if chosen in WITH_REGISTRY]:
+        with connected(registry) as client:
+            decoders = {field: JsonDecoder(client, field, _warn) for field in fields}
+    needs_id = set(decodings.values()) <= {"auto", "text"}
+    render_stored = filtered(render, wanted)
+    warned: set[str] = set()
+
+    def decoded(record: ConsumerRecord, field: str, data: bytes | None, origins: dict[str, Any]) -> bytes | None:
+        try:
+            if field not in decoders:
+                return None if data is None else plain_text(data, decodings[field])
+            result = decoders[field].decode(data, record.headers, record.topic, is_certain=decodings[field] == "schema")
+        except ValueError as error:
+            if needs_registry and isinstance(error, RegistryUnavailable):
+                raise CommandFailed(f"records cannot be decoded: {error}; --raw prints them as stored") from None
+            if field not in warned:
+                warned.add(field)
+                place = f"{record.topic}/{record.partition} at offset {record.offset}"
+                _warn(f"{field}s that cannot be decoded are printed as stored (see --{field}-as); {place}: {error}")
+            return data
+        if result is None:
+            return data
+        origins[field] = result.origin()
+        return result.text.encode()
+
+    def render_decoded(record: ConsumerRecord) -> bytes | None:
+        key, value = record.key, record.value
+        if needs_id and not (record.headers or (value and not value[0]) or (key and not key[0])):
+            return render_stored(record)
+        origins: dict[str, Any] = {}
+        record = record._replace(
+            key=decoded(record, "key", key, origins), value=decoded(record, "value", value, origins)
+        )
+        if wanted is not None and not wanted.matches(record):
+            return None
+        return render_json(record, origins) if render is render_json else render(record)
+
+    return render_decoded
+
+
+def encoder(
+    registry: RegistryTarget, subject: str, source: str | int | None = None, message: str | None = None
+) -> Callable[[bytes], bytes]:
+    """See `json_encoder`. `subject` is the topic's, and the default of `source`. Raises click.ClickException."""
+    with connected(registry) as client:
+        try:
+            return json_encoder(client, source or subject, message, read_as=subject, warn=_warn)
+        except ValueError as error:
+            raise CommandFailed(str(error), EXIT_USAGE) from None
+
+
+def _warn(message: str) -> None:
+    echo(f"warning: {message}", err=True)

@@ -1,0 +1,193 @@
+"""`blumfeld run`: its options, with those of --chaos."""
+
+import shlex
+import shutil
+import sys
+from pathlib import Path
+from typing import Any
+
+import click
+from click.core import ParameterSource
+
+from cli.nodes.commands import FAULTS_HELP, SET_HELP
+from cli.nodes.errors import reporting_errors
+from cli.options import parse_duration
+
+
+class _ClusterStartFailed(click.ClickException):
+    """A cluster startup failure. As in `docker run`, exit code 125 distinguishes it from a failure of the command."""
+
+    exit_code = 125
+
+
+@click.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
+@click.option("-n", "--nodes", type=click.IntRange(1, 99), default=3, show_default=True, help="Number of nodes.")
+@click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
+@click.option("--faults", is_flag=True, help=FAULTS_HELP)
+@click.option("--chaos", is_flag=True, help="Find out whether COMMAND loses records. The options below belong to this.")
+@click.option(
+    "--input", "inputs", multiple=True, metavar="TOPIC=FILE", help="Records for COMMAND to read; may be repeated."
+)
+@click.option("--input-options", default="", metavar="TEXT", help="Options of `blumfeld produce` for the files.")
+@click.option(
+    "--output",
+    "outputs",
+    multiple=True,
+    metavar="TOPIC",
+    help="Create and compare this topic; may be repeated.  [default: compare all that COMMAND writes]",
+)
+@click.option("--exactly-once", is_flag=True, help="Doubled records fail, too.")
+@click.option(
+    "--id-field",
+    "id_fields",
+    multiple=True,
+    metavar="PATH",
+    help="Compare outputs by this JSON field, by @key, or by a word such as @1; may be repeated.",
+)
+@click.option("--totals", is_flag=True, help="Outputs are growing counts or sums: compare the last one of each key.")
+@click.option("--check", metavar="SHELL", help="Prints a line for each record that COMMAND has stored outside Kafka.")
+@click.option("--reset", metavar="SHELL", help="Runs before each scenario, and deletes what COMMAND has stored.")
+@click.option("--scenario", "scenarios", multiple=True, metavar="NAME", help="Only this scenario; may be repeated.")
+@click.option("--skip", multiple=True, metavar="NAME", help="Not this scenario; may be repeated.")
+@click.option(
+    "--hold",
+    "hold_ms",
+    callback=parse_duration,
+    metavar="DURATION",
+    default="12s",
+    show_default=True,
+    help="How long writes-held holds writes.",
+)
+@click.option(
+    "--settle",
+    "settle_ms",
+    callback=parse_duration,
+    metavar="DURATION",
+    default="35s",
+    show_default=True,
+    help="How long a program with stored state, such as an outbox, may take to write a missing record.",
+)
+@click.option(
+    "--timeout",
+    "timeout_ms",
+    callback=parse_duration,
+    metavar="DURATION",
+    default="60s",
+    show_default=True,
+    help="For a start or another step.",
+)
+@click.option("--junit", type=click.Path(dir_okay=False, path_type=Path), help="Write the results as JUnit XML.")
+@click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
+def run(
+    nodes: int, assignments: tuple[str, ...], faults: bool, chaos: bool, command: tuple[str, ...], **options: Any
+) -> None:
+    """Run COMMAND with its own temporary cluster.
+
+    The cluster's address is in KAFKA_BOOTSTRAP_SERVERS and BOOTSTRAP_SERVERS, that of its schema registry in
+    SCHEMA_REGISTRY_URL. Signals are forwarded to COMMAND, and its exit code is returned; 127 means that there is no
+    such command, 125 that the cluster cannot start.
+
+    With --chaos, COMMAND runs without faults for a reference, and then with held writes, crashes and rebalances. The
+    exit code is 11 if it lost records, 12 if it doubled some despite --exactly-once, and 13 if that is undecided.
+
+    \b
+      blumfeld run -- npm test
+      blumfeld run -n 1 --set num.partitions=6 -- go test ./...
+      blumfeld run --chaos --input orders=orders.jsonl -- python billing.py
+    """
+    from cli.run.with_cluster import run_with_cluster
+    from cluster.config.properties import parse_assignments
+
+    if not chaos and (stray := [each for each in _given_options() if each.name in options]):
+        raise click.UsageError(f"{stray[0].opts[0]} needs --chaos")
+    if chaos and faults:
+        raise click.UsageError("--chaos chooses its own faults -> omit --faults")
+    if shutil.which(command[0]) is None:
+        click.echo(f"blumfeld run: there is no command {command[0]}", err=True)
+        sys.exit(127)
+    try:
+        with reporting_errors("the cluster cannot start"):
+            settings = parse_assignments(assignments)
+            if chaos:
+                sys.exit(_run_chaos(nodes, settings, command=command, **options))
+            sys.exit(run_with_cluster(command, nodes, settings, faults=faults))
+    except click.UsageError:
+        raise
+    except click.ClickException as error:
+        raise _ClusterStartFailed(error.message) from None
+
+
+def _run_chaos(
+    nodes: int,
+    settings: dict[str, str],
+    *,
+    inputs: tuple[str, ...],
+    input_options: str,
+    scenarios: tuple[str, ...],
+    skip: tuple[str, ...],
+    junit: Path | None,
+    **options: Any,
+) -> int:
+    from cli.failures import EXIT_INTERRUPTED
+    from testkit.verdict import report
+    from testkit.verdict.plan import Plan
+    from testkit.verdict.run import run_scenarios
+    from testkit.verdict.scenarios import SCENARIOS
+    from testkit.verdict.stage import BadInput
+
+    if unknown := {*scenarios, *skip} - SCENARIOS.keys():
+        raise click.UsageError(f"there is no scenario {min(unknown)} -> use {', '.join(SCENARIOS)}")
+    chosen = tuple(name for name in SCENARIOS if name in (scenarios or SCENARIOS) and name not in skip)
+    try:
+        words = tuple(shlex.split(input_options))
+    except ValueError as error:
+        raise click.UsageError(f"--input-options: {error}") from None
+    plan = Plan(inputs=_input_files(inputs), input_options=words, scenarios=chosen, **options)
+    if plan.totals and (plan.id_fields or plan.check):
+        raise click.UsageError("--totals compares topics by key -> omit --id-field and --check")
+    if both := plan.inputs.keys() & plan.outputs:
+        raise click.UsageError(f"{min(both)} cannot be both --input and --output")
+    try:
+        if junit:
+            junit.parent.mkdir(parents=True, exist_ok=True)
+            junit.write_bytes(b"")
+    except OSError as error:
+        raise click.UsageError(f"--junit: {junit} cannot be written: {error.strerror}") from None
+    try:
+        results = run_scenarios(plan, nodes, settings, _command_line)
+    except BadInput as error:
+        click.echo()
+        raise click.UsageError(str(error)) from None
+    except KeyboardInterrupt:
+        click.echo("interrupted")
+        return EXIT_INTERRUPTED
+    if junit:
+        junit.write_bytes(report.junit(results))
+    return report.exit_code(results)
+
+
+def _input_files(inputs: tuple[str, ...]) -> dict[str, Path]:
+    files = {}
+    for topic, _, name in (each.partition("=") for each in inputs or ("",)):
+        if not topic or not name or topic in files:
+            raise click.UsageError("--chaos needs one --input TOPIC=FILE for each topic that the program reads")
+        files[topic] = Path(name).expanduser()
+        if not files[topic].is_file():
+            raise click.UsageError(f"--input: there is no file {name}")
+    return files
+
+
+def _given_options() -> list[click.Parameter]:
+    context = click.get_current_context()
+    return [each for each in run.params if context.get_parameter_source(each.name or "") is ParameterSource.COMMANDLINE]
+
+
+def _command_line(scenario: str) -> str:
+    """Return the current command line, for this scenario alone."""
+    values, words = click.get_current_context().params, ["blumfeld", "run"]
+    for option in _given_options():
+        if (name := option.name or "") not in ("scenarios", "skip", "junit", "command"):
+            for value in values[name] if option.multiple else [values[name]]:
+                text = f"{value}ms" if name.endswith("_ms") else str(value)
+                words += option.opts[-1:] if value is True else [option.opts[-1], text]
+    return shlex.join([*words, "--scenario", scenario, "--", *values["command"]])

@@ -1,0 +1,144 @@
+"""`blumfeld salvage`: commands for recovery after disk loss."""
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import click
+
+from cli.options import Target, target_options
+
+DIRECTORY = click.Path(path_type=Path, exists=True, file_okay=False)
+
+
+@contextmanager
+def _reporting_errors() -> Iterator[None]:
+    """Convert salvage and disk errors to a one-line message."""
+    from broker.log.log_dir import WrongDirectory
+    from cli.failures import describe_os_error
+    from controller.raft.barrier import StorageFailed
+    from node.runtime.node_lock import NodeRunning
+    from node.salvage.recovery import SalvageError
+
+    try:
+        yield
+    except NodeRunning as error:
+        raise click.ClickException(f"{error}: stop it first") from None
+    except (SalvageError, WrongDirectory) as error:
+        raise click.ClickException(str(error)) from None
+    except BrokenPipeError:
+        raise
+    except (OSError, StorageFailed) as error:
+        raise click.ClickException(describe_os_error(error) if isinstance(error, OSError) else str(error)) from None
+
+
+@click.group()
+def salvage() -> None:
+    """Inspect and recover a node's data after disks were lost.
+
+    DATA is the log.dir of a stopped node, such as lab/node-1/data. No log and no metadata is ever deleted.
+
+    \b
+    Most controllers lost their disks, but one still has the metadata: stop all nodes and copy
+    its metadata to the others. Data that was only on the lost disks is gone.
+      blumfeld salvage metadata lab/node-1/data lab/node-2/data --node 2
+      blumfeld topic elect orders --unclean               if no in-sync replica is left
+    \b
+    The other nodes have formed a new cluster that you want to keep: set this node's logs aside so it can join.
+      blumfeld salvage aside lab/node-1/data
+    \b
+    No node has the metadata for some logs: reset the node, create the topics and write the records back.
+      blumfeld salvage aside data
+      blumfeld salvage records data
+    \b
+    An unclean election or topic give-up has removed records: print the copies that the broker has kept.
+      blumfeld salvage read data/deleted-records/orders-0.*
+
+    Only the records on this disk are salvaged. For those of tiered topics in the object store: blumfeld restore --help
+    """
+
+
+@salvage.command()
+@click.argument("data", type=DIRECTORY)
+def show(data: Path) -> None:
+    """Show the node, cluster and logs of a data directory."""
+    from cluster.host.disk import HostDisk
+    from node.salvage.recovery import describe
+
+    with _reporting_errors():
+        for line in describe(HostDisk(str(data))):
+            click.echo(line)
+
+
+@salvage.command()
+@click.argument("source", type=DIRECTORY, metavar="FROM")
+@click.argument("target", type=click.Path(path_type=Path, file_okay=False), metavar="TO")
+@click.option("--node", "node_id", type=int, required=True, help="The node.id of the node that owns TO.")
+def metadata(source: Path, target: Path, node_id: int) -> None:
+    """Copy the metadata in the data directory FROM to the data directory TO of a node that lost its own."""
+    from node.salvage.recovery import copy_metadata, stopped_node
+
+    with _reporting_errors():
+        target.mkdir(parents=True, exist_ok=True)
+        with stopped_node(source) as source_disk, stopped_node(target) as target_disk:
+            copy_metadata(source_disk, target_disk, node_id)
+    click.echo(f"node {node_id} now has the metadata of {source}; start both nodes and any others")
+    click.echo("then run blumfeld cluster status: a partition without an in-sync replica needs an unclean election")
+
+
+@salvage.command()
+@click.argument("data", type=DIRECTORY)
+def aside(data: Path) -> None:
+    """Reset a node so that it starts as new. Its logs and metadata are renamed and kept."""
+    from node.salvage.recovery import reset_node, stopped_node
+
+    with _reporting_errors(), stopped_node(data) as disk:
+        for name in reset_node(disk):
+            click.echo(f"set aside  {name}")
+    click.echo("this node will now start as a new node")
+
+
+@salvage.command()
+@click.argument("data", type=DIRECTORY)
+@click.option("-t", "--topic", "topics", multiple=True, help="Only logs of this topic; may be repeated.")
+@target_options
+def records(data: Path, topics: tuple[str, ...], target: Target) -> None:
+    """Write the records of logs that were set aside into topics again.
+
+    Each partition gets its committed records at their offsets. Run the command again to resume it, or to add the end
+    of another node's longer copy. It reads past damage, and fails if it has left anything out.
+    """
+    from cli.failures import run
+    from cli.salvage.records import restore_records
+    from cluster.host.disk import HostDisk
+
+    with _reporting_errors():
+        run(restore_records(target, HostDisk(str(data)), topics))
+
+
+@salvage.command()
+@click.argument("files", type=click.Path(path_type=Path, exists=True, dir_okay=False), nargs=-1, required=True)
+@click.option("-f", "--format", "template", metavar="TEXT", help=r"As for blumfeld consume.  [default: %s\n]")
+@click.option("--json", "as_json", is_flag=True, help="A line of JSON for each record.")
+def read(files: tuple[Path, ...], template: str | None, as_json: bool) -> None:
+    """Print the records in files of DATA/deleted-records. The node may be running.
+
+    A broker copies records there before a truncation or topic give-up removes them. They include records that were
+    never acknowledged, and records of transactions that were never committed.
+    """
+    from cli.records.record_format import FormatError, compile_format, render_json
+    from node.salvage.deleted_records import read_deleted
+
+    if as_json and template is not None:
+        raise click.UsageError("--json and -f cannot be combined")
+    try:
+        render = render_json if as_json else compile_format(template or "%s\\n", for_terminal=sys.stdout.isatty())
+    except FormatError as error:
+        raise click.BadParameter(str(error), param_hint="-f") from None
+    with _reporting_errors():
+        for path in files:
+            warnings = read_deleted(path, lambda record: sys.stdout.buffer.write(render(record)))
+            sys.stdout.buffer.flush()
+            for warning in warnings:
+                click.echo(f"warning: {path}: {warning}", err=True)

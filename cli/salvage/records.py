@@ -1,0 +1,162 @@
+"""Appends the committed records of stray logs to the topics of a running cluster, at their original offsets.
+
+Every run sends all batches. The leader compares those that it has, and appends the rest, so a run resumes another.
+"""
+
+import asyncio
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from cli.failures import CommandFailed, format_error
+from cli.options import Target
+from cli.terminal import echo
+from client.admin.admin import ConfigResource, ResourceType
+from client.offsets import EARLIEST
+from client.wording import count
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import Uuid
+from cluster.metadata.topic_names import INTERNAL_TOPICS
+from cluster.records.batch import parse_header
+from cluster.seams import Disk
+from node.salvage.committed import CommittedBatches
+from node.salvage.recovery import StoredLog, stored_logs
+from node.salvage.stray_log import open_stray
+from tools.backup.calls import BackupAdmin
+from tools.backup.folder import CHUNK_BYTES
+
+#: The survey of a log lets an interrupt through after this many batches.
+_STEP_BATCHES: Final = 256
+
+
+@dataclass(slots=True)
+class _Sent:
+    """What the leader has confirmed of one log."""
+
+    records: int = 0
+    size_bytes: int = 0
+    end_offset: int = 0
+    oldest_ms: int | None = None
+
+    def add(self, batch: bytearray) -> None:
+        header = parse_header(batch)
+        self.records += header.record_count
+        self.size_bytes += header.size
+        self.end_offset = header.next_offset
+        if header.latest_timestamp >= 0 and (self.oldest_ms is None or header.latest_timestamp < self.oldest_ms):
+            self.oldest_ms = header.latest_timestamp
+
+
+async def restore_records(target: Target, disk: Disk, topics: Collection[str]) -> None:
+    """Write back each stray log, or only those of `topics` if given. Raises CommandFailed if anything is left out."""
+    strays = [log for log in stored_logs(disk) if log.is_stray and (not topics or log.partition.topic in topics)]
+    if (absent := set(topics) - {log.partition.topic for log in strays}) or not strays:
+        raise CommandFailed("no logs were set aside here" + (f" for {', '.join(sorted(absent))}" if absent else ""))
+    for topic in sorted({log.partition.topic for log in strays}.intersection(INTERNAL_TOPICS)):
+        echo(f"{topic}: skipped, internal topic")
+    logs, incomplete = [log for log in strays if log.partition.topic not in INTERNAL_TOPICS], 0
+    async with BackupAdmin(target.config()) as admin:
+        topic_ids = await _topic_ids(admin, logs)
+        for log in logs:
+            try:
+                incomplete += not await _restore_log(admin, disk, log, topic_ids[log.partition.topic])
+            except KafkaError as error:
+                echo(f"{log.partition}: {_describe_refusal(error)}; keep {log.directory}")
+                incomplete += 1
+    if incomplete:
+        raise CommandFailed(f"{incomplete:,} of {count(len(logs), 'log')} could not be restored completely")
+
+
+async def _topic_ids(admin: BackupAdmin, logs: list[StoredLog]) -> dict[str, Uuid]:
+    """Return the id of each topic of `logs`, which are sorted. Raises CommandFailed if a partition does not exist."""
+    topic_ids = {}
+    for topic, needed in {log.partition.topic: log.partition.partition + 1 for log in logs}.items():
+        metadata = (await admin.describe_topics([topic]))[topic]
+        if isinstance(metadata, KafkaError) and metadata.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise metadata
+        if isinstance(metadata, KafkaError) or len(metadata.partitions) < needed:
+            raise CommandFailed(
+                f"there is no topic {topic} with {count(needed, 'partition')} -> choose other topics with --topic, or "
+                f"create it: blumfeld topic create {topic} -p {needed} --set retention.ms=-1"
+            )
+        topic_ids[topic] = metadata.topic_id
+    admin.cluster.track(topic_ids)
+    return topic_ids
+
+
+async def _restore_log(admin: BackupAdmin, disk: Disk, log: StoredLog, topic_id: Uuid) -> bool:
+    """Restore one log, print the result, and return whether the partition has all of its records."""
+    key, sent = log.partition, _Sent()
+    with open_stray(Path(disk.full_path(log.directory)), key) as stray:
+        committed = CommittedBatches(stray)
+        for number, _ in enumerate(committed.survey()):
+            if not number % _STEP_BATCHES:
+                await asyncio.sleep(0)
+        for chunk in _chunks(committed.read()):
+            await admin.restore_batches(
+                key, topic_id, b"".join(chunk), previous_end_offset=sent.end_offset, log_start_offset=stray.start_offset
+            )
+            for batch in chunk:
+                sent.add(batch)
+    losses = list(_describe_losses(committed))
+    start_offset = (await admin.offsets_at([key], EARLIEST))[key].offset
+    if sent.records and start_offset > stray.start_offset:
+        losses.append(f"the offsets below {start_offset}, which the topic has deleted")
+    warnings = await _retention_warnings(admin, key.topic, sent)
+    if not stray.has_entry:
+        warnings.append(
+            f"the directory has no intact record of the log's start and end, so offset {stray.start_offset} was taken "
+            "as its start -> check the first and the last records"
+        )
+    if committed.unavailable:
+        warnings.append("a key whose last value or tombstone was among the lost offsets has an earlier value")
+    verdict = f"keep {log.directory}" if losses or warnings else f"{log.directory} can be removed"
+    echo(f"{key}: {count(sent.records, 'record')} restored; {verdict}")
+    for line in (*(f"left out: {loss}" for loss in losses), *(f"warning: {warning}" for warning in warnings)):
+        echo(f"  {line}")
+    return not losses
+
+
+def _chunks(batches: Iterable[bytearray]) -> Iterator[list[bytearray]]:
+    chunk: list[bytearray] = []
+    size = 0
+    for batch in batches:
+        if chunk and size + len(batch) > CHUNK_BYTES:
+            yield chunk
+            chunk, size = [], 0
+        chunk.append(batch)
+        size += len(batch)
+    if chunk:
+        yield chunk
+
+
+def _describe_losses(committed: CommittedBatches) -> Iterator[str]:
+    for first, following in committed.unavailable:
+        offsets = f"from {first} on" if following is None else f"{first} to {following - 1}"
+        yield f"the offsets {offsets}, which are corrupt or missing"
+    if committed.undecided:
+        yield f"{count(committed.undecided, 'record')} of transactions that were open, or whose outcome is lost"
+
+
+def _describe_refusal(error: KafkaError) -> str:
+    if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+        return format_error(error)
+    return (
+        "the partition already has records that differ from this log's, or has compacted them -> to restore this log, "
+        "create the topic anew, and turn on producers and compaction afterwards"
+    )
+
+
+async def _retention_warnings(admin: BackupAdmin, topic: str, sent: _Sent) -> list[str]:
+    resource = ConfigResource(ResourceType.TOPIC, topic)
+    entries = (await admin.describe_configs([resource]))[resource]
+    if isinstance(entries, KafkaError):
+        raise entries
+    config = {entry.name: entry.value or "" for entry in entries}
+    age_ms = 0 if sent.oldest_ms is None else admin.cluster.clock.wall_ms() - sent.oldest_ms
+    return [
+        f"{name}={config[name]} will delete restored records -> blumfeld topic alter {topic} --set {name}=-1"
+        for name, amount in (("retention.ms", age_ms), ("retention.bytes", sent.size_bytes))
+        if "delete" in config["cleanup.policy"] and 0 <= int(config[name]) < amount
+    ]

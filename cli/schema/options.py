@@ -1,0 +1,46 @@
+"""The options with which a command finds its schema registry."""
+
+import os
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+
+from tools.local_cluster import LOCAL_DIRECTORY_KEY
+from tools.registry_target import URL_VARIABLE, RegistryTarget
+from tools.target import Target
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+def registry_options(command: F) -> F:
+    """Decorate a command, below `target_options`. It receives `registry`, which holds the `target`."""
+
+    def with_registry(*, target: Target, registry_url: str | None, registry_ca: Path | None, **kwargs: Any) -> Any:
+        context = click.get_current_context()
+        directory = context.meta.get(LOCAL_DIRECTORY_KEY)
+        from_environment = None if registry_url or context.params.get("directory") else os.environ.get(URL_VARIABLE)
+        registry = RegistryTarget(
+            target=target,
+            directory=directory and directory.absolute(),
+            url=registry_url or from_environment,
+            is_from_environment=bool(from_environment),
+            authority_file=registry_ca,
+        )
+        return command(registry=registry, **kwargs)
+
+    with_registry.__name__, with_registry.__doc__ = command.__name__, command.__doc__
+    click.option(
+        "--registry-ca",
+        type=click.Path(path_type=Path),
+        metavar="FILE",
+        help="The authority of the registry's certificate, as PEM.",
+    )(with_registry)
+    click.option(
+        "--registry",
+        "registry_url",
+        metavar="URL",
+        help=f"The schema registry.  [env: {URL_VARIABLE}; default: that of the local cluster]",
+    )(with_registry)
+    return with_registry  # type: ignore[return-value]

@@ -1,0 +1,127 @@
+"""Starts a local cluster in a helper process, so that the cluster ends when the calling process exits.
+
+This module imports little, to keep the startup of test suites and of `blumfeld run` fast.
+"""
+
+import json
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import IO, Any
+
+from testkit.local.cluster import ClusterError, LocalCluster, load, print_ignored_settings
+from testkit.local.proxy_process import wait_for_proxy
+from tools.local_cluster import DIRECTORY_VARIABLE, TEST_DIRECTORY_PREFIX
+
+#: Timeout for the helper process to kill its nodes and exit.
+_EXIT_TIMEOUT_S = 40.0
+
+
+class ClusterHandle:
+    """A handle on a cluster in a helper process. The helper starts nodes; callers signal them through `local`."""
+
+    def __init__(self, local: LocalCluster, helper: "subprocess.Popen[str]", stderr_file: IO[str]) -> None:
+        self.local = local
+        self._helper = helper
+        self._stderr_file = stderr_file
+        self._lock = threading.Lock()
+
+    def start(self, node_id: int) -> float:
+        """Start a stopped node, wait until it is in service and return the elapsed seconds. Raises ClusterError."""
+        return float(self._call({"start": node_id})["seconds"])
+
+    def start_proxy(self) -> None:
+        """Raises ClusterError."""
+        self._call({"start_proxy": True})
+        self.local = self.local.reloaded()
+        wait_for_proxy(self.local)
+
+    @property
+    def client_servers(self) -> str:
+        """The bootstrap servers for the program under test: those of the fault proxy, if there is one."""
+        return self.local.proxy_servers or self.local.bootstrap_servers
+
+    def decisions(self, since_ms: int) -> list[str]:
+        """Return the controllers' topic changes since the wall-clock time `since_ms`. Raises ClusterError."""
+        return list(self._call({"decisions_since_ms": since_ms})["decisions"])
+
+    def _call(self, command: Mapping[str, Any]) -> dict[str, Any]:
+        assert self._helper.stdin is not None, "the helper was started with pipes"
+        with self._lock:
+            try:
+                self._helper.stdin.write(json.dumps(command) + "\n")
+                self._helper.stdin.flush()
+            except (OSError, ValueError):
+                raise ClusterError("this cluster has been shut down") from None
+            return _read_response(self._helper, self._stderr_file)
+
+
+def variables_for(bootstrap_servers: str, handle: ClusterHandle | None) -> dict[str, str]:
+    """Return the environment variables that lead a program to a cluster. An external one has no `handle`."""
+    variables = dict.fromkeys(("KAFKA_BOOTSTRAP_SERVERS", "BOOTSTRAP_SERVERS"), bootstrap_servers)
+    if handle is not None:
+        variables["SCHEMA_REGISTRY_URL"] = handle.local.schema_registry_url or ""
+        variables[DIRECTORY_VARIABLE] = str(handle.local.directory)
+        if handle.local.faults_url:
+            variables["BLUMFELD_FAULTS_URL"] = handle.local.faults_url
+    return variables
+
+
+@contextmanager
+def helper_cluster(nodes: int, settings: Mapping[str, str], *, faults: bool = False) -> Iterator[ClusterHandle]:
+    """Run a cluster of `nodes` nodes, with `settings` added to server.properties, for a `with` block.
+
+    Raises ClusterError.
+    """
+    with (
+        tempfile.TemporaryDirectory(prefix=TEST_DIRECTORY_PREFIX, ignore_cleanup_errors=True) as directory,
+        tempfile.TemporaryFile("w+") as stderr_file,
+    ):
+        assignments = [f"{key}={value}" for key, value in settings.items()]
+        helper = subprocess.Popen(
+            [sys.executable, "-P", "-m", f"{__package__}.cluster_process", directory, str(nodes), *assignments],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=stderr_file,
+            text=True,
+            # Keep Ctrl-C from reaching the cluster, which the program may need during cleanup.
+            start_new_session=True,
+        )
+        try:
+            _read_response(helper, stderr_file)
+            cluster = load(Path(directory))
+            print_ignored_settings(cluster)
+            handle = ClusterHandle(cluster, helper, stderr_file)
+            if faults:
+                handle.start_proxy()
+            yield handle
+        finally:
+            _stop_helper(helper)
+
+
+def _read_response(helper: "subprocess.Popen[str]", stderr_file: IO[str]) -> dict[str, Any]:
+    assert helper.stdout is not None, "the helper was started with pipes"
+    line = helper.stdout.readline()
+    if not line:
+        stderr_file.seek(0)
+        raise ClusterError(f"the cluster's helper process has exited:\n{stderr_file.read().strip()}")
+    response: dict[str, Any] = json.loads(line)
+    if "error" in response:
+        raise ClusterError(response["error"])
+    return response
+
+
+def _stop_helper(helper: "subprocess.Popen[str]") -> None:
+    assert helper.stdin is not None, "the helper was started with pipes"
+    with helper:
+        try:
+            helper.stdin.close()
+            helper.wait(_EXIT_TIMEOUT_S)
+        except BrokenPipeError:
+            pass  # The helper has already exited.
+        except subprocess.TimeoutExpired:
+            helper.kill()

@@ -1,0 +1,162 @@
+"""A helper process that runs a cluster for its parent, such as a test, and ends it when the parent exits.
+
+    python -P -m blumfeld.testkit.temporary.cluster_process DIRECTORY NODES [KEY=VALUE ...]
+
+It forks the nodes, including restarted ones, so that they start quickly. It writes a line of JSON when the cluster is
+up, and one in response to each JSON command on standard input. When standard input closes, which happens however the
+parent exits, it kills all nodes and removes the directory. The parent's side of this protocol
+is `testkit/temporary/cluster_handle.py`.
+"""
+
+import asyncio
+import json
+import os
+import select
+import shutil
+import signal
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from cluster.config.properties import parse_assignments
+from cluster.config.values import ConfigError
+from cluster.errors import KafkaError
+from cluster.host.rng import SystemRng
+from cluster.ids import format_uuid
+from node.runtime.processes import describe_exit, fork, prepare_to_fork, reap
+from node.runtime.serving import load_roles
+from testkit.local.cluster import ClusterError, LocalCluster, LocalNode, create, kill_all, load
+from testkit.local.free_ports import free_ports
+from testkit.local.proxy_process import start_proxy, stop_proxy
+from testkit.local.registry_process import start_registry, stop_registry
+from testkit.local.up import fork_node, wait_until_in_service
+
+#: Commands are much shorter than this, so each arrives in one read.
+_COMMAND_BYTES_MAX = 4096
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Return the exit code: 0 if the cluster started and ran until the parent was done."""
+    directory, nodes, *assignments = arguments
+    # Reserve the original standard output for responses, and redirect all other output to standard error.
+    response_fd = os.dup(1)
+    os.dup2(2, 1)
+    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
+    try:
+        return _run_cluster(Path(directory), int(nodes), assignments, response_fd)
+    finally:
+        shutil.rmtree(directory, ignore_errors=True)
+
+
+def _run_cluster(directory: Path, nodes: int, assignments: Sequence[str], response_fd: int) -> int:
+    parent = os.getppid()
+    load_roles()
+    # Imported before the fork, together with the roles.
+    from testkit.temporary import decisions  # noqa: F401
+
+    prepare_to_fork()
+    started_at = time.monotonic()
+    try:
+        cluster_id = format_uuid(SystemRng().uuid())
+        cluster = create(directory, nodes, free_ports(nodes), cluster_id, parse_assignments(assignments))
+    except (ClusterError, ConfigError, OSError) as error:
+        _write_response(response_fd, {"error": str(error)})
+        return 1
+    handler = _CommandHandler(cluster, response_fd)
+    try:
+        start_registry(cluster, 0, detach=False).save()
+        if not handler.respond(lambda: handler.start(cluster.nodes, started_at)):
+            return 1
+        while command := _next_command(parent):
+            handler.run(command)
+        return 0
+    finally:
+        stop_registry(cluster)
+        stop_proxy(cluster)
+        # A test may have added nodes.
+        with suppress(ClusterError, OSError):
+            cluster = load(directory)
+        kill_all(cluster)
+
+
+class _CommandHandler:
+    def __init__(self, cluster: LocalCluster, response_fd: int) -> None:
+        self._cluster = cluster
+        self._response_fd = response_fd
+
+    def run(self, command: Mapping[str, Any]) -> None:
+        """Execute a command and write its response."""
+        match command:
+            case {"start": int(node_id)}:
+                self.respond(lambda: self.start([self._cluster.node(node_id)], time.monotonic()))
+            case {"start_proxy": True}:
+                self.respond(self._start_proxy)
+            case {"decisions_since_ms": int(since_ms)}:
+                self.respond(lambda: self._report_decisions(since_ms))
+            case _:
+                _write_response(self._response_fd, {"error": f"unknown command {command}"})
+
+    def respond(self, work: Callable[[], dict[str, Any] | None]) -> bool:
+        """Run `work` and write its result (unless None) or its error. Return whether it succeeded."""
+        try:
+            result = work()
+        except (ClusterError, OSError) as error:
+            _write_response(self._response_fd, {"error": str(error)})
+            return False
+        if result is not None:
+            _write_response(self._response_fd, result)
+        return True
+
+    def start(self, nodes: Sequence[LocalNode], started_at: float) -> dict[str, Any]:
+        """Start stopped nodes and wait until clients can use them. Raises ClusterError."""
+        reap()
+        for node in nodes:
+            if node.pid is not None:
+                raise ClusterError(f"node {node.node_id} is already running (pid {node.pid})")
+        # The nodes are killed when this process exits, however it exits.
+        pids = {node: fork_node(node, parent_death_signal=signal.SIGKILL) for node in nodes}
+        wait_until_in_service(self._cluster, nodes, lambda node: os.waitpid(pids[node], os.WNOHANG)[0] != 0)
+        return {"seconds": round(time.monotonic() - started_at, 3)}
+
+    def _start_proxy(self) -> dict[str, Any]:
+        start_proxy(self._cluster.reloaded(), detach=False).save()
+        return {}
+
+    def _report_decisions(self, since_ms: int) -> None:
+        """Query the controllers from a child process, because a process that has used gRPC cannot fork safely."""
+        pid = fork("decisions", lambda: self._query_decisions(since_ms), parent_death_signal=signal.SIGKILL)
+        code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        if code:
+            raise ClusterError(f"the controllers could not be queried: {describe_exit(code)}")
+
+    def _query_decisions(self, since_ms: int) -> int:
+        from testkit.temporary.decisions import decisions
+
+        try:
+            _write_response(self._response_fd, {"decisions": asyncio.run(decisions(self._cluster, since_ms))})
+        except KafkaError as error:
+            _write_response(self._response_fd, {"error": str(error)})
+        return 0
+
+
+def _next_command(parent: int) -> dict[str, Any] | None:
+    """Return the next command, or None if the parent has closed the pipe or exited."""
+    while not select.select([0], [], [], 1.0)[0]:
+        # Another process may have inherited the pipe, so also check whether the parent is still alive.
+        if os.getppid() != parent:
+            return None
+    line = os.read(0, _COMMAND_BYTES_MAX)
+    return json.loads(line) if line else None
+
+
+def _write_response(response_fd: int, content: Mapping[str, Any]) -> None:
+    """Write one complete JSON line, even if it exceeds the pipe's buffer."""
+    with os.fdopen(os.dup(response_fd), "w") as file:
+        file.write(json.dumps(content) + "\n")
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,32 @@
+"""Fetches the topic changes made by a local cluster's controllers and formats them with their causes.
+
+Internal topics are omitted, because __consumer_offsets alone has fifty partitions.
+"""
+
+from datetime import datetime
+
+from client.admin.admin import Admin
+from client.admin.history import Decision
+from cluster.metadata.history import EVENTS_PER_QUERY_MAX
+from cluster.metadata.topic_names import INTERNAL_TOPICS
+from testkit.local.cluster import HOST, LocalCluster
+
+_TIMEOUT_MS = 5000
+
+
+async def decisions(cluster: LocalCluster, since_ms: int) -> list[str]:
+    """Return one line per change since the wall-clock time `since_ms`, oldest first. Raises KafkaError."""
+    running = [node for node in cluster.nodes if node.pid is not None]
+    async with Admin(bootstrap_servers=",".join(f"{HOST}:{node.port}" for node in running)) as admin:
+        history = await admin.describe_history(limit=EVENTS_PER_QUERY_MAX, timeout_ms=_TIMEOUT_MS)
+    return [
+        format_decision(decision)
+        for decision in history
+        if decision.timestamp_ms >= since_ms and decision.topic is not None and decision.topic not in INTERNAL_TOPICS
+    ]
+
+
+def format_decision(decision: Decision) -> str:
+    """Format a change, such as `12:00:01.500 orders/0: leader 1 → 2 (epoch 1), because broker 1 was fenced (...)`."""
+    time = datetime.fromtimestamp(decision.timestamp_ms / 1000).time().isoformat(timespec="milliseconds")
+    return f"{time} {decision.text}, because {decision.reason}"

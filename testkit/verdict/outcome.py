@@ -1,0 +1,238 @@
+"""Lets the program finish its input, and collects the facts for the reference or for a verdict."""
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import Final
+
+from client import ConsumerRecord
+from cluster.ids import TopicPartition
+from testkit.verdict.judge import (
+    Finding,
+    Output,
+    Reference,
+    Undecided,
+    Verdict,
+    compare,
+    conclude,
+    is_beyond_repair,
+    make_reference,
+)
+from testkit.verdict.stage import INTERNAL_TOPIC, Stage
+from testkit.verdict.trial import Profile, Trial, new_trial
+from tools.verify.exit_codes import EXIT_LOST, EXIT_VIOLATION
+
+#: Stands for the topic in a line of the check command.
+_CHECK: Final = "--check"
+_CHECK_VERDICTS: Final = {EXIT_LOST: Verdict.LOST, EXIT_VIOLATION: Verdict.DOUBLED}
+_LOOK_S: Final = 0.2
+#: Longer than the 5 s between automatic commits in most libraries.
+_USUAL_PAUSE_S: Final = 7.0
+#: Longer than the 30 s between the commits of Kafka Streams.
+_LONG_PAUSE_S: Final = 35.0
+_QUIET_S: Final = 1.5
+_ROUNDS_MAX: Final = 4
+#: A program that keeps working is awaited for this many times --timeout.
+_BUSY_TIMEOUTS_MAX: Final = 3
+
+
+class Outcome:
+    """What a trial has written and committed. Its methods raise KafkaError, TimeoutError and Undecided."""
+
+    def __init__(self, trial: Trial) -> None:
+        self._trial, self._stage, self._profile = trial, trial.stage, trial.profile
+        self._records: list[ConsumerRecord] = []
+        self._rows: list[Output] = []
+        self._writes_read = 0
+        self.check_code = 0
+
+    @property
+    def outputs(self) -> list[Output]:
+        ignored = {*self._profile.ignored, *self._stage.plan.inputs}
+        return self._rows + [
+            Output(each.topic, each.key, each.value)
+            for each in self._records
+            if each.topic in self._stage.plan.outputs
+            or not (each.topic in ignored or INTERNAL_TOPIC.search(each.topic))
+        ]
+
+    async def check(self) -> None:
+        if self._stage.plan.check:
+            self.check_code, printed = await self._stage.run(["sh", "-c", self._stage.plan.check])
+            self._rows = [Output(_CHECK, None, line) for line in sorted(printed.splitlines()) if line.strip()]
+
+    async def _read_news(self) -> None:
+        traffic = self._trial.traffic
+        # A write is seen before the broker has it, so read again for a moment.
+        if self._writes_read != traffic.writes or self._trial.idle_s < _QUIET_S:
+            self._writes_read = traffic.writes
+            self._records = await self._stage.read(set(traffic.written))
+
+    async def collect(self) -> None:
+        """Read everything, once the program has stopped."""
+        self._records = await self._stage.read(set(self._trial.traffic.written), is_final=True)
+        await self.check()
+        if self.check_code not in (0, *_CHECK_VERDICTS):
+            raise Undecided(f"the check command ended with {self.check_code} -> end with 0, 11 (lost) or 12 (doubled)")
+
+    def finding(self, reference: Reference) -> Finding:
+        if verdict := _CHECK_VERDICTS.get(self.check_code):
+            return Finding(verdict, f"the check command ended with {self.check_code}", self._rows)
+        return compare(reference, self.outputs)
+
+    async def is_committed(self, *, with_input: bool = True) -> bool:
+        """Return whether the groups have committed the input, and the records that the program wrote for itself."""
+        ends = {key: end for key, end in self._trial.ends.items() if end and with_input}
+        subscriptions = self._profile.subscriptions.union(
+            next((life.subscriptions for life in reversed(self._trial.traffic.lives) if life.subscriptions), ())
+        )
+        offered = self._trial.traffic.offered
+        if any(offered.get(key, 0) < end for key, end in ends.items()):
+            return False
+        ends |= {TopicPartition(each.topic, each.partition): each.offset + 1 for each in self._records}
+        for group, topic in subscriptions:
+            found = {key: each.offset for key, each in (await self._stage.admin.list_group_offsets(group)).items()}
+            if any(key.topic == topic and found.get(key, 0) < end for key, end in ends.items()):
+                return False
+        return True
+
+    async def run(self, idle_limit_s: float, enough: Reference | None = None) -> bool:
+        """Keep the program running until it has committed all, or written `enough`. Return False if it idles before."""
+        trial = self._trial
+        deadline = time.monotonic() + _BUSY_TIMEOUTS_MAX * trial.timeout_s
+        while time.monotonic() < deadline:
+            await self._read_news()
+            if (enough and self.finding(enough).is_whole) or await self.is_committed():
+                return True
+            if trial.is_running:
+                if trial.idle_s > (idle_limit_s if trial.is_reading else trial.timeout_s):
+                    return False
+            elif trial.has_fetched_all and trial.has_ended_well:
+                return False
+            await trial.keep_running()
+            await asyncio.sleep(_LOOK_S)
+        raise Undecided("the program does not finish its input -> use fewer records, or raise --timeout")
+
+    async def linger(self, quiet_s: Callable[[], float]) -> float:
+        """Wait until the output has not grown for `quiet_s()`, as work may follow a commit. Return the longest gap."""
+        trial, started = self._trial, time.monotonic()
+        changed, gap_s = started, 0.0
+        await self.check()
+        while trial.is_running and time.monotonic() < changed + quiet_s():
+            if changed > started + gap_s + trial.timeout_s:
+                raise Undecided("the program keeps writing after its input -> name the topics that count with --output")
+            before = self._writes_read, len(self._rows)
+            await asyncio.sleep(min(quiet_s(), _QUIET_S) / 2)
+            await self._read_news()
+            await self.check()
+            if before != (self._writes_read, len(self._rows)):
+                changed, gap_s = time.monotonic(), max(gap_s, time.monotonic() - changed)
+        return gap_s
+
+    @property
+    def patience_s(self) -> float:
+        """How long to wait for a missing record. Only a program with state, such as an outbox, can still have it."""
+        traffic, stage = self._trial.traffic, self._stage
+        has_state = stage.has_state or any(key.topic in traffic.written for key in traffic.life.last_fetch)
+        settle_s = stage.plan.settle_ms / 1000
+        return settle_s if has_state else min(settle_s, _USUAL_PAUSE_S)
+
+
+async def take_reference(stage: Stage) -> tuple[Reference, Profile]:
+    """Run the program twice without faults."""
+    profile, plan = Profile(), stage.plan
+    first, subscriptions, is_committed = await _undisturbed(stage, profile, _USUAL_PAUSE_S)
+    if not is_committed:
+        # SIGTERM does not make the program commit, or has interrupted it.
+        first, subscriptions, _ = await _undisturbed(stage, profile, _LONG_PAUSE_S)
+    if not first and not plan.check:
+        raise Undecided("the program wrote no records -> create its topics with --output; for a database, use --check")
+    second, again, _ = await _undisturbed(stage, profile, profile.pause_s + _USUAL_PAUSE_S, len(first))
+    # A group whose id changes with each start is left out.
+    profile.subscriptions = subscriptions & again
+    profile.outputs = {each.topic for each in first} - {_CHECK}
+    reference = make_reference(first, second, len(stage.records), plan.id_fields, totals=plan.totals)
+    if plan.check:
+        await stage.reset()
+        code, printed = await stage.run(["sh", "-c", plan.check])
+        if code == 0 and len([line for line in printed.splitlines() if line.strip()]) >= sum(
+            each.topic == _CHECK for each in first
+        ):
+            raise Undecided(
+                "the check command finds as much after a reset as after a run -> let --check print a line for each "
+                "stored record, and let --reset delete them"
+            )
+    return reference, profile
+
+
+async def _undisturbed(
+    stage: Stage, profile: Profile, idle_limit_s: float, expected: int = 0
+) -> tuple[list[Output], set[tuple[str, str]], bool]:
+    """Update `profile`. Return the output, the groups with their topics, and whether they have committed all."""
+    async with new_trial(stage, profile) as trial:
+        outcome, traffic, named = Outcome(trial), trial.traffic, set(stage.plan.outputs)
+        await trial.start()
+        # What is written before any input, such as an announcement of the start, is not an output.
+        profile.ignored |= traffic.written - named
+        if expected:
+            # Other batches, and another order of the partitions, so that an output which depends on them differs.
+            trial.unfed.sort(key=lambda each: -each.partition)
+            for share in (0.13, 0.3):
+                await trial.feed(share)
+                await trial.until(lambda: trial.has_fetched_all, _QUIET_S)
+        await trial.feed()
+
+        def quiet_s() -> float:
+            size = len(outcome.outputs)
+            if outcome.check_code or size < expected or not (size or stage.plan.check):
+                return profile.linger_s + outcome.patience_s
+            # In the first run, fewer outputs than inputs may be the work of a filter.
+            return _LOOK_S if expected or size >= len(stage.records) else _USUAL_PAUSE_S
+
+        profile.needs_stop = not await outcome.run(idle_limit_s)
+        profile.pause_s = max(profile.pause_s, trial.longest_pause_s)
+        if not profile.needs_stop:
+            profile.linger_s = max(profile.linger_s, await outcome.linger(quiet_s))
+        await trial.stop()
+        await outcome.collect()
+        if outcome.check_code:
+            raise Undecided(f"the check command ended with {outcome.check_code} after a run without faults")
+        profile.apis |= traffic.apis
+        profile.ignored |= traffic.written - named if named else set()
+        subscriptions = {each for life in traffic.lives for each in life.subscriptions}
+        return outcome.outputs, subscriptions, await outcome.is_committed()
+
+
+async def finish(trial: Trial, reference: Reference) -> Finding:
+    """Feed the rest of the input, and judge. A record is lost only if a further start does not ask for it again."""
+    outcome, profile, plan = Outcome(trial), trial.profile, trial.stage.plan
+    # Where doubles are allowed, a whole output ends the scenario: the last input follows all that is read again.
+    enough = reference if trial.unfed and reference.is_distinct and not (plan.exactly_once or plan.check) else None
+
+    def quiet_s() -> float:
+        if outcome.finding(reference).is_whole:
+            return 2 * profile.linger_s if plan.exactly_once or not reference.is_distinct else 0
+        return max(2 * profile.linger_s, 0 if not number else _QUIET_S if profile.has_lost else outcome.patience_s)
+
+    await trial.start()
+    await trial.feed()
+    for number in range(_ROUNDS_MAX):
+        earlier_count = len(outcome.outputs)
+        idle_limit_s = profile.pause_s + (_QUIET_S if profile.needs_stop else _USUAL_PAUSE_S) * 2**number
+        if not await outcome.run(idle_limit_s, enough) and trial.is_running and not profile.needs_stop:
+            trial.doubt = "the program stalled, and its new start can hide a loss -> let it exit on such an error"
+        await outcome.linger(quiet_s)
+        await (trial.kill() if enough and outcome.finding(reference).is_whole else trial.stop())
+        await outcome.collect()
+        finding = outcome.finding(reference)
+        is_over = (
+            number > 0
+            and is_beyond_repair(reference, outcome.outputs, trial.reread_count, len(outcome.outputs) - earlier_count)
+            and await outcome.is_committed(with_input=False)
+        )
+        if is_over or (finding.is_whole and (not plan.exactly_once or await outcome.is_committed())):
+            return conclude(finding, unfired=trial.unfired)
+        if number + 1 < _ROUNDS_MAX:
+            await trial.start()
+    unfinished = "the program reads a part of its input again at each start -> let it commit its last records"
+    return conclude(finding, unfinished=unfinished, unfired=trial.unfired)

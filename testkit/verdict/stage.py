@@ -1,0 +1,156 @@
+"""What all scenarios share: the cluster, its proxy, the input, and the check and reset commands."""
+
+import os
+import re
+import shutil
+import signal
+import sys
+import tempfile
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import IO, Final
+
+from client import Consumer, ConsumerRecord, NewTopic
+from client.producer.partitioner import partition_for_key
+from cluster.ids import TopicPartition
+from testkit.proxy.relay import Proxy
+from testkit.temporary.cluster_handle import ClusterHandle, variables_for
+from testkit.verdict.judge import Undecided
+from testkit.verdict.members import GroupAdmin
+from testkit.verdict.plan import Plan
+from testkit.verdict.program import Program
+from tools.target import Target
+from tools.test_support.reset import reset
+from tools.test_support.waiting import wait_until
+
+#: The state topics of Kafka Streams, Faust and Quix Streams, and the cluster's own topics.
+INTERNAL_TOPIC: Final = re.compile(r"^(_|changelog__|repartition__)|-(changelog|repartition)$|-subscription-\w+-topic$")
+POLL_S: Final = 0.02
+_FORMATS: Final = {".csv": "csv", ".json": "json-values"}
+_RECORDS_MIN: Final = 12
+_RECORDS_MAX: Final = 10_000
+_TAIL_BYTES: Final = 2000
+_TAIL_LINES: Final = 8
+
+
+class BadInput(Exception):
+    """The message gives the cause and a fix."""
+
+
+@dataclass
+class Stage:
+    """Its methods raise KafkaError, TimeoutError and Undecided."""
+
+    plan: Plan
+    cluster: ClusterHandle
+    target: Target
+    admin: GroupAdmin
+    proxy: Proxy
+    proxy_servers: str
+    #: Receives what the program and the commands print in the current scenario.
+    log: IO[bytes]
+    records: list[ConsumerRecord] = field(default_factory=list)
+
+    @property
+    def _state_directory(self) -> Path:
+        return self.cluster.local.directory / "program-state"
+
+    @property
+    def has_state(self) -> bool:
+        """Whether the program may have stored records outside the cluster."""
+        return bool(self.plan.reset or self.plan.check) or any(files for *_, files in os.walk(self._state_directory))
+
+    def variables(self, servers: str) -> dict[str, str]:
+        # Kafka Streams keeps its state below java.io.tmpdir by default.
+        java = f'"-Djava.io.tmpdir={self._state_directory}" {os.environ.get("JAVA_TOOL_OPTIONS", "")}'.strip()
+        return variables_for(servers, self.cluster) | {
+            "BLUMFELD_STATE_DIR": str(self._state_directory),
+            "JAVA_TOOL_OPTIONS": java,
+        }
+
+    async def load_input(self) -> None:
+        """Read the files with `blumfeld produce`, once, so that all runs get the same times. Raises BadInput."""
+        await self.reset()
+        placed = []
+        for topic, file in self.plan.inputs.items():
+            produce = [sys.executable, "-P", "-m", "blumfeld", "produce", topic, "--file", str(file), "-q", "-p", "0"]
+            style = _FORMATS.get(file.suffix.lower(), "lines")
+            if (await self.run([*produce, "--format", style, *self.plan.input_options]))[0]:
+                raise BadInput(f"{file} cannot be loaded: {' '.join(self.log_tail()[-2:])}")
+            ends = await self.admin.end_offsets(topic)
+            if not _RECORDS_MIN <= (size := sum(ends.values())) <= _RECORDS_MAX:
+                raise BadInput(f"an input needs {_RECORDS_MIN} to {_RECORDS_MAX:,} records, and {file} has {size:,}")
+            records = await self.read([topic])
+            for at, each in enumerate(records):
+                partition = at % len(ends) if each.key is None else partition_for_key(each.key, len(ends))
+                placed.append((at / size, each._replace(partition=partition)))
+        self.records = [record for _, record in sorted(placed, key=lambda each: each[0])]
+
+    async def reset(self) -> None:
+        """Return to empty topics, no groups and no state."""
+        self.log.truncate(0)
+        await reset(self.admin, None, self.plan.timeout_ms, keep_topics=False)
+        shutil.rmtree(self._state_directory, ignore_errors=True)
+        self._state_directory.mkdir(exist_ok=True)
+        names = {*self.plan.inputs, *self.plan.outputs}
+        for name in names:
+            await self.admin.create_topic(NewTopic(name=name))
+
+        async def look_up() -> None:
+            for name in names:
+                await self.admin.end_offsets(name)
+
+        await wait_until(look_up, self.plan.timeout_ms)
+        if self.plan.reset and (code := (await self.run(["sh", "-c", self.plan.reset]))[0]):
+            raise Undecided(f"the reset command ended with {code}")
+
+    async def run(self, command: Sequence[str]) -> tuple[int, bytes]:
+        """Run a command that bypasses the proxy. Return its exit code and its standard output."""
+        with tempfile.TemporaryFile() as output:
+            program = Program(command, self.variables(self.target.bootstrap_servers), output, self.log)
+
+            async def obstacle() -> str | None:
+                return f"`{command[-1]}` has not ended -> raise --timeout" if program.exit_code is None else None
+
+            try:
+                await wait_until(obstacle, self.plan.timeout_ms)
+            finally:
+                # A reset command that has ended may have started a database, which stays.
+                if program.exit_code is None:
+                    program.send(signal.SIGKILL)
+            output.seek(0)
+            return program.exit_code or 0, output.read()
+
+    async def read(self, topics: Collection[str], *, is_final: bool = False) -> list[ConsumerRecord]:
+        """Return the committed records. A final read waits for the markers of all transactions."""
+        records: list[ConsumerRecord] = []
+        config = self.target.config(
+            isolation_level="read_committed",
+            auto_offset_reset="earliest",
+            fetch_max_wait_ms=20,
+            allow_auto_create_topics=False,
+        )
+
+        async def attempt() -> None:
+            records.clear()
+            ends: dict[TopicPartition, int] = {}
+            for topic in topics:
+                ends |= await self.admin.end_offsets(topic)
+            async with Consumer(config) as consumer:
+                consumer.assign(list(ends))
+                ends = ends if is_final else await consumer.end_offsets(list(ends))
+                while ends := {key: end for key, end in ends.items() if await consumer.position(key) < end}:
+                    records.extend(await consumer.poll(20))
+
+        if topics:
+            await wait_until(attempt, self.plan.timeout_ms)
+        return sorted(records, key=lambda each: each[:3])
+
+    def log_tail(self) -> list[str]:
+        size = os.fstat(self.log.fileno()).st_size
+        return (
+            os.pread(self.log.fileno(), _TAIL_BYTES, max(0, size - _TAIL_BYTES))
+            .decode(errors="replace")
+            .splitlines()[-_TAIL_LINES:]
+        )

@@ -1,0 +1,154 @@
+"""The facts that a program's requests show. No I/O."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from client.wording import count
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+from cluster.records.batch import parse_header
+from testkit.proxy.calls import Call
+from testkit.proxy.rules import Fault
+
+_LINES_MAX: Final = 12
+_EFFECTS: Final = {"hold": "held", "refuse": "refused", "lose-response": "response lost", "delay": "delayed"}
+
+
+def commits_nothing(call: Call) -> bool:
+    """Some clients commit offset 0 before their first record. A fault that hit this request would test nothing."""
+    return call.api in ("OffsetCommit", "TxnOffsetCommit") and all(
+        each.committed_offset <= 0 for _, entry in call.entries for each in entry.partitions
+    )
+
+
+@dataclass
+class Life:
+    """What one start of the program has done."""
+
+    lowest_fetch: dict[TopicPartition, int] = field(default_factory=dict)
+    last_fetch: dict[TopicPartition, int] = field(default_factory=dict)
+    #: The groups and topics for which it has sent offsets.
+    subscriptions: set[tuple[str, str]] = field(default_factory=set)
+    transactional_ids: set[str] = field(default_factory=set)
+    #: The last request with which it joined a group.
+    join: Any = None
+
+
+class Traffic:
+    """The requests of one scenario."""
+
+    def __init__(self, is_ignored: Callable[[str], bool]) -> None:
+        """Writes to an ignored topic, such as periodic metrics, do not count as work."""
+        self._is_ignored = is_ignored
+        self.lives = [Life()]
+        self.apis: set[str] = set()
+        self.groups: set[str] = set()
+        #: The partitions in which a start began after records, although nothing was committed.
+        self.skipped: set[TopicPartition] = set()
+        self.written: set[str] = set()
+        #: The partition of the last write that a fault has hit.
+        self.last_hit: TopicPartition | None = None
+        #: The highest offsets that the program has asked to commit. The broker may not have got or accepted them.
+        self.offered: dict[TopicPartition, int] = {}
+        #: How many requests have raised an offset in `offered`, or asked to commit a transaction.
+        self.commits = 0
+        self.writes = 0
+        #: Rises with each request that shows work, unlike heartbeats and repeated fetches.
+        self.progress = 0
+        self.lines: list[str] = []
+        self.acks = -1
+
+    @property
+    def life(self) -> Life:
+        return self.lives[-1]
+
+    def observe(self, call: Call, fault: Fault | None) -> None:
+        self.apis.add(call.api)
+        self.groups.update(call.groups)
+        if call.body is not None and (details := self._read(call, fault)):
+            self.progress += 1
+            self.lines.append(f"{call.api} {details}" + (f"  [{_EFFECTS[fault.action]}]" if fault else ""))
+
+    def _read(self, call: Call, fault: Fault | None) -> str:
+        body = call.body
+        match call.api:
+            case "Fetch":
+                self._read_fetch(call)
+            case "Produce":
+                return self._read_produce(call, fault)
+            case "OffsetCommit" | "TxnOffsetCommit":
+                return self._read_commit(call)
+            case "EndTxn":
+                self.commits += body.committed and bool(self.writes or self.offered)
+                return "commit" if body.committed else "abort"
+            case "InitProducerId" if body.transactional_id:
+                self.life.transactional_ids.add(body.transactional_id)
+                return str(body.transactional_id)
+            case "JoinGroup" | "ConsumerGroupHeartbeat" | "StreamsGroupHeartbeat" if not getattr(
+                body, "member_epoch", 0
+            ):
+                self.life.join = body
+                return f"joins {body.group_id}"
+        return ""
+
+    def _read_fetch(self, call: Call) -> None:
+        for topic, entry in call.entries:
+            for each in entry.partitions:
+                key, offset, life = TopicPartition(topic, each.partition), each.fetch_offset, self.life
+                if offset and key not in life.last_fetch and key not in self.offered:
+                    self.skipped.add(key)
+                self.progress += life.last_fetch.get(key) != offset
+                life.last_fetch[key] = offset
+                life.lowest_fetch[key] = min(offset, life.lowest_fetch.get(key, offset))
+
+    def _read_produce(self, call: Call, fault: Fault | None) -> str:
+        self.written |= call.topics
+        if all(map(self._is_ignored, call.topics)):
+            return ""
+        self.writes += 1
+        if call.body.acks != -1:
+            self.acks = call.body.acks
+        parts = []
+        for topic, entry in call.entries:
+            for each in entry.partition_data:
+                try:
+                    header = parse_header(each.records or b"")
+                except KafkaError:
+                    continue
+                if fault and fault.topic == topic:
+                    self.last_hit = TopicPartition(topic, each.index)
+                parts.append(f"{topic}/{each.index}: {count(header.record_count, 'record')}")
+        return ", ".join(parts)
+
+    def _read_commit(self, call: Call) -> str:
+        self.life.subscriptions |= {(call.body.group_id, topic) for topic in call.topics}
+        raised = {
+            key: each.committed_offset
+            for topic, entry in call.entries
+            for each in entry.partitions
+            if each.committed_offset > self.offered.get(key := TopicPartition(topic, each.partition_index), 0)
+        }
+        self.offered |= raised
+        self.commits += bool(raised) and call.api == "OffsetCommit"
+        return ", ".join(f"{key.topic}/{key.partition} at {offset}" for key, offset in sorted(raised.items()))
+
+    def story(self) -> list[str]:
+        """Return the first and the last requests. A fault begins at the first, and a crash follows the last."""
+        half = _LINES_MAX // 2
+        if len(self.lines) <= _LINES_MAX + 1:
+            return list(self.lines)
+        return [*self.lines[:half], f"... {len(self.lines) - _LINES_MAX} more", *self.lines[-half:]]
+
+    def warnings(self) -> set[str]:
+        """Return the risky habits that need not lose a record in any scenario."""
+        found = set()
+        if self.acks != -1:
+            found.add(f"the producer has acks={self.acks}, so a failover can lose its records -> set acks=all")
+        used = [life.transactional_ids for life in self.lives if life.transactional_ids]
+        if len(used) > 1 and used[-1].isdisjoint(set().union(*used[:-1])):
+            found.add(
+                "the transactional.id changes with each start, so after a crash the open transaction blocks readers "
+                "until transaction.timeout.ms -> keep the id across restarts"
+            )
+        return found

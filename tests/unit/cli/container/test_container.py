@@ -1,0 +1,116 @@
+"""Tests that a container configures its node from mounted files and environment variables, as Kafka images do."""
+
+import os
+import socket
+import time
+from pathlib import Path
+
+import pytest
+
+from cli.container.__main__ import HEALTH_FILE
+from cli.container.settings import plaintext_listener, read_container
+from cluster.config.container import DEFAULT_SETTINGS, TopicToCreate
+from cluster.config.node import node_config
+from cluster.config.properties import BrokerProperties, render_properties
+from cluster.config.values import ConfigError
+from cluster.ids import Endpoint
+from cluster.wire.headers import encode_request, encode_response
+from cluster.wire.messages.cluster_admin import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
+from deploy import health
+from node.runtime import readiness_file
+
+
+def mount(root: Path, name: str, text: str) -> None:
+    file = root / name.removeprefix("/")
+    file.parent.mkdir(parents=True)
+    file.write_text(text)
+
+
+def test_an_unconfigured_container_uses_the_shipped_defaults(tmp_path: Path) -> None:
+    assert read_container({}, tmp_path).node.values == DEFAULT_SETTINGS
+
+
+def test_the_shipped_file_does_not_conflict_with_variables(tmp_path: Path) -> None:
+    """The shipped file sets `listeners`, but listeners derived from the advertised listeners take precedence."""
+    mount(tmp_path, "/etc/blumfeld/server.properties", render_properties(DEFAULT_SETTINGS))
+    environment = {"KAFKA_PROCESS_ROLES": "broker,controller", "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://one:29092"}
+    listeners = read_container(environment, tmp_path).node.values["listeners"]
+    assert listeners == "PLAINTEXT://0.0.0.0:29092,CONTROLLER://127.0.0.1:9093"
+
+
+@pytest.mark.parametrize("folder", ["/mnt/shared/config", "/bitnami/kafka/config", "/etc/kafka", "/etc/blumfeld"])
+def test_a_mounted_file_is_read_and_variables_override_it(tmp_path: Path, folder: str) -> None:
+    mount(tmp_path, f"{folder}/server.properties", "node.id=4\nnum.partitions=2\nlisteners=A://h:1,CONTROLLER://h:2\n")
+    values = read_container({"KAFKA_NUM_PARTITIONS": "3"}, tmp_path).node.values
+    assert (values["node.id"], values["num.partitions"]) == ("4", "3")
+    assert values["listeners"] == "A://h:1,CONTROLLER://h:2"
+    assert values["log.dir"] == DEFAULT_SETTINGS["log.dir"]
+
+
+def test_topics_to_create_are_not_a_node_config(tmp_path: Path) -> None:
+    found = read_container({"KAFKA_CREATE_TOPICS": "orders:3:1"}, tmp_path)
+    assert found.topics == (TopicToCreate("orders", 3, 1),)
+    assert not found.node.warnings
+
+
+@pytest.mark.parametrize(
+    ("listeners", "place"),
+    [
+        ("PLAINTEXT://:9092", Endpoint("127.0.0.1", 9092)),
+        ("SASL_PLAINTEXT://:9092,PLAINTEXT://10.0.0.1:9094", Endpoint("10.0.0.1", 9094)),
+        ("SASL_PLAINTEXT://:9092", None),
+    ],
+)
+def test_the_container_picks_a_listener_without_authentication(listeners: str, place: Endpoint | None) -> None:
+    settings = {"listeners": f"{listeners},CONTROLLER://127.0.0.1:9093", "sasl.enabled.mechanisms": "SCRAM-SHA-256"}
+    assert plaintext_listener(node_config(BrokerProperties.of(settings))) == place
+
+
+def test_users_are_configured_without_logging_their_passwords(tmp_path: Path) -> None:
+    mount(tmp_path, "/run/secrets/passwords", "SECRET\n")
+    environment = {
+        "KAFKA_LISTENERS": "SASL_PLAINTEXT://:9092,CONTROLLER://:9093",
+        "KAFKA_CLIENT_USERS": "alice",
+        "KAFKA_CLIENT_PASSWORDS_FILE": "/run/secrets/passwords",
+    }
+    found = read_container(environment, tmp_path).node
+    assert "alice" in found.values["listener.name.sasl_plaintext.plain.sasl.jaas.config"]
+    assert "SECRET" in found.values["blumfeld.first.users"]
+    assert "SECRET" not in " ".join((*found.origins, *found.warnings))
+
+
+def test_an_invalid_topic_list_prevents_startup(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match="KAFKA_CREATE_TOPICS"):
+        read_container({"KAFKA_CREATE_TOPICS": "orders:many"}, tmp_path)
+
+
+def test_the_health_check_sends_a_valid_describe_cluster_request() -> None:
+    """The health check hard-codes the request bytes because it imports nothing from blumfeld."""
+    assert (health.FILE, health.READY) == (HEALTH_FILE, readiness_file.READY)
+    assert b"".join(encode_request(DescribeClusterRequest(), 0, 1, "health")) == health.REQUEST
+
+
+def test_the_health_check_parses_a_broker_response() -> None:
+    ids = [0, 7, 2**31 - 1, *range(8, 200)]
+    alive = [DescribeClusterBroker(broker_id=each, host="h" * 200, port=1, rack="r" * (each % 2)) for each in ids]
+    response = b"".join(encode_response(DescribeClusterResponse(cluster_id="c" * 22, brokers=alive), 0, 1))
+    assert health.brokers(response[4:]) == ids
+    with pytest.raises(IndexError):
+        health.brokers(response[4:-20])
+
+
+@pytest.mark.parametrize(
+    ("state", "age_s", "expected"),
+    [("ready", 0, ""), ("it is behind", 0, "it is behind"), ("ready", 60, "has not reported"), (None, 0, "No such")],
+)
+def test_readiness_requires_a_recent_ready_state_from_the_broker(tmp_path, monkeypatch, capsys, state, age_s, expected):
+    file = tmp_path / "readiness"
+    if state is not None:
+        file.write_text(f"{state}\n")
+        os.utime(file, (0, time.time() - age_s))
+    monkeypatch.setattr(health, "FILE", tmp_path / "node")
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        health.FILE.write_text(f"127.0.0.1\n{server.getsockname()[1]}\n\n{file}\n")
+        assert (health.main(), health.main(["--serving"])) == (1 if expected else 0, 0)
+    assert expected in capsys.readouterr().out
+    assert health.main() == 1

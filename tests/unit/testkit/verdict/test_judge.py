@@ -1,0 +1,123 @@
+"""Verdicts follow from the records alone, and doubt gives undecided."""
+
+import json
+from xml.etree import ElementTree
+
+import pytest
+
+from testkit.verdict.judge import (
+    Finding,
+    Output,
+    Undecided,
+    Verdict,
+    compare,
+    conclude,
+    is_beyond_repair,
+    make_reference,
+)
+from testkit.verdict.report import Result, exit_code, junit
+
+ALL = range(10)
+
+
+def bills(ids, topic="bills", **fields):
+    return [Output(topic, None, json.dumps({"id": each, **fields}).encode()) for each in ids]
+
+
+@pytest.mark.parametrize("second_clock", [1, 2], ids=["a date, equal in both runs", "a clock"])
+@pytest.mark.parametrize(
+    ("ids", "verdict"), [(ALL[::-1], "right"), (ALL[1:], "lost"), ([], "lost"), ([*ALL, 3], "doubled")]
+)
+def test_order_and_clocks_do_not_count(second_clock, ids, verdict):
+    reference = make_reference(bills(ALL, at=1), bills(ALL, at=second_clock), 10)
+    assert compare(reference, bills(ids, at=3)).verdict == verdict
+
+
+def test_a_doubled_record_hides_no_lost_one():
+    finding = compare(make_reference(bills(ALL), bills(ALL), 10), bills([*ALL[1:], 3]))
+    assert (finding.verdict, finding.records) == ("lost", bills([0]))
+
+
+def test_text_is_compared_by_its_words():
+    first, second, third = ([Output("t", None, b"%d|%d" % (n, at)) for n in ALL] for at in (1, 2, 3))
+    assert compare(make_reference(first, second, 10), third).verdict == "right"
+
+
+@pytest.mark.parametrize(("letters", "verdict"), [([0, 1], "right"), ([0], "lost"), ([77, 78], "undecided")])
+def test_a_dead_letter_is_no_loss(letters, verdict):
+    found = bills(ALL[2:]) + bills(letters, "dead", error="refused")
+    assert compare(make_reference(bills(ALL), bills(ALL), 10), found).verdict == verdict
+
+
+def test_a_counter_that_restarts_with_the_program_is_no_loss():
+    def numbered(ids):
+        return [bills([each], number=number)[0] for number, each in enumerate(ids)]
+
+    runs, found = (numbered(ALL), numbered(ALL), 10), numbered(ALL[:4]) + numbered(ALL[4:])
+    assert compare(make_reference(*runs), found).verdict == "undecided"
+    assert compare(make_reference(*runs, ["id"]), found).verdict == "right"
+
+
+def test_a_program_that_drops_its_last_buffer_can_fail_but_not_pass():
+    reference = make_reference(bills(ALL[1:]), bills(ALL[:-1]), 10)
+    assert reference.is_partial
+    assert [compare(reference, bills(ids)).verdict for ids in (ALL[4:], [0, *ALL[2:]])] == ["lost", "undecided"]
+    assert exit_code([Result("reference", Finding(Verdict.UNDECIDED)), Result("s", Finding(Verdict.RIGHT))]) == 13
+
+
+def test_a_filter_that_depends_on_the_order_is_not_accused_of_what_it_drops_without_faults():
+    reference = make_reference(bills(ALL[1:]), bills(ALL[:-1]), 10)
+    assert compare(reference, bills(ALL[3:-1])).verdict == "undecided"
+
+
+@pytest.mark.parametrize(
+    ("inputs", "reread", "new", "is_lost"),
+    [(10, 2, 0, True), (10, 3, 0, False), (10, 5, 5, True), (10, 5, 2, False), (5, 1, 0, False), (5, 0, 0, True)],
+)
+def test_input_that_each_start_reads_again_excuses_only_as_many_records(inputs, reread, new, is_lost):
+    reference = make_reference(bills(ALL), bills(ALL), inputs)
+    assert is_beyond_repair(reference, bills(ALL[3:]), reread, new) == is_lost
+
+
+@pytest.mark.parametrize("ticks", [0, 1, 3])
+def test_records_of_a_timer_accuse_nobody(ticks):
+    run = bills(ALL) + bills(["alive"] * 2, "status")
+    assert compare(make_reference(run, run, 10), bills(ALL) + bills(["alive"] * ticks, "status")).verdict == "undecided"
+
+
+def test_other_batches_are_no_loss():
+    batches = bills(["0-4", "5-9"])
+    assert compare(make_reference(batches, batches, 10), bills(["0-9"])).verdict == "undecided"
+
+
+@pytest.mark.parametrize(
+    ("second", "id_fields", "advice"),
+    [([], [], "--reset"), (range(10, 20), [], "--id-field"), (ALL, ["di"], "field di")],
+)
+def test_runs_that_cannot_be_compared_give_no_reference(second, id_fields, advice):
+    with pytest.raises(Undecided, match=advice):
+        make_reference(bills(ALL), bills(second), 10, id_fields)
+
+
+@pytest.mark.parametrize("encode", [lambda n: n.to_bytes(8), lambda n: b"%d" % n, lambda n: b'{"sum": %d}' % n])
+@pytest.mark.parametrize(("last", "verdict"), [(49, "lost"), (50, "right"), (51, "doubled")])
+def test_only_the_last_total_counts(encode, last, verdict):
+    first, second, third = ([Output("t", b"k", encode(n)) for n in run] for run in ([50], [2, 50], [7, last]))
+    assert compare(make_reference(first, second, 50, totals=True), third).verdict == verdict
+
+
+def test_input_that_is_left_is_no_loss_and_a_fault_that_did_not_fire_is_no_pass():
+    assert conclude(Finding(Verdict.LOST), unfinished="input is left").verdict == "undecided"
+    for verdict in (Verdict.RIGHT, Verdict.DOUBLED):
+        assert conclude(Finding(verdict), unfired="no write").verdict == "undecided"
+
+
+def test_exit_codes_and_junit_agree():
+    skipped, allowed, undecided = (Result("s", Finding(Verdict(each))) for each in ("skipped", "doubled", "undecided"))
+    doubled, lost = (
+        Result("s", Finding(Verdict(each), "", [Output("t", b"\xff", b"\0<")]), True) for each in ("doubled", "lost")
+    )
+    results = [skipped, allowed, undecided, doubled, lost]
+    assert [exit_code(results[:end]) for end in range(1, 6)] == [13, 0, 13, 12, 11]
+    suite = ElementTree.fromstring(junit(results))[0]
+    assert [suite.get(name) for name in ("tests", "failures", "errors", "skipped")] == ["5", "2", "1", "1"]

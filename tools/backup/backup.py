@@ -1,0 +1,303 @@
+"""Backs up a running cluster: takes a cut, copies the batches that the folder lacks, and commits the manifest.
+
+If a log is compacted or truncated between the cut and its copy, the run takes another cut and copies what is new then.
+"""
+
+import errno
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from types import MappingProxyType
+from typing import Final, NamedTuple
+
+from client.admin.admin import ConfigResource, ResourceType
+from client.admin.cluster import DamagedOffsets
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicIdPartition, TopicPartition
+from cluster.metadata.remote_log import is_compacted
+from cluster.metadata.topic_names import INTERNAL_TOPICS
+from cluster.storage import FULL
+from tools.backup.calls import BackupAdmin, NoBackupApis
+from tools.backup.cut import Cut, take_cut, take_foreign_cut
+from tools.backup.folder import Folder
+from tools.backup.foreign_metadata import ForeignMetadata
+from tools.backup.manifest import (
+    BackupError,
+    GroupOffsets,
+    Manifest,
+    PartitionCopy,
+    only_partitions,
+    only_topics,
+    user_partitions,
+    user_topics,
+)
+from tools.backup.partition_copier import TOPIC_GONE, PartitionCopier
+from tools.backup.progress import Progress, work_through
+from tools.backup.topic_choice import ALL_TOPICS, TopicChoice
+
+_CUTS_MAX: Final = 10
+#: A copy of a compacted log below this size is not replaced just because it has grown.
+_COMPACTED_BYTES_MIN: Final = 64 * 2**20
+
+_Copies = dict[TopicIdPartition, PartitionCopy]
+
+
+class DeletedTopics(NamedTuple):
+    """What the previous backup has and the new one lacks, and the folder that now holds it."""
+
+    topics: set[str]
+    path: Path
+    #: The partitions whose log was truncated, each with the first offset that it lost.
+    truncated: Mapping[TopicPartition, int] = MappingProxyType({})
+
+
+class BackupResult(NamedTuple):
+    manifest: Manifest
+    #: The size of the files that this run added.
+    copied_bytes: int
+    deleted: DeletedTopics | None
+    #: The topics that were not chosen.
+    left_out: set[str]
+
+
+async def back_up(
+    admin: BackupAdmin,
+    folder: Folder,
+    progress: Progress,
+    *,
+    full: bool = False,
+    skip_offline: bool = False,
+    foreign: ForeignMetadata | None = None,
+    topics: TopicChoice = ALL_TOPICS,
+) -> BackupResult:
+    """Raises BackupError, KafkaError and OSError.
+
+    With `full`, no file of the previous backup is reused. With `skip_offline`, partitions that cannot be read are no
+    error, and are listed in the manifest. With `foreign`, the cluster may be Apache Kafka.
+    """
+    try:
+        fingerprint, metadata = await admin.export_metadata()
+    except NoBackupApis:
+        if foreign is None:
+            raise
+        fingerprint, metadata = await foreign.read()
+        next_cut = partial(take_foreign_cut, admin, foreign, skip_offline=skip_offline, topics=topics)
+    else:
+        await admin.check_releases()
+        next_cut = partial(take_cut, admin, skip_offline=skip_offline, topics=topics)
+    topics.check(metadata)
+    with folder.for_writing() as previous:
+        if previous is not None and previous.fingerprint != fingerprint:
+            raise BackupError(
+                f"{folder.path} holds the backup of another cluster, with the id {previous.metadata.cluster_id} "
+                f"(this one has {metadata.cluster_id}) -> choose a new folder"
+            )
+        try:
+            manifest = await _copy(admin, folder, progress, previous, next_cut, full=full, skip_offline=skip_offline)
+            if manifest.fingerprint != fingerprint:
+                raise BackupError("the bootstrap servers belong to more than one cluster -> name only one with -b")
+            deleted = None
+            if previous is not None:
+                deleted = _keep_deleted(folder, previous, manifest, await _truncated_logs(admin, previous, manifest))
+            folder.commit(manifest)
+        except OSError as error:
+            if error.errno not in (*FULL, errno.EFBIG):
+                raise
+            kept = "" if previous is None else "; its previous backup is still usable"
+            raise BackupError(
+                f"cannot write to {folder.path}: {error.strerror}{kept} -> free some space, and run the backup again"
+            ) from None
+    old = {file for copy in (previous.partitions.values() if previous else ()) for file in copy.files}
+    new = (file for copy in manifest.partitions.values() for file in copy.files if file not in old)
+    return BackupResult(manifest, sum(file.size_bytes for file in new), deleted, topics.left_out(metadata))
+
+
+def _keep_deleted(
+    folder: Folder, previous: Manifest, manifest: Manifest, truncated: Mapping[TopicPartition, int]
+) -> DeletedTopics | None:
+    """The folder may hold the only copy of a deleted topic or of a truncated log, so a run never removes one."""
+    names = {
+        name.topic
+        for key, name in user_partitions(previous.metadata)
+        if key not in manifest.partitions and previous.partitions[key].files
+    }
+    kept = names.union(name.topic for name in truncated)
+    return DeletedTopics(names, folder.keep_deleted(only_topics(previous, kept)), truncated) if kept else None
+
+
+async def _truncated_logs(admin: BackupAdmin, previous: Manifest, manifest: Manifest) -> dict[TopicPartition, int]:
+    """Return the first lost offset of each partition whose copy was replaced and whose log has lost copied records."""
+    truncated = {}
+
+    async def check(partition: tuple[TopicIdPartition, TopicPartition]) -> None:
+        key, name = partition
+        old, new = previous.partitions[key], manifest.partitions.get(key)
+        if new is None or not old.files or old.files[-1] in new.files or new.start_offset >= old.files[-1].end_offset:
+            return
+        last = old.files[-1]
+        try:
+            diverging = (
+                await admin.fetch_batches(name, key.topic_id, last.end_offset, last.leader_epoch)
+            ).diverging_epoch
+        except KafkaError as error:
+            if error.code not in (ErrorCode.OFFSET_OUT_OF_RANGE, *TOPIC_GONE):
+                raise
+            # The log cannot be compared with the copy any more, so the copy is kept to be safe.
+            truncated[name] = min(new.end_offset, last.end_offset)
+            return
+        if diverging is not None and diverging.end_offset >= 0:
+            truncated[name] = diverging.end_offset
+
+    await work_through((each for each in user_partitions(previous.metadata) if each[1] not in manifest.skipped), check)
+    return truncated
+
+
+async def _copy(
+    admin: BackupAdmin,
+    folder: Folder,
+    progress: Progress,
+    previous: Manifest | None,
+    next_cut: Callable[[], Awaitable[Cut]],
+    *,
+    full: bool,
+    skip_offline: bool,
+) -> Manifest:
+    progress.begin("reading the groups and end offsets")
+    cut = await next_cut()
+    copies = await _reusable_copies(admin, folder, cut, None if full else previous)
+    damaged: set[TopicPartition] = set()
+    for _ in range(_CUTS_MAX):
+        cut = replace(cut, skipped=cut.skipped | damaged)
+        outdated, unreadable = await _copy_to(admin, folder, progress, cut, copies, skip_offline=skip_offline)
+        damaged |= unreadable
+        if not outdated:
+            return _manifest(folder, replace(cut, skipped=cut.skipped | damaged), copies, previous)
+        progress.begin("reading the groups and end offsets again")
+        cut = await next_cut()
+    key, reason = next(iter(outdated.items()))
+    raise BackupError(
+        f"the logs changed during each of {_CUTS_MAX} attempts ({key.topic}/{key.partition}: {reason}) -> try "
+        "again; for a compacted topic, raise min.compaction.lag.ms"
+    )
+
+
+async def _reusable_copies(admin: BackupAdmin, folder: Folder, cut: Cut, previous: Manifest | None) -> _Copies:
+    """Return for each partition the copy that this run extends, which is empty if it must be copied whole."""
+    resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in user_topics(cut.metadata)]
+    configs: dict[str, dict[str, str]] = {}
+    described = await admin.describe_configs(resources, names=("cleanup.policy", "delete.retention.ms"))
+    for resource, entries in described.items():
+        if not isinstance(entries, KafkaError):
+            configs[resource.name] = {entry.name: entry.value or "" for entry in entries}
+        elif entries.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise entries
+    copies = {}
+    for key, name in user_partitions(cut.metadata):
+        config = configs.get(name.topic, {})
+        compacts = is_compacted(config)
+        copy = PartitionCopy()
+        if previous is not None and key in previous.partitions and folder.has_files_of(previous.partitions[key]):
+            copy = previous.partitions[key]
+            age_ms, retention_ms = cut.taken_ms - previous.taken_ms, int(config.get("delete.retention.ms", 0))
+            # The age of a copy that the previous run skipped is unknown.
+            is_recent = name not in previous.skipped and can_extend_compacted(copy, age_ms, retention_ms)
+            if (compacts or copy.is_compacted) and not is_recent:
+                copy = PartitionCopy()
+        copies[key] = replace(copy, is_compacted=compacts)
+    return copies
+
+
+def can_extend_compacted(copy: PartitionCopy, age_ms: int, delete_retention_ms: int) -> bool:
+    """Return whether the copy of a compacted log may be extended instead of replaced.
+
+    Compaction removes tombstones and transaction markers after `delete.retention.ms`. A copy that missed one would
+    bring back a deleted key or aborted records. Half of that time is left for this run. A copy also keeps the records
+    that compaction has removed since, so it is replaced once it has doubled.
+    """
+    has_doubled = copy.size_bytes > max(2 * copy.first_size_bytes, _COMPACTED_BYTES_MIN)
+    return 0 <= age_ms < delete_retention_ms // 2 and not has_doubled
+
+
+async def _copy_to(
+    admin: BackupAdmin, folder: Folder, progress: Progress, cut: Cut, copies: _Copies, *, skip_offline: bool
+) -> tuple[Mapping[TopicPartition, str], set[TopicPartition]]:
+    """Extend `copies` to the cut.
+
+    Return the partitions that need a later cut, each with the reason, and those that were skipped because of damage.
+    """
+    partitions = [(key, name) for key, name in user_partitions(cut.metadata) if name not in cut.skipped]
+    missing = 0
+    for key, name in partitions:
+        # Nothing is known about the policy of a topic that was created during this run.
+        copy = copies.setdefault(key, PartitionCopy(is_compacted=True))
+        missing += max(0, cut.ends[name].offset - max(copy.end_offset, cut.starts[name].offset))
+    progress.begin("copying", missing)
+    outdated, unreadable = {}, set()
+
+    async def copy_partition(partition: tuple[TopicIdPartition, TopicPartition]) -> None:
+        key, name = partition
+        copier = PartitionCopier(admin, folder, progress, name, key.topic_id, copies[key])
+        try:
+            await copier.run(cut.starts[name].offset, cut.ends[name])
+        except KafkaError as error:
+            damage = await admin.damage_of(name) if error.code is ErrorCode.KAFKA_STORAGE_ERROR else None
+            if damage is None:
+                raise
+            if not skip_offline:
+                raise _damage_error(damage) from None
+            unreadable.add(name)
+            return
+        copies[key] = copier.copy
+        if copier.outdated:
+            outdated[name] = copier.outdated
+
+    await work_through(partitions, copy_partition)
+    return outdated, unreadable
+
+
+def _damage_error(damage: DamagedOffsets) -> BackupError:
+    state = "no replica has them intact" if damage.is_lost else "they are not repaired yet"
+    return BackupError(
+        f"{damage} are corrupt, and {state} -> see blumfeld cluster status, or save all other partitions: "
+        "--skip-offline"
+    )
+
+
+def _manifest(folder: Folder, cut: Cut, copies: _Copies, previous: Manifest | None) -> Manifest:
+    """A partition that was offline keeps its previous copy."""
+    partitions, ends = {}, {}
+    for key, name in user_partitions(cut.metadata):
+        if name in cut.skipped:
+            copy = previous.partitions.get(key) if previous else None
+            partitions[key] = copy if copy is not None and folder.has_files_of(copy) else PartitionCopy()
+            ends[name] = partitions[key].end_offset
+        else:
+            copy = copies[key]
+            partitions[key] = replace(copy, first_size_bytes=copy.first_size_bytes or copy.size_bytes)
+    groups = only_partitions(cut.groups, {*cut.ends, *ends})
+    if previous is not None and any(name.topic in INTERNAL_TOPICS for name in cut.skipped):
+        lasting = {name for key, name in user_partitions(previous.metadata) if key in partitions}
+        groups = _merged(only_partitions(previous.groups, lasting), groups)
+    return Manifest(
+        fingerprint=cut.fingerprint,
+        taken_ms=cut.taken_ms,
+        metadata=cut.metadata,
+        partitions=partitions,
+        groups={name: _not_past(group, ends) for name, group in groups.items()} if ends else groups,
+        skipped=cut.skipped,
+    )
+
+
+def _merged(earlier: Mapping[str, GroupOffsets], later: Mapping[str, GroupOffsets]) -> dict[str, GroupOffsets]:
+    """Return the later offsets, and the earlier ones where an offline coordinator left a gap."""
+    groups = dict(earlier)
+    for name, group in later.items():
+        groups[name] = replace(group, offsets={**earlier.get(name, group).offsets, **group.offsets})
+    return groups
+
+
+def _not_past(group: GroupOffsets, ends: Mapping[TopicPartition, int]) -> GroupOffsets:
+    """Lower the offsets that are past the end of an older copy. The group would otherwise skip new records."""
+    offsets = {key: at._replace(offset=min(at.offset, ends.get(key, at.offset))) for key, at in group.offsets.items()}
+    return replace(group, offsets=offsets)

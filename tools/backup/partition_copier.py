@@ -1,0 +1,147 @@
+"""Brings the copy of one partition up to the end offset of a cut."""
+
+from dataclasses import replace
+from typing import Final
+
+from client.offsets import EARLIEST, OffsetAndTimestamp
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition, Uuid
+from cluster.seams import Buffer
+from tools.backup.calls import BackupAdmin
+from tools.backup.fetched_batches import checked_batches, has_diverged, whole_batches
+from tools.backup.folder import BatchWriter, Folder
+from tools.backup.manifest import PartitionCopy
+from tools.backup.progress import Progress
+
+#: A file is closed once it has this size. Deleted records leave the backup with their file.
+FILE_BYTES: Final = 128 * 2**20
+TOPIC_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+
+
+class _LogChanged(Exception):
+    """The log is no longer the one that the cut was taken of."""
+
+
+class PartitionCopier:
+    """Extends `copy` once. Afterwards `copy` is a valid base for a later cut, and complete unless `outdated` is set."""
+
+    def __init__(
+        self,
+        admin: BackupAdmin,
+        folder: Folder,
+        progress: Progress,
+        key: TopicPartition,
+        topic_id: Uuid,
+        copy: PartitionCopy,
+    ) -> None:
+        self._admin = admin
+        self._folder = folder
+        self._progress = progress
+        self._key = key
+        self._topic_id = topic_id
+        self._writer: BatchWriter | None = None
+        #: The offset after the last copied batch, and the leader epoch of that batch or -1.
+        self._position, self._epoch = copy.start_offset, -1
+        #: The offset up to which this run extends the copy.
+        self._end_offset = 0
+        self.copy = copy
+        #: Why the copy does not show the partition as it was at the cut, or "" if it does.
+        self.outdated = ""
+
+    async def run(self, start_offset: int, end: OffsetAndTimestamp) -> None:
+        """Raises KafkaError and OSError."""
+        if end.offset < self.copy.end_offset or start_offset < self.copy.start_offset:
+            self._discard()
+        self._start_at(min(start_offset, end.offset))
+        self._end_offset = end.offset
+        try:
+            # An equal epoch proves that a log without new records has not been truncated either.
+            if self._position < end.offset or self._epoch not in (-1, end.leader_epoch):
+                while await self._copy_chunk(end):
+                    pass
+            self.copy = replace(self.copy, end_offset=self._end_offset)
+            await self._finish_file()
+        except _LogChanged:
+            self.outdated = "its log was truncated"
+            self._discard()
+        except KafkaError as error:
+            if error.code not in TOPIC_GONE:
+                raise
+            self.outdated = "its topic was deleted"
+            self._discard()
+        finally:
+            self._close_file()
+
+    def _start_at(self, offset: int) -> None:
+        """Drop the files below the log start offset, and continue after the last remaining one."""
+        files = tuple(file for file in self.copy.files if file.end_offset > offset)
+        self.copy = replace(self.copy, start_offset=offset, end_offset=max(offset, self.copy.end_offset), files=files)
+        self._position, self._epoch = (files[-1].end_offset, files[-1].leader_epoch) if files else (offset, -1)
+
+    def _discard(self) -> None:
+        self._close_file()
+        self.copy = PartitionCopy(is_compacted=self.copy.is_compacted)
+
+    async def _copy_chunk(self, end: OffsetAndTimestamp) -> bool:
+        """Fetch once, and return whether more remains. The position has then advanced."""
+        position = self._position
+        try:
+            data = await self._admin.fetch_batches(self._key, self._topic_id, position, self._epoch)
+        except KafkaError as error:
+            if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+                raise
+            start_offset = (await self._admin.offsets_at([self._key], EARLIEST))[self._key].offset
+            if start_offset <= position:
+                raise _LogChanged from None
+            # Retention has overtaken the copy.
+            self._discard()
+            self._start_at(min(start_offset, end.offset))
+            return self._position < end.offset
+        if has_diverged(data):
+            raise _LogChanged
+        if not data.records and max(position, data.high_watermark) < end.offset:
+            # The log was truncated, or the high watermark of a new leader lags. The next cut waits for that.
+            self.outdated, self._end_offset = "its leader changed", max(position, self.copy.end_offset)
+            return False
+        assert isinstance(data.records, bytes | bytearray | memoryview | None), "decoded records are one buffer"
+        # A broker always sends the first batch whole, so a partial one is left to be reported as damage.
+        has_more = self._write(whole_batches(self._key, data) or data.records or b"", end)
+        if self._writer is not None and self._writer.size_bytes >= FILE_BYTES:
+            await self._finish_file()
+        return has_more
+
+    def _write(self, records: Buffer, end: OffsetAndTimestamp) -> bool:
+        """Write the batches below the end offset, and return whether more may follow."""
+        began_at, size_bytes, last = self._position, 0, None
+        for header, has_gap in checked_batches(
+            self._key, records, began_at, end.offset, may_begin_earlier=self._epoch < 0
+        ):
+            if header.next_offset > end.offset or header.leader_epoch > end.leader_epoch >= 0:
+                raise _LogChanged
+            if has_gap:
+                self._on_gap(header.next_offset)
+            self._position, self._epoch = header.next_offset, header.leader_epoch
+            size_bytes, last = size_bytes + header.size, header
+        is_past_end = not records or size_bytes < len(records)
+        if last is not None:
+            self._writer = self._writer or self._folder.new_file()
+            self._writer.append(memoryview(records)[:size_bytes], last)
+            self._progress.advance(self._position - began_at, size_bytes)
+        if is_past_end and self._position < end.offset:
+            self._on_gap(end.offset)
+        return not is_past_end and self._position < end.offset
+
+    def _on_gap(self, end_offset: int) -> None:
+        """Records below `end_offset` are missing. Compaction may have replaced them with records after the cut."""
+        if end_offset > self.copy.end_offset:
+            self.outdated = "compaction removed new records before they were copied"
+
+    async def _finish_file(self) -> None:
+        if self._writer is not None:
+            file = await self._writer.finish()
+            self.copy, self._writer = replace(self.copy, files=(*self.copy.files, file)), None
+
+    def _close_file(self) -> None:
+        if self._writer is not None:
+            self._writer.close()
+            self._writer = None

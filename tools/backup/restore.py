@@ -1,0 +1,384 @@
+"""Restores a backup into a new cluster. The backup and the cluster are checked before the first write."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final, TypeVar
+
+from client.admin.admin import (
+    AlterOperation,
+    ConfigChange,
+    ConfigResource,
+    ConfigSource,
+    CreatedTopic,
+    NewTopic,
+    ResourceType,
+)
+from client.offsets import LATEST
+from client.wording import count
+from cluster.config.keys import TOPIC_KEYS
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicIdPartition, TopicPartition
+from cluster.metadata import records
+from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
+from cluster.metadata.commands import UserCredential
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.mirroring import MIRROR_PARTITIONS, MIRROR_SOURCE, MIRROR_SWITCH
+from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE
+from tools.backup.calls import BackupAdmin
+from tools.backup.folder import Folder
+from tools.backup.inherited_configs import configs_to_set
+from tools.backup.log_restore import restore_log
+from tools.backup.manifest import BackupError, GroupOffsets, Manifest, only_topics, user_partitions, user_topics
+from tools.backup.progress import Progress, work_through
+from tools.backup.survey import LogSurvey, survey_backup
+
+T = TypeVar("T")
+
+#: New producer ids begin this far above those of the backup. Producers that got their id after the backup may still be
+#: running, and must not share it with a new one either.
+PRODUCER_ID_MARGIN: Final = 10**9
+#: The most topics, ACLs or credentials in one request, and the most partitions unless one topic has more.
+_ITEMS_PER_REQUEST: Final = 100
+_PARTITIONS_PER_REQUEST: Final = 500
+#: These configs name brokers or mirrors of the old cluster, or are its state, and are not restored.
+_LOCAL_KEYS: Final = (
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+    DRAINED_BROKERS,
+    JOINED_BROKERS,
+    MIRROR_PARTITIONS,
+    MIRROR_SOURCE,
+    MIRROR_SWITCH,
+    COPIES_MARK,
+    UNFINISHED_RESTORE,
+)
+#: The values of UNFINISHED_RESTORE.
+_WHOLE_CLUSTER: Final = "cluster"
+_ADDED_TOPICS: Final = "topics"
+_MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
+_CLUSTER_DEFAULTS: Final = (records.ResourceType.BROKER, "")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestoreOptions:
+    #: None keeps each topic's replication factor, as far as there are brokers.
+    replicas: int | None = None
+    #: Configs that every topic gets in place of its own.
+    topic_configs: Mapping[str, str] = field(default_factory=dict)
+    skip_acls: bool = False
+    #: Only add the missing topics, with their groups' offsets, to a cluster that was restored from another source.
+    adds_topics: bool = False
+    #: For an object store: go on although records are missing, and list all objects of long histories.
+    allows_missing: bool = False
+    is_thorough: bool = False
+
+
+class ClusterRestore(ABC):
+    """One restore, from any source of records. `prepare` and `write` raise BackupError, KafkaError and OSError."""
+
+    def __init__(self, admin: BackupAdmin, manifest: Manifest, options: RestoreOptions, progress: Progress) -> None:
+        self._admin = admin
+        self._manifest = manifest
+        self._source = manifest.metadata
+        self._options = options
+        self._progress = progress
+        self._target = MetadataImage()
+        self._topics: list[NewTopic] = []
+        self._created: dict[str, CreatedTopic] = {}
+        self._surveys: dict[TopicIdPartition, LogSurvey] = {}
+        #: The ways in which the restored cluster differs from the backup, as sentences.
+        self.notes: list[str] = []
+
+    @property
+    def manifest(self) -> Manifest:
+        """After `prepare`, what is restored."""
+        return self._manifest
+
+    async def prepare(self) -> None:
+        """Check the cluster and the whole backup, without changing anything."""
+        await self._check_target()
+        await self._admin.check_releases()
+        await self._check_authorizer()
+        if self._options.adds_topics:
+            self._keep_what_is_missing()
+        self._plan_topics(len((await self._admin.describe_cluster()).brokers))
+        await self._create_topics(validate_only=True)
+        await self._set_cluster_defaults(validate_only=True)
+        await self._set_group_configs(validate_only=True)
+        self._surveys = await self._survey()
+        self._note_expired_topics()
+        await self._check_target()
+
+    async def write(self) -> None:
+        self._progress.begin("creating topics")
+        if not self._options.adds_topics:
+            await self._admin.restore_metadata(next_producer_id=self._unused_producer_id() + PRODUCER_ID_MARGIN)
+        await self._set_unfinished(_ADDED_TOPICS if self._options.adds_topics else _WHOLE_CLUSTER)
+        await self._set_cluster_defaults()
+        await self._create_topics()
+        self._admin.cluster.track(self._created)
+        self._progress.begin("restoring records", self._manifest.size_bytes)
+        await work_through(user_partitions(self._source), self._restore_log)
+        await self._check_logs()
+        self._progress.begin("restoring groups, users, quotas and ACLs")
+        await self._set_group_configs()
+        await work_through(self._manifest.groups.items(), self._restore_group)
+        await self._restore_users()
+        for entity, limits in self._source.client_quotas.items():
+            names = {part.kind: None if part.is_default else part.name for part in entity.parts}
+            await self._admin.alter_client_quotas(names, limits)
+        await self._set_unfinished(None)
+        # ACLs come last, because they may take rights from the user who restores.
+        for acls in sliced([] if self._options.skip_acls else sorted(self._source.acls)):
+            raise_first((await self._admin.create_acls(acls)).values())
+
+    @abstractmethod
+    async def _survey(self) -> dict[TopicIdPartition, LogSurvey]:
+        """Check the records of all partitions."""
+
+    @abstractmethod
+    async def _restore_log(self, partition: tuple[TopicIdPartition, TopicPartition]) -> None:
+        """Give a partition its records."""
+
+    async def _set_unfinished(self, value: str | None) -> None:
+        change = ConfigChange(UNFINISHED_RESTORE, value, AlterOperation.SET if value else AlterOperation.DELETE)
+        await self._admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [change])
+
+    def _unused_producer_id(self) -> int:
+        return max([self._source.next_producer_id, *(each.max_producer_id + 1 for each in self._surveys.values())])
+
+    def _keep_what_is_missing(self) -> None:
+        """The first restore has brought the users, ACLs, quotas and other configs. Older ones must not return."""
+        names = {topic.name for topic in user_topics(self._source)}
+        if not (missing := names - self._target.topic_ids.keys()):
+            raise BackupError("the cluster already has every topic of this source -> delete those to be replaced")
+        if missing != names:
+            self.notes.append(f"left as they are, because the cluster has them: {some_of(names - missing)}")
+        self.notes.append(
+            "users, ACLs, quotas and the cluster's configs stay as they are. The added topics are of another time than "
+            "the others: move a group that writes from newer into older topics back with `blumfeld group seek`"
+        )
+        manifest = only_topics(self._manifest, missing)
+        configs = {(records.ResourceType.TOPIC, name): self._with_former_defaults(name) for name in missing}
+        self._source = replace(
+            manifest.metadata, configs=configs, acls=frozenset(), scram_credentials={}, client_quotas={}
+        )
+        self._manifest = replace(manifest, metadata=self._source)
+
+    def _with_former_defaults(self, topic: str) -> dict[str, str]:
+        """Return a topic's config with the inherited values that protect its records, where the target has others."""
+        former, present = (
+            {name: each.get(key.broker_key or "", key.default or "") for name, key in TOPIC_KEYS.items()}
+            for each in (image.configs.get(_CLUSTER_DEFAULTS, {}) for image in (self._source, self._target))
+        )
+        differing = {name: value for name, value in former.items() if value != present[name]}
+        return {**configs_to_set(differing, present), **self._config_of(topic)}
+
+    # Checks.
+
+    async def _check_target(self) -> None:
+        _, self._target = await self._admin.export_metadata()
+        if self._target.cluster_value(UNFINISHED_RESTORE) == _WHOLE_CLUSTER:
+            raise BackupError(
+                "the cluster is not new: another restore has not finished, so its topics may lack records -> unless "
+                "that restore still runs, discard this cluster, and restore into a new one"
+            )
+        topics = user_topics(self._target)
+        # Only a restore skips so many ids. In any other cluster, a producer could have the id of one in the records.
+        is_restored = self._target.next_producer_id >= self._unused_producer_id() + PRODUCER_ID_MARGIN // 2
+        if self._options.adds_topics:
+            if not is_restored:
+                raise BackupError(
+                    "--add needs a cluster that was restored from the same old cluster -> restore the object store or "
+                    "a backup into a new cluster first, without --add"
+                )
+        elif topics or self._target.next_producer_id:
+            reason = f"it has the topic {topics[0].name}" if topics else "producer ids have already been allocated"
+            raise BackupError(
+                f"the cluster is not new: {reason} -> restore into a cluster with empty data directories"
+                + ", or add the topics that an earlier restore has not brought: --add" * is_restored
+            )
+
+    async def _check_authorizer(self) -> None:
+        if not self._source.acls or self._options.skip_acls:
+            return
+        try:
+            await self._admin.describe_acls()
+        except KafkaError as error:
+            if error.code is not ErrorCode.SECURITY_DISABLED:
+                raise
+            raise BackupError(
+                f"the backup has {count(len(self._source.acls), 'ACL')}, but the cluster has no authorizer, so "
+                "everyone could read its records -> set authorizer.class.name, or accept that with --skip-acls"
+            ) from None
+
+    async def _check_logs(self) -> None:
+        """Check that no other client has written, and note the transactions that were aborted."""
+        partitions = dict(user_partitions(self._source))
+        ends = await self._admin.offsets_at(partitions.values(), LATEST)
+        for key, name in partitions.items():
+            expected = self._manifest.partitions[key].end_offset + len(self._surveys[key].open_transactions)
+            if ends[name].offset != expected:
+                raise BackupError(
+                    f"{name.topic}/{name.partition} ends at offset {ends[name].offset} instead of {expected}: "
+                    "another client wrote to it"
+                )
+        if producers := {each for survey in self._surveys.values() for each in survey.open_transactions}:
+            self.notes.append(f"aborted {count(len(producers), 'transaction')} that the backup found open")
+
+    def _note_expired_topics(self) -> None:
+        now_ms, expired = self._admin.cluster.clock.wall_ms(), set()
+        retentions_ms = {name: self._retention_ms(topic) for name, topic in self._created.items()}
+        for key, name in user_partitions(self._source):
+            retention_ms = retentions_ms[name.topic]
+            if retention_ms >= 0 and 0 <= self._surveys[key].max_timestamp < now_ms - retention_ms:
+                expired.add(name.topic)
+        if expired:
+            self.notes.append(
+                f"retention will delete whole partitions of {some_of(expired)}, which are older than "
+                "retention.ms -> to keep them, restore into a new cluster with --set retention.ms=-1"
+            )
+
+    def _retention_ms(self, topic: CreatedTopic) -> int:
+        """Return the topic's retention once the backup's cluster defaults are set, or -1 if it has none."""
+        defaults = self._source.configs.get(_CLUSTER_DEFAULTS, {})
+        config = {entry.name: entry.value or "" for entry in topic.configs}
+        inherited = [entry.name for entry in topic.configs if entry.source is not ConfigSource.TOPIC]
+        config |= {name: defaults[f"log.{name}"] for name in inherited if f"log.{name}" in defaults}
+        return int(config["retention.ms"]) if "delete" in config.get("cleanup.policy", "") else -1
+
+    # Topics and configs.
+
+    def _config_of(self, topic: str) -> dict[str, str]:
+        """A tiered topic has ignored a default of compaction that came later, but cannot be created with one."""
+        config = without_local_keys(self._source.topic_config(topic))
+        default = self._source.configs.get(_CLUSTER_DEFAULTS, {}).get("log.cleanup.policy", "")
+        if "compact" in default and self._was_tiered(topic):
+            config.setdefault("cleanup.policy", "delete" if "delete" in default else "")
+        return config
+
+    def _was_tiered(self, topic: str) -> bool:
+        return any(each.is_tiered for each in self._source.topics[self._source.topic_ids[topic]].partitions)
+
+    def _plan_topics(self, brokers: int) -> None:
+        reduced = set()
+        for topic in user_topics(self._source):
+            original = max(len(each.replicas) - len(each.adding_replicas) for each in topic.partitions)
+            replicas = self._options.replicas or min(original, brokers)
+            if replicas < original and self._options.replicas is None:
+                reduced.add(topic.name)
+            self._topics.append(
+                NewTopic(
+                    name=topic.name,
+                    partitions=len(topic.partitions),
+                    replication_factor=replicas,
+                    configs={**self._config_of(topic.name), **self._options.topic_configs},
+                )
+            )
+        if reduced:
+            self.notes.append(f"reduced to {count(brokers, 'replica')}, one for each broker: {some_of(reduced)}")
+
+    async def _create_topics(self, *, validate_only: bool = False) -> None:
+        for topics in in_requests(self._topics):
+            for name, result in (await self._admin.create_topics(topics, validate_only=validate_only)).items():
+                if isinstance(result, KafkaError):
+                    raise result
+                self._created[name] = result
+
+    async def _set_cluster_defaults(self, *, validate_only: bool = False) -> None:
+        values = without_local_keys(self._source.configs.get(_CLUSTER_DEFAULTS, {}))
+        # Every cluster has this default, chosen for its size. The safer of the two is kept.
+        if int(values.get(_MIN_INSYNC_REPLICAS, 0)) <= int(
+            self._target.configs.get(_CLUSTER_DEFAULTS, {}).get(_MIN_INSYNC_REPLICAS, 0)
+        ):
+            values.pop(_MIN_INSYNC_REPLICAS, None)
+        if values:
+            resource = ConfigResource(ResourceType.BROKER, "")
+            await self._admin.alter_configs(resource, _changes(values), validate_only=validate_only)
+
+    async def _set_group_configs(self, *, validate_only: bool = False) -> None:
+        for (kind, name), values in self._source.configs.items():
+            if kind is records.ResourceType.GROUP:
+                resource = ConfigResource(ResourceType.GROUP, name)
+                await self._admin.alter_configs(resource, _changes(values), validate_only=validate_only)
+
+    # Groups and users.
+
+    async def _restore_group(self, item: tuple[str, GroupOffsets]) -> None:
+        group_id, group = item
+        if group.is_share:
+            starts = {key: at.offset for key, at in group.offsets.items()}
+            raise_first((await self._admin.alter_share_group_offsets(group_id, starts)).values())
+        else:
+            raise_first((await self._admin.alter_group_offsets(group_id, group.offsets)).values())
+
+    async def _restore_users(self) -> None:
+        """Users of the new cluster keep their credentials, because its operator and its nodes log in with them."""
+        existing = {user for user, _ in self._target.scram_credentials}
+        credentials = [
+            UserCredential(user=user, mechanism=mechanism, credential=credential)
+            for (user, mechanism), credential in self._source.scram_credentials.items()
+        ]
+        # A request may name a user only once.
+        for mechanism in sorted({each.mechanism for each in credentials}):
+            for some in sliced(
+                [each for each in credentials if each.mechanism is mechanism and each.user not in existing]
+            ):
+                await self._admin.restore_metadata(credentials=some)
+        if kept := existing & {each.user for each in credentials}:
+            self.notes.append(f"kept the passwords that the new cluster already had for: {some_of(kept)}")
+
+
+class Restore(ClusterRestore):
+    """Restores the backup in a folder."""
+
+    def __init__(
+        self, admin: BackupAdmin, folder: Folder, manifest: Manifest, options: RestoreOptions, progress: Progress
+    ) -> None:
+        super().__init__(admin, manifest, options, progress)
+        self._folder = folder
+
+    async def _survey(self) -> dict[TopicIdPartition, LogSurvey]:
+        return await survey_backup(self._folder, self._manifest, self._progress)
+
+    async def _restore_log(self, partition: tuple[TopicIdPartition, TopicPartition]) -> None:
+        key, name = partition
+        copy, topic_id = self._manifest.partitions[key], self._created[name.topic].topic_id
+        closing = self._surveys[key].closing_batches(copy.end_offset, self._manifest.taken_ms)
+        await restore_log(self._admin, self._folder, self._progress, name, topic_id, copy, closing)
+
+
+def in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
+    some: list[NewTopic] = []
+    for topic in topics:
+        partitions = sum(each.partitions for each in (*some, topic))
+        if some and (len(some) == _ITEMS_PER_REQUEST or partitions > _PARTITIONS_PER_REQUEST):
+            yield some
+            some = []
+        some.append(topic)
+    if some:
+        yield some
+
+
+def sliced(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    return (items[start : start + _ITEMS_PER_REQUEST] for start in range(0, len(items), _ITEMS_PER_REQUEST))
+
+
+def without_local_keys(configs: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in configs.items() if key not in _LOCAL_KEYS}
+
+
+def _changes(values: Mapping[str, str]) -> list[ConfigChange]:
+    return [ConfigChange(key, value) for key, value in values.items()]
+
+
+def raise_first(errors: Iterable[KafkaError | None]) -> None:
+    for error in errors:
+        if error is not None:
+            raise error
+
+
+def some_of(names: set[str], shown: int = 5) -> str:
+    """List the first few names, and count the others."""
+    return ", ".join(sorted(names)[:shown]) + (f" and {len(names) - shown:,} more" if len(names) > shown else "")

@@ -1,0 +1,70 @@
+"""Reads a whole backup to verify it, and collects what a restore must know about each log beforehand."""
+
+import asyncio
+from dataclasses import dataclass, field
+from typing import Final
+
+from cluster.ids import TopicIdPartition
+from cluster.records.batch import NO_TIMESTAMP, BatchHeader, parse_header, stamp
+from cluster.records.record import ControlType, EndTxnMarker, assemble, build_empty_batch, build_end_txn_marker
+from tools.backup.folder import Folder
+from tools.backup.manifest import Manifest, user_partitions
+from tools.backup.progress import Progress
+
+#: The cluster never hands out producer ids this high, so a client made them up and they cannot collide.
+PRODUCER_ID_MAX: Final = 2**62
+
+
+@dataclass(slots=True)
+class LogSurvey:
+    """What the batches of one log, from its start offset on, amount to."""
+
+    #: The offset after the last batch, or 0 without one.
+    end_offset: int = 0
+    max_timestamp: int = NO_TIMESTAMP
+    max_producer_id: int = -1
+    #: The producer epoch of each open transaction, by producer id.
+    open_transactions: dict[int, int] = field(default_factory=dict)
+
+    def add(self, header: BatchHeader) -> None:
+        self.end_offset = header.next_offset
+        self.max_timestamp = max(self.max_timestamp, header.latest_timestamp)
+        if self.max_producer_id < header.producer_id < PRODUCER_ID_MAX:
+            self.max_producer_id = header.producer_id
+        if header.is_control:
+            if header.record_count:
+                self.open_transactions.pop(header.producer_id, None)
+        elif header.is_transactional and header.producer_id >= 0:
+            self.open_transactions[header.producer_id] = header.producer_epoch
+
+    def closing_batches(self, end_offset: int, taken_ms: int) -> bytes:
+        """Return the batches that complete the log: an empty one up to `end_offset`, then one abort per transaction."""
+        batches = []
+        if self.end_offset < end_offset:
+            # A segment that begins without a timestamp would never be rolled by time.
+            timestamp = taken_ms if self.max_timestamp == NO_TIMESTAMP else self.max_timestamp
+            header = parse_header(build_empty_batch(end_offset - 1, end_offset, 0))
+            batches.append(assemble(header._replace(base_timestamp=timestamp, max_timestamp=timestamp), b""))
+        for offset, (producer_id, epoch) in enumerate(self.open_transactions.items(), end_offset):
+            marker = build_end_txn_marker(
+                EndTxnMarker(ControlType.ABORT, 0), producer_id=producer_id, producer_epoch=epoch, timestamp=taken_ms
+            )
+            stamp(marker, offset, 0)
+            batches.append(marker)
+        return b"".join(batches)
+
+
+async def survey_backup(folder: Folder, manifest: Manifest, progress: Progress) -> dict[TopicIdPartition, LogSurvey]:
+    """Raises BackupError if any file is damaged, and OSError."""
+    progress.begin("checking the backup", manifest.size_bytes)
+    surveys = {}
+    for key, name in user_partitions(manifest.metadata):
+        copy = manifest.partitions[key]
+        survey = surveys[key] = LogSurvey()
+        for chunk in folder.read(copy, name):
+            for _, header in chunk.batches:
+                if header.next_offset > copy.start_offset:
+                    survey.add(header)
+            progress.advance(len(chunk.data), len(chunk.data))
+            await asyncio.sleep(0)
+    return surveys

@@ -1,0 +1,39 @@
+"""Decides which topics a backup has. No I/O."""
+
+from typing import Final, NamedTuple
+
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.remote_log import COPY_DISABLE, is_set
+from tools.backup.manifest import BackupError, metadata_of_topics, user_topics
+from tools.backup.patterns import Patterns
+
+
+class TopicChoice(NamedTuple):
+    patterns: Patterns = Patterns()
+    skip_tiered: bool = False
+
+    def left_out(self, metadata: MetadataImage) -> set[str]:
+        """A topic that only asks for tiering, or has stopped its uploads, does not count as tiered."""
+        return {
+            topic.name
+            for topic in user_topics(metadata)
+            if not self.patterns.matches(topic.name)
+            or (
+                self.skip_tiered
+                and all(each.is_tiered for each in topic.partitions)
+                and not is_set(metadata.topic_config(topic.name), COPY_DISABLE)
+            )
+        }
+
+    def apply(self, metadata: MetadataImage) -> MetadataImage:
+        left_out = self.left_out(metadata)
+        return metadata_of_topics(metadata, metadata.topic_ids.keys() - left_out) if left_out else metadata
+
+    def check(self, metadata: MetadataImage) -> None:
+        """Raises BackupError, so that a misspelt name does not yield a backup without its topic."""
+        for pattern in self.patterns.included:
+            if not any(Patterns((pattern,)).matches(topic.name) for topic in user_topics(metadata)):
+                raise BackupError(f"no topic matches --topic {pattern} -> see blumfeld topic list")
+
+
+ALL_TOPICS: Final = TopicChoice()

@@ -1,0 +1,93 @@
+"""The console's ASGI application: its routes, static files and error responses."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from starlette.applications import Starlette
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import JSONResponse, Response
+from starlette.routing import Mount, Route
+from starlette.staticfiles import StaticFiles
+from starlette.types import ASGIApp
+
+from client.schemas.registry import SchemaRegistryError
+from cluster.config.values import ConfigError
+from cluster.errors import KafkaError
+from cluster.wire.primitives import EncodeError
+from tools.console import groups, overview, records, schemas, topics
+from tools.console.session import Session
+from tools.http.access import AccessPolicy
+from tools.http.arguments import Arguments, BadRequest
+from tools.http.server import BODY_BYTES_MAX as BODY_BYTES_MAX
+from tools.http.server import error_response, guard, read_json
+from tools.reports.errors import ErrorKind, kind_of
+
+Handler = Callable[[Session, Arguments], Awaitable[Any]]
+
+#: The routes below /api/. A GET changes nothing in the cluster.
+ROUTES: Final[dict[tuple[str, str], Handler]] = {
+    ("GET", "status"): overview.status,
+    ("GET", "overview"): overview.overview,
+    ("POST", "node"): overview.node_action,
+    ("POST", "load/start"): overview.start_load,
+    ("POST", "load/stop"): overview.stop_load,
+    ("GET", "topics"): topics.list_topics,
+    ("GET", "topic"): topics.describe_topic,
+    ("GET", "topic/partitions"): topics.partitions,
+    ("GET", "topic/history"): topics.history,
+    ("POST", "topic/create"): topics.create,
+    ("POST", "topic/configure"): topics.configure,
+    ("POST", "topic/grow"): topics.grow,
+    ("POST", "topic/empty"): topics.empty,
+    ("POST", "topic/delete"): topics.delete,
+    ("GET", "record/value"): records.long_value,
+    ("POST", "record/resend"): records.resend,
+    ("POST", "records/search"): records.search,
+    ("POST", "records/export"): records.export,
+    ("POST", "records/send"): records.send,
+    ("GET", "subjects"): schemas.list_subjects,
+    ("GET", "subject"): schemas.describe_subject,
+    ("POST", "subject/check"): schemas.check,
+    ("GET", "subject/sample"): schemas.sample_value,
+    ("POST", "subject/register"): schemas.register,
+    ("POST", "subject/level"): schemas.set_level,
+    ("POST", "subject/delete"): schemas.delete,
+    ("GET", "groups"): groups.list_groups,
+    ("GET", "group"): groups.describe_group,
+    ("POST", "group/seek"): groups.seek,
+    ("POST", "group/delete"): groups.delete,
+    ("GET", "transactions"): groups.open_transactions,
+}
+
+_REQUEST_TIMEOUT_S: Final = 60.0
+_STATUSES: Final = {ErrorKind.INVALID: 400, ErrorKind.DENIED: 403, ErrorKind.NOT_FOUND: 404, ErrorKind.FAILED: 502}
+
+
+def create_app(session: Session, policy: AccessPolicy) -> ASGIApp:
+    routes = [
+        *(
+            Route(f"/api/{path}", partial(_serve, session, handler), methods=[method])
+            for (method, path), handler in ROUTES.items()
+        ),
+        Mount("/", StaticFiles(directory=Path(__file__).with_name("static"), html=True)),
+    ]
+    return partial(guard, Starlette(routes=routes), policy)
+
+
+async def _serve(session: Session, handler: Handler, request: Request) -> Response:
+    try:
+        async with asyncio.timeout(_REQUEST_TIMEOUT_S):
+            values = await read_json(request) if request.method == "POST" else request.query_params
+            return JSONResponse(await handler(session, Arguments(values)))
+    except (BadRequest, ConfigError, EncodeError, ClientDisconnect) as error:
+        return error_response(400, str(error))
+    except KafkaError as error:
+        return error_response(_STATUSES[kind_of(error)], session.format_error(error))
+    except SchemaRegistryError as error:
+        # The page takes 401 to be about its own token.
+        return error_response(error.status if error.status in (403, 404, 409, 422) else 502, str(error))
+    except TimeoutError:
+        return error_response(504, f"the request took more than {_REQUEST_TIMEOUT_S:.0f} s; check the cluster's status")

@@ -1,0 +1,110 @@
+"""The state that all requests of one console share: its clients, its monitor and its test load."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager, suppress
+from typing import Final
+
+from client.admin.admin import Admin
+from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
+from client.network.client import Cluster
+from cluster.errors import KafkaError
+from tools.console.decoding import RecordDecoding
+from tools.console.load import LoadRunner
+from tools.console.node_control import NodeControl
+from tools.monitor.monitor import Monitor
+from tools.registry_target import RegistryTarget
+from tools.reports.errors import describe_error
+
+#: The monitor stops when no page has asked for its data for this long.
+_IDLE_S: Final = 15.0
+#: A page waits at most this long for the first sample after an idle time.
+_FIRST_SAMPLE_S: Final = 5.0
+#: Maximum number of concurrent record searches, each of which may hold a large fetch response.
+_SEARCHES_MAX: Final = 2
+
+
+class Session:
+    """The state of one console. Only a local cluster has `local_directory` and `nodes`. Raises ConfigError."""
+
+    def __init__(self, registry: RegistryTarget, *, read_only: bool = False, nodes: NodeControl | None = None) -> None:
+        target = registry.target
+        self.registry = registry
+        self.read_only = read_only
+        self.decoding = RecordDecoding(registry)
+        self.local_directory = registry.directory
+        self.nodes = nodes
+        self.bootstrap_servers = target.bootstrap_servers
+        self._config = target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}, client_id="blumfeld-console")
+        self._admin_config = self.config_for({key: None for key in PRODUCER_KEYS if key in CONSUMER_KEYS})
+        self.monitor = Monitor(self._admin_config)
+        self.load = LoadRunner(self._config, self.monitor, self.format_error)
+        self.searches = asyncio.Semaphore(_SEARCHES_MAX)
+        self._cluster = Cluster(client_config(self._admin_config))
+        self._cluster.falls_back = True
+        self._viewed_s = 0.0
+        self._viewed = asyncio.Event()
+        self._is_current = asyncio.Event()
+
+    @property
+    def admin(self) -> Admin:
+        """The client for the user's requests. It prefers the broker from which the monitor reads metadata."""
+        self._cluster.preferred_broker = self.monitor.source
+        return Admin(cluster=self._cluster)
+
+    def format_error(self, error: KafkaError) -> str:
+        return describe_error(error, self.local_directory)
+
+    def config_for(self, keys: Mapping[str, object]) -> dict[str, Setting]:
+        """Return the settings for a client that knows `keys`, without a group or a transactional id."""
+        excluded = ("group.id", "group.instance.id", "transactional.id")
+        return {name: value for name, value in self._config.items() if name in keys and name not in excluded}
+
+    async def current_monitor(self) -> Monitor:
+        """Keep the monitor running, and wait briefly for a sample if it was idle."""
+        self._viewed_s = time.monotonic()
+        self._viewed.set()
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._is_current.wait(), _FIRST_SAMPLE_S)
+        return self.monitor
+
+    async def reachable_admin(self) -> Admin:
+        """Return `admin`. Raises the monitor's KafkaError at once if no broker responds."""
+        if (error := (await self.current_monitor()).error) is not None:
+            # The error is kept, and would collect a traceback with every request.
+            raise error.with_traceback(None)
+        return self.admin
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator["asyncio.Task[None]"]:
+        """Run the monitor for a block, and close all clients afterwards. Yield the monitor's task."""
+        task = asyncio.create_task(self._monitor_while_viewed())
+        try:
+            yield task
+        finally:
+            task.cancel()
+            await asyncio.wait([task])
+            await self.load.close()
+            await self.monitor.close()
+            await self._cluster.close()
+
+    async def _monitor_while_viewed(self) -> None:
+        while True:
+            if time.monotonic() > self._viewed_s + _IDLE_S and not self.load.is_active:
+                self._is_current.clear()
+                self._viewed.clear()
+                await self._viewed.wait()
+            self._follow_local_nodes()
+            await self.monitor.sample()
+            self._is_current.set()
+            await self.monitor.wait_for_next_sample()
+
+    def _follow_local_nodes(self) -> None:
+        """Bootstrap from the present nodes of a local cluster, as those known at the start may have been removed."""
+        servers = None if self.nodes is None else self.nodes.bootstrap_servers()
+        if servers is not None and servers != self.bootstrap_servers:
+            self.bootstrap_servers = servers
+            self._config["bootstrap.servers"] = self._admin_config["bootstrap.servers"] = servers
+            self._cluster.config = client_config(self._admin_config)
+            self.monitor.set_bootstrap_servers(self._cluster.config.bootstrap_servers)

@@ -1,0 +1,179 @@
+"""The API of the topic pages: list, describe, create, change and delete."""
+
+from dataclasses import asdict
+from itertools import groupby
+from typing import Any, Final
+
+from client.admin.admin import (
+    HIGH_WATERMARK,
+    AlterOperation,
+    ConfigChange,
+    ConfigResource,
+    ConfigSource,
+    NewTopic,
+    ResourceType,
+)
+from client.admin.health import PartitionState
+from client.admin.topic_defaults import with_safe_min_isr
+from client.offsets import EARLIEST
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+from tools.console.overview import UNKNOWN, partition_page
+from tools.console.session import Session
+from tools.http.arguments import INT32_MAX, Arguments, BadRequest
+from tools.mirror.status import describe_mirrors
+from tools.monitor.snapshot import Snapshot
+from tools.reports.tiers import topic_tiers
+from tools.reports.topics import describe_topic_view
+
+_DECISIONS_SHOWN: Final = 50
+_OFFSETS_TIMEOUT_MS: Final = 1500
+
+
+async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
+    monitor = await session.current_monitor()
+    snapshot = monitor.snapshot
+    if snapshot is None and monitor.error is not None:
+        raise monitor.error
+    topics, tiered = [], snapshot.health.tiers.logs if snapshot else {}
+    for name, group in groupby(snapshot.partitions if snapshot else (), key=lambda row: row.topic):
+        rows = list(group)
+        sizes = [row.size_bytes for row in rows if row.size_bytes is not None]
+        logs = [log for row in rows if (log := tiered.get(TopicPartition(name, row.partition))) is not None]
+        state = max((row.state for row in rows), key=list(PartitionState).index)
+        topics.append(
+            {
+                "name": name,
+                "internal": rows[0].internal,
+                "partitions": len(rows),
+                "replicas": max(len(row.replicas) for row in rows),
+                "size_bytes": sum(sizes) if len(sizes) == len(rows) else None,
+                "is_tiered": bool(logs),
+                "remote_bytes": sum(log.remote_bytes for log in logs) if len(logs) == len(rows) else None,
+                "has_tiering_problem": any(log.problems for log in logs),
+                "state": state if monitor.error is None else UNKNOWN,
+            }
+        )
+    return {"topics": topics}
+
+
+async def partitions(session: Session, arguments: Arguments) -> dict[str, Any] | None:
+    """Return a page of one topic's partitions from the latest sample, with the number of offsets that it holds."""
+    monitor, name = await session.current_monitor(), arguments.text("name")
+    if (snapshot := monitor.snapshot) is None:
+        return None
+    page = partition_page(snapshot, arguments, is_stale=monitor.error is not None)
+    led = [TopicPartition(name, row.partition) for row in snapshot.partitions if row.topic == name and row.leader >= 0]
+    wanted = dict.fromkeys(led if monitor.error is None else (), EARLIEST)
+    found = await session.admin.list_offsets(wanted, timeout_ms=_OFFSETS_TIMEOUT_MS)
+    starts = {key: each.offset for key, each in found.items() if not isinstance(each, KafkaError)}
+    for row in page["rows"]:
+        row["log_start_offset"] = starts.get(TopicPartition(name, row["partition"]))
+    ends = snapshot.high_watermarks
+    counts = [max(0, ends[key] - start) for key, start in starts.items() if key in ends]
+    return page | {
+        "offsets": sum(counts) if counts else None,
+        "is_partial": len(counts) < page["total"],
+        "tiers": None if monitor.error is not None else _tiers(snapshot, name, page["rows"]),
+    }
+
+
+def _tiers(snapshot: Snapshot, name: str, rows: list[dict[str, Any]]) -> dict[str, Any] | None:
+    """Describe the tiers of the partitions in `rows`, or return None if no leader reports the topic as tiered."""
+    health = snapshot.health
+    topic = next((each for each in health.topics if each.name == name), None)
+    if topic is None or (tiers := topic_tiers(topic, {}, {}, health.log_dirs)) is None:
+        return None
+    logs = {row["partition"]: tiers.logs.get(row["partition"]) for row in rows}
+    return {
+        "summary": tiers.summary,
+        "store_problems": tiers.store_problems,
+        "rows": [{"partition": number, **(asdict(log) if log else {})} for number, log in logs.items()],
+    }
+
+
+async def describe_topic(session: Session, arguments: Arguments) -> dict[str, Any]:
+    view = await describe_topic_view(session.admin, arguments.text("name"))
+    mirror = (await describe_mirrors(session.admin, [view])).get(view.topic.name)
+    snapshot = (await session.current_monitor()).snapshot
+    tiers = topic_tiers(view.topic, view.own_configs, view.brokers, snapshot.health.log_dirs if snapshot else {})
+    return {
+        "tiers": None if tiers is None else tiers.summary,
+        "partitions": len(view.topic.partitions),
+        "replicas": view.replication_factor,
+        "guarantee": view.guarantee,
+        "mirror": [] if mirror is None else mirror.describe(),
+        "configs": [
+            {"name": entry.name, "value": entry.value, "overridden": entry.source is ConfigSource.TOPIC}
+            for entry in view.configs
+        ],
+    }
+
+
+async def history(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the controller's latest decisions about a topic, newest first."""
+    try:
+        decisions = await session.admin.describe_history(topic=arguments.text("name"), limit=_DECISIONS_SHOWN)
+    except KafkaError as error:
+        return {"decisions": [], "error": session.format_error(error)}
+    return {"decisions": [asdict(decision) for decision in reversed(decisions)]}
+
+
+async def create(session: Session, arguments: Arguments) -> dict[str, Any]:
+    name, replicas = arguments.text("name"), arguments.number("replicas", low=1, high=2**15 - 1)
+    configs = {key: value or "" for key, value in arguments.texts("configs").items()}
+    count = arguments.number("partitions", low=1, high=INT32_MAX)
+    topic = NewTopic(name=name, partitions=count, replication_factor=replicas, configs=configs)
+    await session.admin.create_topic(await with_safe_min_isr(session.admin, topic))
+    await session.admin.wait_for_topic(name)
+    session.monitor.hurry()
+    return {}
+
+
+async def configure(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Set config keys of a topic. A null value resets a key to its default."""
+    changes = [
+        ConfigChange(key, value, AlterOperation.DELETE if value is None else AlterOperation.SET)
+        for key, value in arguments.texts("configs").items()
+    ]
+    await session.admin.alter_configs(ConfigResource(ResourceType.TOPIC, arguments.text("name")), changes)
+    session.monitor.hurry()
+    return {}
+
+
+async def grow(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Raise the number of a topic's partitions."""
+    name, total = arguments.text("name"), arguments.number("partitions", low=1, high=INT32_MAX)
+    await _partitions_of_user_topic(session, name)
+    await session.admin.create_partitions(name, total)
+    session.monitor.hurry()
+    return {}
+
+
+async def empty(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Delete all records of a topic."""
+    keys = await _partitions_of_user_topic(session, arguments.text("name"))
+    for result in (await session.admin.delete_records(dict.fromkeys(keys, HIGH_WATERMARK))).values():
+        if isinstance(result, KafkaError):
+            raise result
+    session.monitor.hurry()
+    return {}
+
+
+async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:
+    name = arguments.text("name")
+    await _partitions_of_user_topic(session, name)
+    if (error := (await session.admin.delete_topics([name]))[name]) is not None:
+        raise error
+    session.monitor.hurry()
+    return {}
+
+
+async def _partitions_of_user_topic(session: Session, name: str) -> list[TopicPartition]:
+    """Raises KafkaError, and BadRequest for an internal topic."""
+    topic = (await session.admin.describe_topics([name]))[name]
+    if isinstance(topic, KafkaError):
+        raise topic
+    if topic.is_internal:
+        raise BadRequest(f"{name} holds the cluster's own state, so the console does not empty, grow or delete it")
+    return [TopicPartition(name, number) for number in topic.partitions]

@@ -1,0 +1,1 @@
+"""What our HTTP servers share: access checks, arguments, and limits on connections."""

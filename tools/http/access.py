@@ -1,0 +1,76 @@
+"""Decides which HTTP requests the console, the fault proxy and the schema registry serve. No I/O.
+
+Any web page can make a browser send requests to a loopback address, directly or through a DNS name that it points there
+(DNS rebinding). So the Host header must be one of ours, and API requests must come from our own page.
+"""
+
+import hmac
+import ipaddress
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+from urllib.parse import urlsplit
+
+from cluster.config.addresses import is_loopback
+
+_READING_POSTS: Final = ("/api/records/search", "/api/records/export", "/api/subject/check")
+
+
+class Refusal(NamedTuple):
+    status: int
+    message: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AccessPolicy:
+    """With a `token`, every API request must present it. `hosts` are further names for the console, in lower case."""
+
+    token: str | None = field(default=None, repr=False)
+    hosts: frozenset[str] = frozenset()
+    read_only: bool = False
+
+    def check(self, method: str, path: str, headers: Mapping[str, str]) -> Refusal | None:
+        """Return why a request is refused, or None. The names in `headers` are in lower case."""
+        host = headers.get("host", "")
+        if not self._is_own_host(host):
+            return Refusal(403, "the console does not have this host name; to allow it, pass --allow-host NAME")
+        if not path.startswith("/api/"):
+            return None
+        is_own_origin = headers.get("origin") in (None, f"http://{host}", f"https://{host}")
+        if not is_own_origin or headers.get("sec-fetch-site") not in (None, "same-origin", "none"):
+            advice = "a proxy must pass on the Host header with its port; in nginx: proxy_set_header Host $http_host"
+            return Refusal(403, f"the console serves only requests of its own page -> {advice}")
+        presented = headers.get("authorization", "").removeprefix("Bearer ")
+        if self.token is not None and not hmac.compare_digest(presented.encode(), self.token.encode()):
+            return Refusal(401, "this console needs the token that it printed at its start")
+        # A page of another origin cannot send this content type without the server's consent.
+        if method not in ("GET", "HEAD") and headers.get("content-type", "").partition(";")[0] != "application/json":
+            return Refusal(415, "send the request with Content-Type: application/json")
+        if self.read_only and method not in ("GET", "HEAD") and path not in _READING_POSTS:
+            return Refusal(403, "this console is read-only -> to change the cluster, start it without --read-only")
+        return None
+
+    def _is_own_host(self, header: str) -> bool:
+        try:
+            name = urlsplit(f"//{header}").hostname
+        except ValueError:
+            return False
+        if not name or "@" in header or "/" in header:
+            return False
+        # An IP address cannot be rebound, and with a token the console may listen on any of them.
+        return is_loopback(name) or name in self.hosts or (self.token is not None and _is_ip_address(name))
+
+
+def is_from_web_page(headers: Mapping[str, str], *, is_on_loopback: bool) -> bool:
+    """Return whether a web page has sent the request, for a server that has no page of its own."""
+    host = headers.get("host", "").rpartition(":")[0].strip("[]")
+    is_rebound = is_on_loopback and "Mozilla" in headers.get("user-agent", "") and not is_loopback(host)
+    return "origin" in headers or is_rebound
+
+
+def _is_ip_address(host: str) -> bool:
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return True

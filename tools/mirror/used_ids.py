@@ -1,0 +1,44 @@
+"""Samples the schema ids in a topic's records. A dead-letter topic has the ids of other topics, and no subject."""
+
+from typing import Final
+
+from client.offsets import EARLIEST, LATEST
+from client.schemas.records.wire import split_id
+from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.image import TopicImage
+from cluster.records.batch import iterate_batches
+from cluster.records.record import decode_records
+from tools.backup.calls import BackupAdmin
+from tools.backup.fetched_batches import whole_batches
+
+_SAMPLE_BYTES: Final = 64 * 1024
+_LAST_OFFSETS: Final = 100
+
+
+class UsedIds:
+    def __init__(self, admin: BackupAdmin) -> None:
+        self._admin = admin
+        self._sampled: dict[Uuid, dict[TopicPartition, set[str]]] = {}
+
+    async def of(self, topic: TopicImage) -> set[str]:
+        """Sample both ends of each partition, once it has records. Raises BackupError and KafkaError."""
+        sampled = self._sampled.setdefault(topic.topic_id, {})
+        keys = sorted({TopicPartition(topic.name, number) for number in range(len(topic.partitions))} - sampled.keys())
+        if keys:
+            starts, ends = await self._admin.offsets_at(keys, EARLIEST), await self._admin.offsets_at(keys, LATEST)
+            for key in keys:
+                if (start := starts[key].offset) < (end := ends[key].offset):
+                    offsets = {start, max(start, end - _LAST_OFFSETS)}
+                    sampled[key] = {each for at in offsets for each in await self._ids_at(key, topic.topic_id, at)}
+        return set().union(*sampled.values())
+
+    async def _ids_at(self, key: TopicPartition, topic_id: Uuid, offset: int) -> set[str]:
+        batches = whole_batches(key, await self._admin.fetch_batches(key, topic_id, offset, -1, _SAMPLE_BYTES))
+        return {
+            str(parts[0])
+            for position, header in iterate_batches(batches)
+            if header.record_count and not header.is_control
+            for record in decode_records(batches, header, position)
+            for field, data in (("key", record.key), ("value", record.value))
+            if data is not None and (parts := split_id(data, field, record.headers))
+        }

@@ -1,0 +1,206 @@
+"""A bounded timeline of a cluster's events. No I/O.
+
+Events come from the controllers' history of decisions, which has their causes. A cluster without that history, such as
+Apache Kafka, gets events from the differences between snapshots.
+"""
+
+from bisect import insort
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from itertools import groupby
+from typing import Final
+
+from client.admin.history import Decision
+from tools.monitor.snapshot import Snapshot
+
+EVENTS_MAX: Final = 300
+#: One event lists at most this many changes.
+CHANGES_MAX: Final = 20
+_INCIDENTS_MAX: Final = 20
+#: A broker leaves the service at most this long after a fault.
+_CONSEQUENCE_MS: Final = 15_000
+_SHUT_DOWN: Final = "shut down"
+#: The decisions with which a broker leaves the service, and their words in an incident.
+_DEPARTURES: Final = {"is fenced": "failed", "is shutting down": _SHUT_DOWN}
+
+
+class Source(StrEnum):
+    #: A decision of the controller.
+    DECISION = "decision"
+    #: A difference between two snapshots.
+    OBSERVATION = "observation"
+    #: An action of the user.
+    ACTION = "action"
+    #: Something that the clients of the test load experienced.
+    CLIENT = "client"
+    #: A loss of records that the test load found.
+    LOSS = "loss"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Change:
+    """One effect of an event, with the rule that the controller applied and the candidates that it passed over."""
+
+    text: str
+    reason: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Event:
+    """Something that happened, with its effects. `omitted` counts the effects that are not in `changes`."""
+
+    time_ms: int
+    source: Source
+    title: str
+    changes: tuple[Change, ...] = ()
+    omitted: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Incident:
+    """A broker left the service, and the partitions that it led got other leaders or none."""
+
+    time_ms: int
+    node_id: int
+    #: Such as "node 1 failed" or "you killed node 1".
+    cause: str
+    successors: tuple[int, ...]
+    moved: int
+    leaderless: int
+
+
+class Timeline:
+    """The latest events and incidents, oldest first."""
+
+    def __init__(self) -> None:
+        self.events: list[Event] = []
+        self._incidents: deque[Incident] = deque(maxlen=_INCIDENTS_MAX)
+        #: By broker, the shutdowns that have begun. The fencing that ends one is no incident of its own.
+        self._shutdowns: dict[int, Incident] = {}
+        #: The time, node and title of each fault that the user caused.
+        self._faults: deque[tuple[int, int, str]] = deque(maxlen=_INCIDENTS_MAX)
+
+    @property
+    def incidents(self) -> list[Incident]:
+        """A fault of the user is the cause of its node's next incident, if that follows soon."""
+        incidents = list(self._incidents)
+        for time_ms, node_id, title in self._faults:
+            for index, each in enumerate(incidents):
+                if each.node_id == node_id and 0 <= each.time_ms - time_ms <= _CONSEQUENCE_MS:
+                    incidents[index] = replace(each, cause=title)
+                    break
+        return incidents
+
+    def add_fault(self, time_ms: int, node_id: int, title: str) -> None:
+        self._faults.append((time_ms, node_id, title))
+
+    def add(self, time_ms: int, source: Source, title: str, changes: Sequence[Change] = ()) -> None:
+        shown = tuple(changes[:CHANGES_MAX])
+        event = Event(time_ms=time_ms, source=source, title=title, changes=shown, omitted=len(changes) - len(shown))
+        insort(self.events, event, key=lambda each: each.time_ms)
+        del self.events[:-EVENTS_MAX]
+
+    def add_decisions(self, decisions: Iterable[Decision]) -> None:
+        """Add one event per metadata entry. Its title is the first cause, and new leaders are listed first."""
+        for _, group in groupby(decisions, key=lambda decision: decision.offset):
+            entry = list(group)
+            title = _title(entry[0])
+            self._find_incident(entry)
+            entry.sort(key=_display_order)
+            changes = [
+                Change(text=decision.text, reason=_reason(decision))
+                for decision in entry
+                if not (decision.text.endswith(" is fenced") and " was fenced: " in title)
+            ]
+            self.add(entry[0].timestamp_ms, Source.DECISION, title, changes)
+
+    def add_gap(self, time_ms: int) -> None:
+        """Note that decisions up to this time are missing."""
+        advice = Change(text="There were too many decisions at once. blumfeld explain TOPIC lists those of one topic.")
+        self.add(time_ms, Source.OBSERVATION, "some decisions up to here are not shown", [advice])
+
+    def add_differences(self, before: Snapshot, after: Snapshot) -> None:
+        """Add the changes of nodes and partitions between two snapshots."""
+        for title in _node_differences(before, after):
+            self.add(after.time_ms, Source.OBSERVATION, title)
+        if changes := [Change(text=text) for text in _partition_differences(before, after)]:
+            self.add(after.time_ms, Source.OBSERVATION, "partitions changed", changes)
+        was_up = {node.id for node in before.nodes if node.broker not in (None, "down")}
+        for node_id in (node.id for node in after.nodes if node.broker == "down" and node.id in was_up):
+            led = {(row.topic, row.partition) for row in before.partitions if row.leader == node_id}
+            leaders = [row.leader for row in after.partitions if (row.topic, row.partition) in led]
+            self._add_incident(after.time_ms, node_id, "went down", [None if each < 0 else each for each in leaders])
+
+    def _find_incident(self, entry: Sequence[Decision]) -> None:
+        for decision in entry:
+            verb = _DEPARTURES.get(decision.text.removeprefix(f"broker {decision.node_id} "))
+            if verb is None or decision.node_id is None:
+                continue
+            leaders = [each.leader for each in entry if each.previous_leader == decision.node_id]
+            earlier = self._shutdowns.pop(decision.node_id, None)
+            if verb != _SHUT_DOWN and earlier is not None and earlier in self._incidents:
+                leaderless = earlier.leaderless + leaders.count(None)
+                self._incidents[self._incidents.index(earlier)] = replace(earlier, leaderless=leaderless)
+                continue
+            self._add_incident(decision.timestamp_ms, decision.node_id, verb, leaders)
+            if verb == _SHUT_DOWN:
+                self._shutdowns[decision.node_id] = self._incidents[-1]
+
+    def _add_incident(self, time_ms: int, node_id: int, verb: str, leaders: Sequence[int | None]) -> None:
+        """`leaders` has the next leader of each partition that the broker led."""
+        successors = [each for each in leaders if each is not None and each != node_id]
+        self._incidents.append(
+            Incident(
+                time_ms=time_ms,
+                node_id=node_id,
+                cause=f"node {node_id} {verb}",
+                successors=tuple(sorted(set(successors))),
+                moved=len(successors),
+                leaderless=leaders.count(None),
+            )
+        )
+
+
+def _title(decision: Decision) -> str:
+    """Return the cause. That of a controller's election says "it", and a title has nothing before it."""
+    return decision.cause.replace(" elected it", f" elected controller {decision.node_id}")
+
+
+def _display_order(decision: Decision) -> tuple[bool, bool]:
+    """Sort internal topics last, and partitions that keep their leader after the other changes."""
+    keeps_leader = decision.partition is not None and decision.leader == decision.previous_leader
+    return (decision.topic or "").startswith("__"), keeps_leader
+
+
+def _reason(decision: Decision) -> str:
+    """Return why a leader was chosen. Other changes are explained by the cause of their event."""
+    if decision.leader == decision.previous_leader or not decision.leader_epoch:
+        return ""
+    passed_over = (f"not {node_id}: {reason}" for node_id, reason in decision.rejected)
+    return "; ".join(filter(None, (decision.rule, *passed_over)))
+
+
+def _node_differences(before: Snapshot, after: Snapshot) -> Iterator[str]:
+    brokers = {node.id: node.broker for node in before.nodes}
+    for node in after.nodes:
+        if node.broker is not None and node.broker != brokers.get(node.id):
+            yield f"broker {node.id} is {node.broker}"
+    if (active := after.health.active_controller) not in (-1, before.health.active_controller):
+        yield f"controller {active} is active"
+
+
+def _partition_differences(before: Snapshot, after: Snapshot) -> Iterator[str]:
+    earlier = {topic.name: topic for topic in before.health.topics}
+    for topic in sorted(after.health.topics, key=lambda topic: topic.is_internal):
+        old_topic = earlier.pop(topic.name, None)
+        if old_topic is None:
+            yield f"{topic.name} was created"
+            continue
+        for number, partition in topic.partitions.items():
+            old = old_topic.partitions.get(number)
+            if old is None or (old.leader_id, set(old.isr)) != (partition.leader_id, set(partition.isr)):
+                leader = "no leader" if partition.leader_id < 0 else f"leader {partition.leader_id}"
+                yield f"{topic.name}/{number}: {leader}, in sync {', '.join(map(str, sorted(partition.isr))) or 'none'}"
+    yield from (f"{name} was deleted" for name in earlier)

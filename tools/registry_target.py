@@ -1,0 +1,79 @@
+"""The schema registry that a command or the console uses, and the login for it."""
+
+import json
+import os
+import ssl
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from client.config import CLIENT_KEYS, client_config
+from client.security.tls import make_context
+from cluster.config.values import ConfigError
+from cluster.security import jaas
+from tools.local_cluster import CLUSTER_FILE
+from tools.target import Target
+
+if TYPE_CHECKING:
+    from client.schemas.registry import SchemaRegistry
+
+URL_VARIABLE: Final = "SCHEMA_REGISTRY_URL"
+#: `user:password`.
+LOGIN_VARIABLE: Final = "SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RegistryTarget:
+    """Without `url`, the registry is that of the local cluster in `directory`, if there is one."""
+
+    target: Target
+    directory: Path | None = None
+    url: str | None = field(default=None, repr=False)
+    is_from_environment: bool = False
+    authority_file: Path | None = None
+
+    def address(self) -> str | None:
+        return self.url or self._local_url()
+
+    def has_login(self) -> bool:
+        """Return whether a login has been given for the registry alone."""
+        return self.url is not None and ("@" in self.url or bool(os.environ.get(LOGIN_VARIABLE)))
+
+    def open(self) -> "SchemaRegistry":
+        """Return a client, which has not connected yet. Raises ConfigError, also if no registry is known."""
+        from client.schemas.registry import SchemaRegistry
+
+        url = self.address()
+        if url is None:
+            local = " or the --dir of a local cluster" if self.directory is None else ""
+            raise ConfigError(f"no schema registry is known -> pass --registry URL{local}, or set {URL_VARIABLE}")
+        username, password, tls = None, "", None
+        # Only the cluster's own registry gets the cluster's password.
+        if url.startswith("https:") and url == self._local_url():
+            username, password, tls = self._cluster_login()
+        if login := os.environ.get(LOGIN_VARIABLE):
+            username, _, password = login.partition(":")
+        if self.authority_file is not None:
+            try:
+                tls = ssl.create_default_context(cafile=self.authority_file)
+            except OSError as error:
+                raise ConfigError(f"{self.authority_file} is not a readable PEM file: {error.strerror}") from None
+        return SchemaRegistry(url, username=username, password=password, tls=tls, timeout_ms=self.target.timeout_ms)
+
+    def _local_url(self) -> str | None:
+        if self.directory is None:
+            return None
+        try:
+            url = json.loads((self.directory / CLUSTER_FILE).read_bytes())["schema_registry_url"]
+        except (OSError, ValueError, KeyError, TypeError):
+            return None
+        return url if isinstance(url, str) else None
+
+    def _cluster_login(self) -> tuple[str | None, str, ssl.SSLContext]:
+        config = client_config({name: value for name, value in self.target.config().items() if name in CLIENT_KEYS})
+        try:
+            options = jaas.parse(config.sasl_jaas_config).options if config.sasl_jaas_config.strip() else {}
+        except jaas.JaasError as error:
+            raise ConfigError(f"sasl.jaas.config {error}") from None
+        username = config.sasl_username or options.get("username")
+        return username, config.sasl_password or options.get("password", ""), make_context(config)
