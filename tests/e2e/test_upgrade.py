@@ -12,7 +12,7 @@ from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.secured import lay_out
 from tests.e2e.test_testing_page import run
 
-LAST_RELEASE = "8479bed"
+LAST_RELEASE = "7c1be59"
 #: The release that introduced data format 3.
 FORMAT_3_RELEASE = "e3d6442"
 #: The last release in which the voters cannot change.
