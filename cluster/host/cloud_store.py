@@ -13,19 +13,20 @@ import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from obstore import exceptions, store
 
 from cluster.config.store import StoreSettings
+from cluster.host.s3_access import S3Access, S3Keys, s3_access
 from cluster.seams import ObjectMissing, StoreError
 
 _PAGE_OBJECTS: Final = 1000
 _MESSAGE_CHARS_MAX: Final = 300
 _ERROR_CODE: Final = re.compile(r"<Code>(\w+)</Code>")
 _ERROR_MESSAGE: Final = re.compile(r"<Message>([^<]+)</Message>")
-_KEY_VARIABLES: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 #: The request and its duration, which would make the same failure look different in each report.
 _REQUEST: Final = re.compile(r"Error performing \w+ request[^:]*: |Error performing [A-Z]+ \S+ in .*? - ")
 _OS_ERROR: Final = re.compile(r'Os {[^}]*message: "([^"]*)"')
@@ -46,12 +47,34 @@ def _wait_for_callbacks() -> None:
             return
 
 
+def _s3_store(location: str, access: S3Access, *, config: dict[str, Any], **arguments: Any) -> store.S3Store:
+    if access.endpoint is not None:
+        # AWS_ENDPOINT_URL_S3 would override `endpoint` alone.
+        config = config | {"endpoint": access.endpoint, "aws_endpoint_url_s3": access.endpoint}
+    if access.region is not None:
+        config = config | {"region": access.region}
+    if access.keys is not None:
+        arguments["credential_provider"] = partial(_credential, access.keys)
+    # `from_url` of obstore 0.12.1 rejects `aws_endpoint_url_s3`, so it only parses the location.
+    parsed = store.S3Store.from_url(location, access_key_id="unused", secret_access_key="unused")
+    return store.S3Store(parsed.config["bucket"], prefix=parsed.prefix, **arguments, **config)
+
+
+def _credential(keys: S3Keys) -> dict[str, str | None]:
+    """Give obstore the keys as a whole. To keys in its `config`, obstore adds the environment's session token."""
+    return {
+        "access_key_id": keys.key_id,
+        "secret_access_key": keys.secret,
+        "token": keys.session_token,
+        "expires_at": None,
+    }
+
+
 class CloudStore:
     def __init__(self, settings: StoreSettings, timeout_ms: int) -> None:
         config: dict[str, Any] = dict(settings.parameters)
-        if settings.keys is not None:
-            config["access_key_id"], config["secret_access_key"] = settings.keys
         self._settings = settings
+        self._access = s3_access(settings, os.environ) if settings.scheme == "s3" else None
         timeout = timedelta(milliseconds=timeout_ms)
         options: dict[str, Any] = {"timeout": timeout}
         # With any client option, obstore ignores those of the environment.
@@ -64,9 +87,16 @@ class CloudStore:
                 raise StoreError(f"the file in AWS_CA_BUNDLE cannot be read: {error}") from None
         # The callers retry, so these attempts only hide a single closed connection or a request to slow down.
         retries = {"max_retries": 2, "retry_timeout": timeout}
-        from_url: Any = store.from_url
+        arguments: dict[str, Any] = {"config": config, "client_options": options, "retry_config": retries}
         with self._translating_errors():
-            self._store = from_url(settings.location, config=config, client_options=options, retry_config=retries)
+            if self._access is None:
+                self._store: Any = store.from_url(settings.location, **arguments)
+            else:
+                self._store = _s3_store(settings.location, self._access, **arguments)
+
+    def __str__(self) -> str:
+        """Say where the requests go, and with which keys."""
+        return self._settings.url if self._access is None else f"{self._settings.location} at {self._access}"
 
     async def put(self, name: str, content: bytes) -> None:
         # A multipart upload that is cancelled would stay in the bucket, where no listing shows it.
@@ -115,18 +145,23 @@ class CloudStore:
                 raise StoreError(f"the bucket of {self._settings.location} does not exist: create it") from None
             if isinstance(error, FileNotFoundError) and wanted:
                 raise ObjectMissing(wanted) from None
+            keys_source = "" if self._access is None else f"; the keys come from {self._access.keys_source}"
             is_denied = isinstance(error, exceptions.PermissionDeniedError | exceptions.UnauthenticatedError)
             if is_denied or "403 Forbidden" in text:
-                raise StoreError(f"{_REFUSED} ({code or 'access denied'})") from None
+                raise StoreError(f"{_REFUSED} ({code or 'access denied'}){keys_source}") from None
             # The body of a response may repeat the keys.
             summary = _REQUEST.sub("", " ".join(text.partition("<")[0].split()))[:_MESSAGE_CHARS_MAX]
             if not code and (match := _OS_ERROR.search(source)):
                 code = f"({match[1]})"
             elif match := _ERROR_MESSAGE.search(text):
                 code += f": {self._without_keys(' '.join(match[1].split()))[:_MESSAGE_CHARS_MAX]}"
-            raise StoreError(f"the object store has failed: {summary} {code}".rstrip()) from None
+            message = f"the object store has failed: {summary} {code}".rstrip()
+            # The request that failed may be the one for a role's keys.
+            has_keys = self._access is None or self._access.keys is not None
+            raise StoreError(message if has_keys else message + keys_source) from None
 
     def _without_keys(self, text: str) -> str:
-        for key in filter(None, (*(self._settings.keys or ()), *map(os.environ.get, _KEY_VARIABLES))):
+        keys = () if self._access is None else self._access.keys or ()
+        for key in filter(None, keys):
             text = text.replace(key, "[hidden]")
         return text

@@ -1,9 +1,13 @@
 """Opens the object store that a URL names."""
 
+import logging
+
 from cluster.bucket.bucket import Bucket
 from cluster.config.store import StoreSettings
 from cluster.host.directory_store import DirectoryStore
 from cluster.seams import StoreError
+
+log = logging.getLogger(__name__)
 
 
 def open_bucket(settings: StoreSettings, timeout_ms: int) -> Bucket:
@@ -16,4 +20,6 @@ def open_bucket(settings: StoreSettings, timeout_ms: int) -> Bucket:
         raise StoreError(
             f"{settings.scheme}:// needs the library {error.name}: install Blumfeld with `pip install '.[s3]'`"
         ) from None
-    return Bucket(CloudStore(settings, timeout_ms), settings.url, timeout_ms)
+    store = CloudStore(settings, timeout_ms)
+    log.info("the object store is %s", store)
+    return Bucket(store, settings.url, timeout_ms)

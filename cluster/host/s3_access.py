@@ -1,0 +1,93 @@
+"""Choose the endpoint and the keys of an S3 store. The store's settings come before the environment.
+
+obstore reads the `AWS_*` variables by itself and mixes them with its arguments, and it reads no profile. The order of
+the sources of keys is that of Amazon's SDKs.
+"""
+
+import configparser
+import os
+from collections.abc import Mapping
+from dataclasses import field
+from typing import Final, NamedTuple
+
+from cluster.config.store import StoreSettings
+from cluster.seams import StoreError
+from cluster.structures.value_class import value_class
+
+#: In the order of their precedence.
+_ENDPOINT_VARIABLES: Final = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT")
+
+
+class S3Keys(NamedTuple):
+    key_id: str
+    secret: str
+    session_token: str | None
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class S3Access:
+    #: None for Amazon's endpoint of the region.
+    endpoint: str | None
+    endpoint_source: str
+    #: The profile's region, if neither the URL nor the environment names a region.
+    region: str | None = None
+    #: None if obstore gets temporary keys for a role.
+    keys: S3Keys | None = field(repr=False)
+    keys_source: str
+
+    def __str__(self) -> str:
+        endpoint = "Amazon's endpoint" if self.endpoint is None else f"{self.endpoint} (from {self.endpoint_source})"
+        return f"{endpoint}, with the keys from {self.keys_source}"
+
+
+def s3_access(settings: StoreSettings, environment: Mapping[str, str]) -> S3Access:
+    """May read the files of a profile. Raises StoreError."""
+    parameters = dict(settings.parameters)
+    endpoints = [("the URL", parameters.get("endpoint"))]
+    endpoints += [(variable, environment.get(variable)) for variable in _ENDPOINT_VARIABLES]
+    endpoint_source, endpoint = next((each for each in endpoints if each[1]), ("", None))
+    keys, keys_source, region = _find_keys(settings, environment)
+    if "region" in parameters or environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION"):
+        region = None
+    return S3Access(
+        endpoint=endpoint, endpoint_source=endpoint_source, region=region, keys=keys, keys_source=keys_source
+    )
+
+
+def _find_keys(settings: StoreSettings, environment: Mapping[str, str]) -> tuple[S3Keys | None, str, str | None]:
+    """Return the keys, their source, and the region that belongs to them."""
+    key_id, secret = environment.get("AWS_ACCESS_KEY_ID"), environment.get("AWS_SECRET_ACCESS_KEY")
+    token = environment.get("AWS_SESSION_TOKEN") or environment.get("AWS_TOKEN")
+    if settings.keys is not None:
+        # A session token is valid only with the keys that were issued with it.
+        return S3Keys(*settings.keys, token if key_id == settings.keys[0] else None), "the node's settings", None
+    if key_id and secret:
+        return S3Keys(key_id, secret, token), "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", None
+    if key_id or secret:
+        raise StoreError("set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither")
+    if environment.get("AWS_WEB_IDENTITY_TOKEN_FILE"):
+        return None, "the role of AWS_WEB_IDENTITY_TOKEN_FILE", None
+    name = environment.get("AWS_PROFILE") or "default"
+    profile = _read_profile(name, environment)
+    key_id, secret = profile.get("aws_access_key_id"), profile.get("aws_secret_access_key")
+    if key_id and secret:
+        return S3Keys(key_id, secret, profile.get("aws_session_token")), f"the profile {name}", profile.get("region")
+    return None, f"the machine's role, because neither AWS_ACCESS_KEY_ID nor the profile {name} has keys", None
+
+
+def _read_profile(name: str, environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the values of a profile. A file that cannot be opened counts as empty."""
+    directory = os.path.join(environment.get("HOME") or os.path.expanduser("~"), ".aws")
+    config = environment.get("AWS_CONFIG_FILE") or os.path.join(directory, "config")
+    credentials = environment.get("AWS_SHARED_CREDENTIALS_FILE") or os.path.join(directory, "credentials")
+    values: dict[str, str] = {}
+    for path, section in ((config, name if name == "default" else f"profile {name}"), (credentials, name)):
+        parser = configparser.RawConfigParser(strict=False)
+        try:
+            parser.read(path, encoding="utf-8")
+        except (configparser.Error, UnicodeError):
+            # The parser's message quotes the line, which may hold a secret.
+            raise StoreError(f"{path} is malformed: it takes lines such as [default] and key = value") from None
+        if parser.has_section(section):
+            values.update(parser[section])
+    return values

@@ -1,0 +1,55 @@
+"""Where the requests for an S3 store go, and with which keys."""
+
+import pytest
+
+from cluster.config.store import parse_store_url
+from cluster.host.s3_access import s3_access
+from cluster.seams import StoreError
+
+VARIABLES = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESSION_TOKEN": "token"}
+
+
+@pytest.fixture
+def access(tmp_path):
+    def choose(query="", keys=None, **environment):
+        return s3_access(parse_store_url(f"s3://logs{query}", keys), {"HOME": str(tmp_path), **environment})
+
+    (tmp_path / ".aws").mkdir()
+    (tmp_path / ".aws/config").write_text("[profile work]\nregion = eu-west-1\n[profile sso]\nsso_session = work\n")
+    (tmp_path / ".aws/credentials").write_text(
+        "[default]\naws_access_key_id = a\naws_secret_access_key = b%\n"
+        "[work]\naws_access_key_id = c\naws_secret_access_key = d\n"
+    )
+    return choose
+
+
+def test_the_description_names_the_effective_endpoint_and_the_source_of_the_keys(access):
+    endpoints = {"AWS_ENDPOINT_URL": "https://all", "AWS_ENDPOINT_URL_S3": "https://s3"}
+    assert str(access()) == "Amazon's endpoint, with the keys from the profile default"
+    assert str(access(**endpoints)).startswith("https://s3 (from AWS_ENDPOINT_URL_S3), ")
+    assert str(access("?endpoint=https://own", ("x", "y"), **endpoints)) == (
+        "https://own (from the URL), with the keys from the node's settings"
+    )
+
+
+def test_keys_come_whole_from_the_first_source_that_has_them(access):
+    assert access(keys=("x", "y"), **VARIABLES).keys == ("x", "y", None)
+    assert access(keys=("id", "secret"), **VARIABLES).keys == ("id", "secret", "token")
+    assert access(AWS_PROFILE="work", **VARIABLES).keys == ("id", "secret", "token")
+    assert access(AWS_WEB_IDENTITY_TOKEN_FILE="token").keys is None
+    assert access(AWS_SESSION_TOKEN="token").keys == ("a", "b%", None)
+    assert access(AWS_PROFILE="work").keys == ("c", "d", None)
+    assert access(AWS_PROFILE="sso").keys is None
+
+
+def test_the_region_of_a_profile_comes_last(access):
+    assert access(AWS_PROFILE="work").region == "eu-west-1"
+    assert access("?region=us-east-2", AWS_PROFILE="work").region is None
+    assert access(AWS_PROFILE="work", AWS_REGION="us-east-2").region is None
+
+
+def test_a_malformed_file_is_named_but_not_quoted(access, tmp_path):
+    (tmp_path / ".aws/credentials").write_text("aws_secret_access_key = hidden")
+    with pytest.raises(StoreError, match="credentials is malformed") as raised:
+        access()
+    assert "hidden" not in str(raised.value)
