@@ -229,3 +229,12 @@ def dns_names(certificate: x509.Certificate) -> list[str]:
     except x509.ExtensionNotFound:
         return []
     return names.get_values_for_type(x509.DNSName)
+
+
+def host_names(certificate: x509.Certificate) -> frozenset[str]:
+    """Return the DNS names, in lower case, and the IP addresses among the subject alternative names."""
+    try:
+        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        return frozenset()
+    return frozenset(str(each.value).lower() for each in names if isinstance(each, x509.DNSName | x509.IPAddress))

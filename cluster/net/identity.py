@@ -5,7 +5,7 @@ authenticates both roles of the node, `controller-N` and `broker-N`.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import field
 from datetime import timedelta
 from typing import Final, NamedTuple, Protocol
@@ -33,6 +33,14 @@ class CertificateExpiry(NamedTuple):
     description: str
 
 
+class CertificateNames(NamedTuple):
+    #: None if no mapping rule matches the subject.
+    principal: str | None
+    dns_names: list[str]
+    #: The DNS names in lower case, and the IP addresses.
+    hosts: frozenset[str]
+
+
 class CertificateSource(Protocol):
     """Certificates that may be renewed while the node runs."""
 
@@ -50,3 +58,9 @@ def authenticates(names: Iterable[str], role: str) -> bool:
     """Return whether a certificate with the alternative names `names` authenticates the process name `role`."""
     claimed = _ROLE.fullmatch(role)
     return claimed is not None and node_name(int(claimed[1])) in names
+
+
+def is_valid_for(names: Collection[str], host: str) -> bool:
+    """Return whether a certificate with the lower-case alternative names `names` is valid for `host` (RFC 9525)."""
+    host = host.lower()
+    return host in names or f"*.{host.partition('.')[2]}" in names

@@ -9,8 +9,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from cluster.config.node_links import NodeLink
-from cluster.net.certificates import RenewableCertificates, RenewableContext, dns_names, watch_expiry
-from cluster.net.identity import CertificateExpiry, NodeCertificates, node_name
+from cluster.net.certificates import RenewableCertificates, RenewableContext, dns_names, host_names, watch_expiry
+from cluster.net.identity import CertificateExpiry, CertificateNames, NodeCertificates, node_name
 from cluster.net.key_stores import trust
 from cluster.net.port import Connect, NodeServer, Port
 from cluster.net.tls_port import TlsPort
@@ -63,17 +63,20 @@ class NodeTls:
         return node_name(self._node_id) in dns_names(self._own_certificate())
 
     @property
-    def principal(self) -> str | None:
-        """The principal of this node's own certificate."""
-        return certificate_principal(self._own_certificate().public_bytes(Encoding.DER), self._settings.principal_rules)
+    def own(self) -> CertificateNames:
+        """The names in this node's own certificate."""
+        return self._names(self._own_certificate())
 
-    def peer(self, transport: asyncio.BaseTransport) -> tuple[str | None, list[str]]:
-        """Return the principal and the DNS names of the peer's certificate."""
+    def peer(self, transport: asyncio.BaseTransport) -> CertificateNames:
+        """Return the names in the peer's certificate."""
         certificate = peer_certificate(transport)
         if certificate is None:
-            return None, []
-        principal = certificate_principal(certificate, self._settings.principal_rules)
-        return principal, dns_names(x509.load_der_x509_certificate(certificate))
+            return CertificateNames(None, [], frozenset())
+        return self._names(x509.load_der_x509_certificate(certificate))
+
+    def _names(self, certificate: x509.Certificate) -> CertificateNames:
+        principal = certificate_principal(certificate.public_bytes(Encoding.DER), self._settings.principal_rules)
+        return CertificateNames(principal, dns_names(certificate), host_names(certificate))
 
     def _own_certificate(self) -> x509.Certificate:
         return x509.load_pem_x509_certificates(self._source.current().chain)[0]

@@ -8,7 +8,8 @@ The link's protocol determines what a caller must present:
     PLAINTEXT         nothing when calling a controller; the broker's key when calling a broker that restricts clients
 
 As in Kafka, a principal from a login or from a certificate without node names must be authorized: it must be this
-node's own principal or have ClusterAction, unless there is no authorizer.
+node's own principal or have ClusterAction, unless there is no authorizer. An empty name is no principal of its own:
+nodes whose certificates have no subject recognize each other by their hosts.
 
 A broker's key is derived from its registration, so it changes at every start and is known only to nodes that can read
 the controllers' metadata. Controllers often lack credentials for the inter-broker listener, so the key is always
@@ -20,7 +21,7 @@ import hashlib
 import hmac
 import socket
 from collections.abc import Callable, Coroutine, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from broker.security.authorizer import CLUSTER, Authorizer, access_rules
 from cluster.config.node import NodeConfig
@@ -29,15 +30,19 @@ from cluster.ids import Endpoint
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import PROBE
 from cluster.metadata.releases import V0_3
-from cluster.net.identity import CertificateExpiry, authenticates
+from cluster.net.identity import CertificateExpiry, CertificateNames, authenticates, is_valid_for
 from cluster.net.node_security import Caller, Credentials, LoginFailed, NoSecurity
 from cluster.net.port import Connect, NodeServer, Port
 from cluster.seams import Stream
 from cluster.security.acls import AclOperation
+from cluster.security.principals import user
 
 if TYPE_CHECKING:
     from cluster.net.node_tls import NodeTls
     from node.runtime.node_login import NodeSasl
+
+#: The principal of a certificate whose subject is empty, or is mapped to an empty name.
+_NO_NAME: Final = user("")
 
 
 class _Link:
@@ -126,6 +131,11 @@ class NodeAuth:
         own = self.image().brokers.get(self._config.node_id) if self._is_broker else None
         return own is not None and key is not None and hmac.compare_digest(key.encode(), node_key(own).encode())
 
+    def node_hosts(self) -> list[str]:
+        """Return the hosts of the configured controllers and of the registered brokers."""
+        brokers = (broker.node_endpoint for broker in self.image().brokers.values())
+        return [each.host for each in (*self._config.voters.values(), *self._config.bootstrap_servers, *brokers)]
+
     def has_cluster_action(self, principal: str, host: str) -> bool:
         """Return whether Kafka would let `principal` send inter-broker requests."""
         if self._rules is None:
@@ -165,13 +175,15 @@ class _Caller:
         self._rejection: str | None = f"this node expects {link.protocol} from other nodes"
         self._lacks_tls = link.tls is not None and tls is None
         if link.tls is not None and tls is not None and link.sasl is None:
-            principal, names = link.tls.peer(tls)
+            peer = link.tls.peer(tls)
             if link.tls.has_node_name:
-                self._node_names = names
-            elif principal is None:
+                self._node_names = peer.dns_names
+            elif peer.principal is None:
                 self._rejection = "no rule of ssl.principal.mapping.rules matches the name in its certificate"
+            elif peer.principal == _NO_NAME:
+                self._on_certificate_without_name(peer, link.tls.own)
             else:
-                self._on_authenticated(principal, link.tls.principal)
+                self._on_authenticated(peer.principal, link.tls.own.principal)
 
     def refusal(self, name: str, method: str, key: str | None) -> str | None:
         auth = self._auth
@@ -198,6 +210,19 @@ class _Caller:
             lambda principal: self._on_authenticated(principal, sasl.principal),
             prefers_own_password=self._auth.prefers_own_password,
         )
+
+    def _on_certificate_without_name(self, peer: CertificateNames, own: CertificateNames) -> None:
+        """Decide by the alternative names, because all certificates without a subject have the same principal."""
+        is_for_a_node = bool(peer.hosts) and (
+            peer.hosts == own.hosts or any(is_valid_for(peer.hosts, host) for host in self._auth.node_hosts())
+        )
+        if (own.principal == _NO_NAME and is_for_a_node) or self._auth.has_cluster_action(_NO_NAME, self._host):
+            self._rejection = None
+        else:
+            self._rejection = (
+                f"the certificate of {', '.join(sorted(peer.hosts)) or 'no host'} has no subject that identifies a "
+                "node: issue the certificates of all nodes with one common name"
+            )
 
     def _on_authenticated(self, principal: str, own_principal: str | None) -> None:
         if principal == own_principal or self._auth.has_cluster_action(principal, self._host):

@@ -17,7 +17,7 @@ from testkit.local.certificate_authority import key_usage
 
 
 def _name(text: str) -> x509.Name:
-    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)] if text else [])
 
 
 @dataclass(frozen=True)
@@ -96,7 +96,7 @@ class Authority:
         )
         names = [_alternative(host) for host in hosts]
         if names:
-            builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
+            builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=not subject)
         return builder.sign(signer, hashes.SHA256())
 
 

@@ -221,6 +221,30 @@ def test_another_user_is_accepted_as_a_node_only_where_kafka_would_allow_it(own,
     run(scenario)
 
 
+@pytest.mark.parametrize("server", ["broker-1", "controller-1"])
+@pytest.mark.parametrize(("name", "rules"), [("", "DEFAULT"), ("any", "RULE:^CN=.*$//")], ids=["subject", "rule"])
+def test_an_empty_name_is_not_the_principal_of_the_nodes(server, name, rules):
+    def of(*hosts):
+        return {
+            **certificate(name, hosts),
+            **AUTHORIZER,
+            "listener.security.protocol.map": "IN:SSL,CONTROLLER:SSL",
+            "inter.broker.listener.name": "IN",
+            "ssl.principal.mapping.rules": rules,
+        }
+
+    async def scenario():
+        async with serving(of("127.0.0.1", "one.nodes.test"), server) as cluster:
+            brokers = {**cluster.image.brokers, 2: registered(2, Endpoint("Two.nodes.test", 1))}
+            cluster.image = replace(cluster.image, brokers=brokers)
+            for hosts in (("127.0.0.1", "one.nodes.test"), ("two.nodes.test",), ("*.nodes.test",)):
+                assert await cluster.refusal(cluster.node("broker-2", of(*hosts))) is None
+            for hosts in (("shop.test",), ("shop.nodes.test",), ("*.test",)):
+                assert "has no subject" in await cluster.refusal(cluster.node("broker-2", of(*hosts)))
+
+    run(scenario)
+
+
 def test_a_scram_password_that_was_changed_in_the_metadata_replaces_the_configured_one():
     mechanism = ScramMechanism.SCRAM_SHA_512
     changed = credential(mechanism, salted_password(mechanism, "new", b"salt", 4096), b"salt", 4096)
