@@ -1,7 +1,7 @@
 """Start, replace and cancel partition reassignments. No I/O.
 
 Each partition succeeds or fails independently. Completion is checked at every change of a partition (see `elections`),
-so a reassignment that only removes or reorders replicas completes immediately.
+so a reassignment that only removes or reorders replicas completes immediately if the remaining ones are in sync.
 
 Source: KIP-455, KIP-860 (allow_replication_factor_change).
 """

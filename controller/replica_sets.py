@@ -3,7 +3,7 @@
 During a reassignment, the replicas are the target replicas in their order, followed by the replicas being removed. The
 reassignment completes once all added replicas are in the ISR and a target replica can lead; the removed replicas are
 then dropped. Replacing or cancelling a reassignment starts from the replicas that the partition had before it.
-An automatic move also waits while it would drop an in-sync replica and leave the partition under-replicated.
+A reassignment also waits while the replicas that stay cannot replace one that has all acknowledged records.
 
 Source: KIP-455.
 """
@@ -13,6 +13,7 @@ from dataclasses import replace
 
 from cluster.metadata.image import PartitionImage
 from cluster.metadata.records import NO_LEADER
+from cluster.metadata.releases import V0_8
 from controller.decision import LeaderEligibility
 
 
@@ -51,9 +52,22 @@ def complete_reassignment(
         ineligible_reason(member) is not None for member in staying
     ):
         return partition
-    if partition.is_automatic_move and len(staying) < min(len(final), len(isr)):
-        return partition
     return _ended(partition, final)
+
+
+def needs_leaving_replica(partition: PartitionImage, isr: Sequence[int], min_insync_replicas: int, rules: int) -> bool:
+    """Return whether completing the reassignment would give up a complete replica for one that is not in `isr`."""
+    leaving = partition.removing_replicas
+    if not leaving:
+        return False
+    final_count = len(partition.replicas) - len(leaving)
+    staying_count = sum(member in partition.replicas and member not in leaving for member in isr)
+    shrinks_isr = staying_count < min(final_count, len(isr))
+    if rules < V0_8.rules:
+        return partition.is_automatic_move and shrinks_isr
+    # Below min.insync.replicas, a replica that has left the ISR still has all acknowledged records.
+    is_eligible = any(each in leaving for each in (*partition.isr, *partition.elr, *partition.last_known_elr))
+    return shrinks_isr or (is_eligible and staying_count < min(final_count, min_insync_replicas))
 
 
 def _ended(partition: PartitionImage, replicas: tuple[int, ...]) -> PartitionImage:

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from broker.replication import leaderless
-from controller import elections, replica_sets
+from controller import elections
 from controller.balancing import automatic_moves, move_policy, replica_balancer
 from controller.balancing.move_policy import BrokerTimes
 
@@ -28,12 +28,7 @@ def running_moves_do_not_count_toward_the_limit(patch):
 
 
 def an_automatic_move_drops_an_in_sync_replica_while_another_is_missing(patch):
-    def complete(partition, isr, ineligible_reason):
-        unmarked = replace(partition, is_automatic_move=False)
-        completed = replica_sets.complete_reassignment(unmarked, isr, ineligible_reason)
-        return partition if completed is unmarked else completed
-
-    patch.setattr(elections, "complete_reassignment", complete)
+    patch.setattr(elections, "needs_leaving_replica", lambda *_: False)
 
 
 def only_the_first_active_controller_balances(patch):

@@ -1,5 +1,7 @@
 """Partitions move to other brokers (KIP-455, KIP-860)."""
 
+from itertools import combinations
+
 import pytest
 
 from cluster.errors import ErrorCode
@@ -10,6 +12,7 @@ from cluster.metadata.commands import (
     NewPartitions,
     PartitionReassignment,
 )
+from cluster.metadata.releases import V0_7
 from cluster.metadata.results import PartitionsReassigned, ReassignedPartition
 from tests.unit.controller.world import World
 
@@ -192,3 +195,46 @@ def test_the_change_record_names_the_reassignment_as_its_cause() -> None:
     world = world_of(0, 1)
     reassign(world, 2, 1)
     assert "a reassignment to brokers [2, 1]" in world.last_change().cause.event
+
+
+def subsets(brokers):
+    return [each for size in range(1, len(brokers) + 1) for each in combinations(brokers, size)]
+
+
+@pytest.mark.parametrize("min_insync_replicas", [1, 2])
+@pytest.mark.parametrize("down", [(2,), (1, 2), (2, 3)])
+def test_no_reassignment_gives_up_an_in_sync_replica_for_one_that_is_down(down, min_insync_replicas) -> None:
+    for target in subsets(range(4)):
+        world = world_of(0, 1, 2, min_insync_replicas=min_insync_replicas)
+        for broker_id in down:
+            world.fence(broker_id)
+        before = world.partition("t").isr
+        reassign(world, *target)
+        if 3 in target and 3 not in down:
+            world.alter("t", (*world.partition("t").isr, 3))
+        assert len(world.partition("t").isr) >= min(len(before), len(target)), target
+        for broker_id in down:
+            world.unfence(broker_id)
+        partition = world.partition("t")
+        if set(partition.isr) != set(partition.replicas):
+            world.alter("t", partition.replicas)
+        assert sets(world) == (target, target, (), ())
+
+
+@pytest.mark.parametrize("is_clean", [True, False])
+def test_a_waiting_reassignment_keeps_an_eligible_replica_through_its_restart(is_clean) -> None:
+    world = world_of(0, 1, 2, min_insync_replicas=2)
+    world.fence(2)
+    reassign(world, 0, 2)
+    world.fence(1)
+    world.restart(1, 1, clean=is_clean)
+    world.unfence(1)
+    assert sets(world) == ((0, 2, 1), (0,), (), (1,))
+
+
+def test_a_reassignment_of_earlier_rules_replays_as_it_was_decided() -> None:
+    world = world_of(0, 1, 2)
+    world.rules = V0_7.rules
+    world.fence(2)
+    reassign(world, 0, 2)
+    assert sets(world) == ((0, 2), (0,), (), ())
