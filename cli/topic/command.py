@@ -298,6 +298,7 @@ def reassign(name: str | None, partitions: tuple[int, ...], replicas: str | None
     """Move partitions to other brokers while they are in use. Without a NAME, list the moves in progress.
 
     Every partition gets one replica on each broker of --to, so a longer or shorter list changes the number of replicas.
+    A move waits instead of giving up an in-sync replica for one that is out of sync.
 
     \b
       blumfeld topic reassign orders --to 2,3,4

@@ -294,13 +294,18 @@ async def reassign(target: Target, name: str, partitions: Sequence[int], replica
         topic = await require_topic(admin, name, partitions)
         selected = {TopicPartition(name, number): replicas for number in partitions or topic.partitions}
         in_progress = await admin.list_partition_reassignments(selected)
+        running = {broker.node_id for broker in (await admin.describe_cluster()).brokers}
         results = await admin.alter_partition_reassignments(selected)
+        unfinished = await admin.list_partition_reassignments(selected)
     accepted = [partition for partition, error in results.items() if error is None]
     for partition in accepted:
         # While a partition moves, the metadata lists its old and its new replicas.
         adding = in_progress[partition].adding if partition in in_progress else ()
         before = len(set(topic.partitions[partition.partition].replicas) - set(adding))
-        echo(f"{partition.topic}/{partition.partition} {topic_view.format_move(before, replicas)}")
+        label = f"{partition.topic}/{partition.partition}"
+        echo(f"{label} {topic_view.format_move(before, replicas)}")
+        if down := [broker_id for broker_id in replicas or () if broker_id not in running]:
+            echo(f"{label} {topic_view.format_down_targets(down, unfinished.get(partition))}", err=True)
     if replicas and len(replicas) > 1 and len(accepted) > 1:
         echo(f"broker {replicas[0]} is the preferred leader of all {len(accepted)}; -p moves one at a time", err=True)
     fail_on_errors([error for error in results.values() if error is not None])

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from cli.output import as_json, format_size, join_ids, table
 from client.admin.admin import ConfigSource
-from client.admin.cluster import DamagedOffsets, TieredLog
+from client.admin.cluster import DamagedOffsets, Reassignment, TieredLog
 from client.admin.health import effective_min_isr
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from cluster.diagnostics.printable import one_line
@@ -85,6 +85,15 @@ def format_move(copies: int, replicas: Sequence[int] | None) -> str:
         return "keeps its replicas"
     change = f": the number of replicas changes from {copies} to {len(replicas)}, and with it the topic's guarantee"
     return f"moves to {join_ids(replicas)}{'' if len(replicas) == copies else change}"
+
+
+def format_down_targets(down: Sequence[int], unfinished: Reassignment | None) -> str:
+    """Describe a move to brokers that are down. `unfinished` is None if the move has ended all the same."""
+    problem = f"broker {down[0]} is down" if len(down) == 1 else f"brokers {join_ids(down)} are down"
+    if unfinished is None:
+        return f"lacks a replica while {problem}"
+    kept = f", and keeps its replica on {join_ids(unfinished.removing)}" if unfinished.removing else ""
+    return f"waits because {problem}{kept}: start what is down, choose other brokers, or use --cancel"
 
 
 def topic_json(view: TopicView, mirror: MirrorView | None = None) -> dict[str, Any]:

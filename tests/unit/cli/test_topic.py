@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from cli.topic.view import format_list
+from cli.topic.view import format_down_targets, format_list
+from client.admin.cluster import Reassignment
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, format_uuid
@@ -241,6 +242,15 @@ def test_one_broker_that_is_down_does_not_lower_the_replication_factor(fake: Fak
 def test_reassign_reports_a_change_of_the_replication_factor(fake: FakeCluster, run: Run, brokers, expected):
     fake.add_topic("orders", rf=2)
     assert run("topic", "reassign", "orders", "--to", brokers).stdout.startswith(expected)
+
+
+def test_reassign_names_a_target_that_is_down(fake: FakeCluster, run: Run) -> None:
+    fake.add_topic("orders", rf=3)
+    fake.fenced.add(3)
+    assert run("topic", "reassign", "orders", "--to", "1,2").stderr == ""
+    assert "orders/0 lacks a replica while broker 3 is down" in run("topic", "reassign", "orders", "--to", "1,3").stderr
+    waiting = format_down_targets([3], Reassignment(replicas=(1, 3, 2), adding=(), removing=(2,)))
+    assert waiting.startswith("waits because broker 3 is down, and keeps its replica on 2: ")
 
 
 def test_reassign_warns_when_one_broker_would_lead_all_partitions(fake: FakeCluster, run: Run) -> None:
