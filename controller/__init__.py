@@ -1,0 +1,5 @@
+"""The replicated state machine that owns the metadata: topics, elections, ISR changes and the liveness of brokers."""
+
+from cluster import former_names
+
+former_names.install()
