@@ -34,7 +34,7 @@ UNTIMED  := $(addprefix tests/unit/,broker/coordinator broker/log broker/mainten
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
+.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim new-seeds new-outages mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -164,6 +164,16 @@ TRACES := $(SIMULATE) --count 6 --duration 15 --no-shrink | grep -oE '[0-9]+ ste
 SIM_OPTIONS := $(if $(STORAGE),--storage) $(if $(SCHEDULE),--schedule "$(abspath $(SCHEDULE))") $(if $(DURATION),--duration $(DURATION))
 SIM = $(if $(HOURS),--hours $(HOURS) $(SIM_OPTIONS),$(if $(SEED),--verbose \
 	--seed $(SEED) --count $(or $(COUNT),1) $(SIM_OPTIONS),--count $(or $(COUNT),200) --duration $(or $(DURATION),15)))
+
+# Each day has seeds and outages of its own, so that the nightly job does not repeat itself. DAY=n repeats a day.
+DAY ?= $(shell echo $$(($$(date +%s) / 86400)))
+
+new-seeds: $(VENV)/development ## simulate the 500 seeds of today; COUNT=n JOBS=n DAY=n
+	$(SIMULATE) --jobs $(or $(JOBS),1) --seed $(DAY)000 --count $(or $(COUNT),500)
+
+new-outages: $(VENV)/development ## simulate the 200 outages of today; COUNT=n JOBS=n DAY=n
+	BLUMFELD_FIRST_OUTAGE=$$(($(DAY) * 200)) BLUMFELD_OUTAGES=$(or $(COUNT),200) \
+		$(BIN)/pytest -n $(or $(JOBS),1) tests/sim/test_guarantees.py -k test_no_outage
 
 mutants: $(VENV)/development   ## break one rule at a time and show which check detects it
 	@PYTHONHASHSEED=0 $(BIN)/python -m tests.sim.mutants

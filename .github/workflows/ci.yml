@@ -4,12 +4,16 @@ on:
   push:
     branches: [main]
   pull_request:
+  # The nightly run has all jobs, and `nightly` too.
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -42,9 +46,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: ["sim JOBS=4", "package", "chart", "console", "test-compiled", "interop PICK='not long'", "compose"]
+        target: ["sim JOBS=4", "package", "chart", "site", "console", "test-compiled", "interop PICK='not long'", "compose"]
     steps:
       - uses: actions/checkout@v4
+        with:
+          # `make package` imports the modules of all releases, whose names are in the history.
+          fetch-depth: 0
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
@@ -53,3 +60,19 @@ jobs:
       - run: make ${{ matrix.target }}
         env:
           CHROMIUM: google-chrome
+
+  nightly:
+    name: make ${{ matrix.target }}
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        target: ["new-seeds JOBS=4", "new-outages JOBS=4", "mutants", "sanitize FUZZ=1", "fuzz FOR=20"]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - run: make ${{ matrix.target }}

@@ -1,6 +1,7 @@
 """The table of guarantees, and the ways and orders in which three nodes go down and come back.
 
-The nodes have the settings of `blumfeld up`, and otherwise the defaults. BLUMFELD_OUTAGES=n runs n of the outages.
+The nodes have the settings of `blumfeld up`, and otherwise the defaults. BLUMFELD_OUTAGES=n runs n of the outages,
+from the number BLUMFELD_FIRST_OUTAGE on.
 """
 
 import asyncio
@@ -23,6 +24,8 @@ WAYS = [ways for ways in product(("stop", "kill", "power", "disk"), repeat=3) if
 #: Each node leads a partition, so one order of going down stands for all. It has a pause between two failures.
 OUTAGES = list(product(WAYS, (0, 0.05, 3), permutations(NODES), ("flushed", "unflushed"), ("nodes", "brokers")))
 random.Random(1).shuffle(OUTAGES)
+FIRST_OUTAGE = int(os.environ.get("BLUMFELD_FIRST_OUTAGE", "0"))
+OUTAGE_COUNT = min(int(os.environ.get("BLUMFELD_OUTAGES", "6")), len(OUTAGES))
 
 
 class Site(StoryCluster):
@@ -96,7 +99,7 @@ def test_the_guarantee_holds(row, monkeypatch):
     Site(seed=5).run(row)
 
 
-@pytest.mark.parametrize("number", range(min(int(os.environ.get("BLUMFELD_OUTAGES", "6")), len(OUTAGES))))
+@pytest.mark.parametrize("number", [(FIRST_OUTAGE + each) % len(OUTAGES) for each in range(OUTAGE_COUNT)])
 def test_no_outage_loses_an_order_that_a_replica_has_kept(number):
     ways, pause_s, order, topics, failing = OUTAGES[number]
     print(OUTAGES[number])
