@@ -431,6 +431,12 @@ class BrokerServer:
         coordinator_apis = ApiTable(coordinators.handlers)
         clocks = PeerClocks(broker_id=config.node_id, net=self._net, clock=clock, image=lambda: replicas.image)
         self._tiering = self._build_tiering(replicas, link, repair, clocks, coordinator_apis)
+        redirects = Redirects(
+            isolation=Isolation(replicas.leaders),
+            replicas=replicas,
+            heartbeat_overdue_ms=link.heartbeat_overdue_ms,
+            clock=clock,
+        )
         self._apis = build_apis(
             broker_id=config.node_id,
             replicas=replicas,
@@ -443,6 +449,7 @@ class BrokerServer:
             spawner=self._spawner,
             unsent_bytes=lambda: self._connections.unsent_bytes,
             extra_handlers=coordinators.handlers,
+            redirects=redirects,
             failover=failover,
             txn_verifier=coordinators.txn_verifier,
             client_quotas=self._client_quotas,
@@ -457,12 +464,6 @@ class BrokerServer:
         )
         self._offset_reports = OffsetReports(
             net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=coordinator_apis
-        )
-        redirects = Redirects(
-            table=self._apis,
-            isolation=Isolation(replicas.leaders),
-            heartbeat_overdue_ms=link.heartbeat_overdue_ms,
-            clock=clock,
         )
         isr_updater = IsrUpdater(broker_id=config.node_id, replicas=replicas, controller=link, clock=clock)
         self._maintenance = maintenance = LogMaintenance(

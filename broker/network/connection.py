@@ -4,6 +4,9 @@ Requests are dispatched while their bytes are still in the receive buffer, so a 
 keeps beyond its call. The connection stops reading while too much is in flight or the client is not reading its
 responses. It therefore never holds more than its limits plus one response.
 
+A request is dispatched only when all earlier ones have their responses, unless its route may overlap with them
+(`broker.api.overlaps`). No response therefore shows an older state than the response before it.
+
 A large request is decoded, served and encoded in steps, between which the event loop serves other connections. This
 connection dispatches no later request until the last slice has been served, so requests take effect in their order.
 
@@ -261,6 +264,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             or self._responses.is_paused
             or self._pauses.is_paused
             or self._is_stepping
+            or self._responses.holds_next_request
             or self._responses.size_bytes > self._login.limits.queued_bytes
             or self._responses.requests >= self._login.limits.requests
         )
@@ -301,7 +305,7 @@ class ClientConnection(asyncio.BufferedProtocol):
                     self._take_token(frame)
                 else:
                     size = self._dispatch(frame, position)
-                    if pauses.backpressure.ms_per_byte:
+                    if pauses.backpressure.ms_per_byte and size:
                         pauses.apply_backpressure(frame, size)
                 position += size
         except Exception as error:
@@ -319,6 +323,9 @@ class ClientConnection(asyncio.BufferedProtocol):
         stream. A producer with `acks=0` would lose its last records.
         """
         received = self._received
+        # No response is sent any more, so no request has to wait for one.
+        self._responses.holds_next_request = False
+        self._serve()
         with suppress(OSError):
             while not self._is_blocked() and (space := received.free_space()) and (size := decrypt(len(space), space)):
                 received.end += size
@@ -332,7 +339,10 @@ class ClientConnection(asyncio.BufferedProtocol):
     # Dispatching.
 
     def _dispatch(self, frame: memoryview, position: int) -> int:
-        """Serve the request at `position`, or the burst that starts with it. Returns the number of bytes consumed."""
+        """Serve the request at `position`, or the burst that starts with it.
+
+        Returns the number of bytes consumed, which is 0 if the request must wait for earlier ones.
+        """
         if self._latencies is not None:
             self._dispatched_s = self._latencies.now_s()
         size = SIZE_SIZE + len(frame)
@@ -342,6 +352,10 @@ class ClientConnection(asyncio.BufferedProtocol):
             if header is None:
                 return size
         route, context, body_offset = header.route, header.context, header.size
+        responses = self._responses
+        if responses.unanswered and responses.unanswered_api_key not in route.overlaps and self._transport is not None:
+            responses.holds_next_request = True
+            return 0
         decoded = header.try_decode(frame, body_offset, steps.WORK_PER_STEP) or next(_decoding(header, frame))
         if decoded is None:
             # Start over on a copy, because the receive buffer is reused.
@@ -447,6 +461,8 @@ class ClientConnection(asyncio.BufferedProtocol):
             slot.deferred = self._spawner.spawn(self._await_response(slot, result), f"{route.api.name} of {self!r}")
         else:
             self._fill(slot, result)
+        if slot.buffers is None:
+            self._responses.unanswered_api_key = route.api.key
 
     def _step_soon(self, work: Iterator[Any], on_done: Callable[[Any], None], buckets: ClientBuckets | None) -> None:
         """Advance `work` once in each turn of the event loop until it yields its result, and pass that to `on_done`."""
@@ -492,7 +508,8 @@ class ClientConnection(asyncio.BufferedProtocol):
         if slot.is_sliced:
             self._is_stepping = False
         if response is None:
-            slot.deferred, slot.buffers = None, []
+            slot.deferred = None
+            self._responses.fill(slot, [])
             self.go_on()
         else:
             slot.deliver(response)

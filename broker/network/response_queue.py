@@ -89,6 +89,11 @@ class ResponseQueue:
         #: Totals over the slots.
         self.size_bytes = 0
         self.requests = 0
+        #: How many slots have no response yet, and the API key of the last request that was left without one.
+        self.unanswered = 0
+        self.unanswered_api_key = -1
+        #: Whether the next request waits until every slot has its response.
+        self.holds_next_request = False
         #: Whether the transport has paused writing. That can happen during `write_ready`.
         self.is_paused = False
 
@@ -100,9 +105,13 @@ class ResponseQueue:
         self._slots.append(slot)
         self.size_bytes += slot.size
         self.requests += slot.requests
+        self.unanswered += 1
 
     def fill(self, slot: Slot, buffers: list[Buffer]) -> None:
-        """Store the encoded response of `slot`, and record the latency of its request."""
+        """Store the encoded response of `slot`, which may be empty, and record the latency of its request."""
+        self.unanswered -= 1
+        if not self.unanswered:
+            self.holds_next_request = False
         if len(buffers) == 1:
             slot.buffers, size = buffers, len(buffers[0])
         else:
@@ -137,7 +146,7 @@ class ResponseQueue:
     def close(self) -> None:
         """Drop all slots, and cancel the responses that are pending."""
         slots, self._slots = self._slots, deque()
-        self.size_bytes = self.requests = 0
+        self.size_bytes = self.requests = self.unanswered = 0
         for slot in slots:
             match slot.deferred:
                 case None:

@@ -17,6 +17,8 @@ from broker.replication.roles import LeaderRole
 OVERDUE_MS: Final = 1500
 #: How long the metadata may take to arrive once the controllers respond again.
 CATCH_UP_MS: Final = 1000
+#: A heartbeat response that is overdue for this long is not explained by an election of the controllers.
+CUT_OFF_MS: Final = 5000
 
 
 class Isolation:
@@ -26,6 +28,10 @@ class Isolation:
         self._leaders = leaders
         #: The partitions that are marked as isolated.
         self.partitions: list[Partition] = []
+        #: Whether the cluster may have changed its metadata without this broker.
+        self.may_be_stale = False
+        #: Whether clients are better served by another broker, if there is one. It implies `may_be_stale`.
+        self.is_cut_off = False
         self._caught_up_at_ms = 0
 
     def on_tick(self, heartbeat_overdue_ms: int, now_ms: int) -> None:
@@ -43,6 +49,8 @@ class Isolation:
         for partition in isolated:
             partition.set_isolated(on=True)
         self.partitions = list(isolated)
+        self.may_be_stale = now_ms < self._caught_up_at_ms
+        self.is_cut_off = bool(isolated) or heartbeat_overdue_ms >= CUT_OFF_MS
 
 
 def _has_lost_its_followers(partition: Partition) -> bool:

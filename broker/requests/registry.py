@@ -64,8 +64,7 @@ class ServedApi:
 class Route:
     """The entry of one API in the table.
 
-    Connections keep a route, so it is changed in place and never replaced. `handle` changes while the broker runs, and
-    must be read for each request.
+    `broker.api.assembly` completes a route before any connection uses it.
     """
 
     api: Api
@@ -79,6 +78,8 @@ class Route:
     split: Split | None = None
     #: The most units of work that one byte of a request can stand for. Short requests then need not be counted.
     work_per_byte: float = math.inf
+    #: The keys of the APIs whose unanswered requests on the same connection a request need not wait for.
+    overlaps: frozenset[int] = frozenset()
 
     def serve(self, request: Request[Any], context: RequestContext) -> HandlerResult[Any]:
         """Handle a request that may be large."""

@@ -18,6 +18,7 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     "ResponseQueue": {
         "size_bytes": lambda it: it.size_bytes - sum(slot.size for slot in it._slots),
         "requests": lambda it: it.requests - sum(slot.requests for slot in it._slots),
+        "unanswered": lambda it: it.unanswered - sum(slot.buffers is None for slot in it._slots),
     },
     "Connections": {
         "unsent_bytes": lambda it: it.unsent_bytes - sum(each._unsent_bytes for each in it._open),

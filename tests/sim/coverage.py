@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from itertools import combinations, product
 from typing import Final
 
-from tests.sim import file_faults, tiering
+from tests.sim import file_faults, pipeliners, tiering
 from tests.sim.run import Result
 from tests.sim.schedule import FILE_FAULTS, FaultKind
 
@@ -45,6 +45,7 @@ REQUIRED: Final = (
     *(f"automatic moves {what}" for what in ("off a broker that is gone", "to a broker that joined")),
     *file_faults.COVERAGE,
     *tiering.COVERAGE,
+    pipeliners.COMPARED,
     *WORKLOADS.values(),
     "runs in which a damaged leader hands over",
     "runs in which a follower fetches anew after a purge",

@@ -24,6 +24,7 @@ from tests.sim.groups import Groups
 from tests.sim.history import FINAL, History
 from tests.sim.invariants import Observer
 from tests.sim.loop import Process, Violation
+from tests.sim.pipeliners import Pipeliner
 from tests.sim.producers import IdempotentProducer, Producer
 from tests.sim.scenario import CLIENT_MACHINES, Scenario
 from tests.sim.share_workers import ShareGroupLife
@@ -242,6 +243,9 @@ class Workload:
             committer = Committer(client, scenario.topics[0].name, scenario.pause_s)
             self.committers.append(committer)
             self._run(process, committer.run())
+        if scenario.consumers:
+            client, process = self.client()
+            self._run(process, Pipeliner(client, self.partitions, commits=scenario.committers > 0).run())
         if scenario.chores_s is not None:
             client, process = self.client()
             self._administering = self._run(process, Administrator(client, self.partitions).run())

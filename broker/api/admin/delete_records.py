@@ -82,6 +82,8 @@ class DeleteRecordsApi:
                 return DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=reached)
             partition.leader_role()
             partition.check_writable()
+            if partition.is_isolated:
+                raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another broker may have become the leader")
             if partition.log.config.cleanup_policy == {CleanupPolicy.COMPACT} and not item.even_if_compacted:
                 raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{topic} has cleanup.policy=compact")
             low_watermark = partition.delete_records(item.offset)

@@ -8,6 +8,7 @@ any kind has moved, whose groups or transactions the backup could otherwise miss
 """
 
 import asyncio
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from broker.metadata.cluster_view import Images
@@ -25,6 +26,7 @@ from cluster.wire.messages.transactions import (
     ListTransactionsRequest,
     ListTransactionsResponse,
 )
+from cluster.wire.schema import Api
 
 HOLDS_MAX: Final = 16
 _POLL_MS: Final = 5
@@ -41,34 +43,31 @@ class _Hold(NamedTuple):
 
 
 class CommitHoldsApi:
-    def __init__(self, *, images: Images, clock: Clock) -> None:
+    """`coordinator_apis` has the coordinators' handlers without their guards."""
+
+    def __init__(self, *, images: Images, clock: Clock, coordinator_apis: ApiTable) -> None:
         self._images = images
         self._clock = clock
         self._holds: dict[Uuid, _Hold] = {}
         #: When the present series of overlapping holds must end.
         self._until_ms = 0
         self._released = asyncio.Event()
-        self._list_transactions: Handle | None = None
+        listing = coordinator_apis.get(LIST_TRANSACTIONS.key)
+        self._list_transactions = None if listing is None else listing.handle
 
-    def install(self, table: ApiTable) -> None:
-        """Make the table's EndTxn, if it has one, delay commits during a hold. Call this before it is guarded."""
-        route = table.get(END_TXN.key)
-        if route is None:
-            return
-        end_txn = route.handle
+    def wrap(self, api: Api, handle: Handle) -> Handle:
+        """Return the handler of `api`. That of EndTxn delays commits during a hold."""
+        return partial(self._end_txn, handle) if api is END_TXN else handle
 
-        async def commit_later(request: EndTxnRequest, context: RequestContext) -> Any:
-            while self._holds:
-                await self._released.wait()
-            return await await_response(end_txn(request, context))
+    def _end_txn(self, handle: Handle, request: EndTxnRequest, context: RequestContext) -> HandlerResult[Any]:
+        if self._holds and request.committed:
+            return self._commit_later(handle, request, context)
+        return handle(request, context)
 
-        def handle(request: EndTxnRequest, context: RequestContext) -> HandlerResult[Any]:
-            if self._holds and request.committed:
-                return commit_later(request, context)
-            return end_txn(request, context)
-
-        route.handle = handle
-        self._list_transactions = table[LIST_TRANSACTIONS.key].handle
+    async def _commit_later(self, handle: Handle, request: EndTxnRequest, context: RequestContext) -> Any:
+        while self._holds:
+            await self._released.wait()
+        return await await_response(handle(request, context))
 
     @serves(HOLD_COMMITS, "0")
     def hold_commits(self, request: HoldCommitsRequest, context: RequestContext) -> HandlerResult[HoldCommitsResponse]:

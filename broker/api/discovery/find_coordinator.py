@@ -3,7 +3,8 @@
 Versions 0-6. v1 adds key types (KIP-98), v4 several keys per request (KIP-699), v5 TRANSACTION_ABORTABLE (KIP-890),
 which does not occur here, and v6 share partitions (KIP-932). The coordinator is the leader of the key's partition in an
 internal topic, and its address is the one for the client's listener. The first request creates the topic.
-A missing coordinator is reported as COORDINATOR_NOT_AVAILABLE, which clients retry.
+A missing coordinator is reported as COORDINATOR_NOT_AVAILABLE, which clients retry. So is this broker while the key's
+partition is isolated, because another broker may have become the coordinator.
 """
 
 import re
@@ -11,11 +12,13 @@ from collections.abc import Awaitable, Callable, Mapping
 from enum import IntEnum
 from typing import Final
 
-from broker.coordinator.routing import leader_of_key
+from broker.coordinator.routing import leader_of_key, partition_for
 from broker.metadata.cluster_view import Images, address_of
+from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
+from cluster.ids import TopicIdPartition
 from cluster.metadata.features import SHARE_VERSION
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from cluster.wire.messages.groups import FIND_COORDINATOR, Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
@@ -43,9 +46,17 @@ class CoordinatorsApi:
     """Handles FindCoordinator.
 
     `create` maps each internal topic to a function that returns when its creation has succeeded or failed.
+    `find_replica` returns this broker's replica of a partition.
     """
 
-    def __init__(self, *, images: Images, create: Mapping[str, Callable[[], Awaitable[None]]]) -> None:
+    def __init__(
+        self,
+        *,
+        images: Images,
+        create: Mapping[str, Callable[[], Awaitable[None]]],
+        find_replica: Callable[[TopicIdPartition], Partition | None],
+    ) -> None:
+        self._find_replica = find_replica
         self._images = images
         self._create = create
 
@@ -98,9 +109,15 @@ class CoordinatorsApi:
         image = self._images.image
         leader = leader_of_key(image, topic, key)
         address = None if leader is None else address_of(image, leader, context.listener)
-        if address is None:
+        if address is None or self._is_isolated(topic, key):
             return _error_result(key, ErrorCode.COORDINATOR_NOT_AVAILABLE, "The coordinator is not available.")
         return Coordinator(key=key, node_id=address.node_id, host=address.host, port=address.port)
+
+    def _is_isolated(self, topic_name: str, key: str) -> bool:
+        topic = self._images.image.topic(topic_name)
+        assert topic is not None, "the key has a leader"
+        replica = self._find_replica(TopicIdPartition(topic.topic_id, partition_for(key, len(topic.partitions))))
+        return replica is not None and replica.is_isolated
 
 
 def _error_result(key: str, code: ErrorCode, message: str) -> Coordinator:

@@ -1,32 +1,32 @@
-"""Sends clients to other brokers while this broker leads isolated partitions (see `broker.replication.isolation`).
+"""Answers as `isolated_answers` says while this broker has lost the controllers (see `broker.replication.isolation`).
 
 Clients need both an error and a closed connection. franz-go requests metadata at once only after an error. Java and
 librdkafka request it on a connection that is already open, where this broker names itself as the leader again. If no
 other broker responds, clients come back and are served for a while, so the only surviving broker can still be read.
 
-A connection is closed when it writes to an isolated partition, has read one to its end, or belongs to a group member.
-Administrative requests, and requests for other partitions, close nothing. The handlers are wrapped only while there are
-isolated partitions.
+Writes and reads of partitions that are not isolated close nothing. Neither does an election of the controllers.
 """
 
+import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine, Iterator
 from functools import partial
 from typing import Any, Final
 
-from broker.replication.isolation import Isolation
-from broker.requests.registry import ApiTable, Handle
+from broker.api.discovery.isolated_answers import ISOLATED_ANSWERS, RETRY_CODES, STANDING_CODES, Answer
+from broker.api.guards.common import map_response, map_response_in_steps
+from broker.replication.isolation import OVERDUE_MS, Isolation
+from broker.replication.lookup import ReplicaLookup
+from broker.requests.registry import Handle
 from broker.requests.responses import CloseConnection, HandlerResult, RequestContext
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.seams import Clock
-from cluster.wire.messages.consumer_groups import CONSUMER_GROUP_HEARTBEAT
-from cluster.wire.messages.fetch import FETCH, NEW_SESSION_EPOCH, NO_SESSION_EPOCH, FetchRequest, FetchResponse
-from cluster.wire.messages.groups import HEARTBEAT
-from cluster.wire.messages.produce import PRODUCE, ProduceRequest
-from cluster.wire.messages.share_fetch import SHARE_FETCH
-from cluster.wire.messages.share_groups import SHARE_GROUP_HEARTBEAT
-from cluster.wire.messages.streams_groups import STREAMS_GROUP_HEARTBEAT
+from cluster.tasks.steps import Budget, Steps
+from cluster.wire.messages.fetch import NEW_SESSION_EPOCH, NO_SESSION_EPOCH, FetchRequest, FetchResponse
+from cluster.wire.messages.list_offsets import EpochEndOffset
+from cluster.wire.messages.produce import ProduceRequest
+from cluster.wire.schema import Api, Request, Struct
 
 log = logging.getLogger(__name__)
 
@@ -38,22 +38,20 @@ FIRST_ROUND_MS: Final = 1000
 #: The longest wait of a fetch from an isolated partition.
 FETCH_WAIT_MS_MAX: Final = 250
 
-_MEMBER_APIS: Final = (HEARTBEAT, CONSUMER_GROUP_HEARTBEAT, SHARE_GROUP_HEARTBEAT, STREAMS_GROUP_HEARTBEAT, SHARE_FETCH)
-_REASON: Final = "this broker reaches neither the controllers nor its followers, so the client should ask another"
+_REASON: Final = "this broker may be cut off from the cluster, so the client should ask another"
+_DOUBT: Final = "this broker reaches no active controller, so its metadata may be out of date"
 
 
 class Redirects:
     """`heartbeat_overdue_ms` returns for how long the controllers have failed to respond."""
 
     def __init__(
-        self, *, table: ApiTable, isolation: Isolation, heartbeat_overdue_ms: Callable[[], int], clock: Clock
+        self, *, isolation: Isolation, replicas: ReplicaLookup, heartbeat_overdue_ms: Callable[[], int], clock: Clock
     ) -> None:
-        self._table = table
         self._isolation = isolation
+        self._replicas = replicas
         self._heartbeat_overdue_ms = heartbeat_overdue_ms
         self._clock = clock
-        #: The handlers that are wrapped, by API key; empty while no partition is isolated.
-        self._originals: dict[int, Handle] = {}
         #: Each isolated partition, once with its topic's name and once with its id.
         self._isolated: set[tuple[str | Uuid, int]] = set()
         self._began_ms = 0
@@ -62,50 +60,100 @@ class Redirects:
         #: The connections that have got NOT_LEADER_OR_FOLLOWER for a fetch.
         self._refused: set[str] = set()
 
+    def wrap(self, api: Api, handle: Handle) -> Handle:
+        """Return the handler that applies the row of `api`."""
+        assert api in ISOLATED_ANSWERS, f"{api.name} has no row in broker/api/discovery/isolated_answers.py"
+        answer, isolation = ISOLATED_ANSWERS[api], self._isolation
+        if answer is Answer.AS_ALWAYS:
+            return handle
+
+        def redirecting(request: Any, context: RequestContext) -> HandlerResult[Any]:
+            # Other brokers have no connection that could be closed, and follow the controllers themselves.
+            if not isolation.may_be_stale or context.close_callbacks is None:
+                return handle(request, context)
+            return self._answer(answer, handle, request, context)
+
+        return redirecting
+
     async def run(self) -> None:
         while True:
             await self._clock.sleep_ms(CHECK_MS)
             self.check()
 
     def check(self) -> None:
-        """Update the isolated partitions, and start or stop redirecting."""
-        self._isolation.on_tick(self._heartbeat_overdue_ms(), self._clock.now_ms())
-        partitions = self._isolation.partitions
+        """Update the isolated partitions, and start or stop sending clients away."""
+        isolation = self._isolation
+        was_cut_off, had_partitions = isolation.is_cut_off, bool(isolation.partitions)
+        isolation.on_tick(self._heartbeat_overdue_ms(), self._clock.now_ms())
+        partitions = isolation.partitions
         self._isolated = {(topic, each.partition) for each in partitions for topic in (each.topic, each.topic_id)}
-        if partitions and not self._originals:
+        if partitions and not had_partitions:
             log.warning(
                 "this broker reaches neither the controllers nor the followers of %d partitions, and may have been "
                 "replaced as their leader: it refuses writes to them, and sends their clients to other brokers",
                 len(partitions),
             )
-            self._start()
-        elif self._originals and not partitions:
+            self._began_ms = self._clock.now_ms()
+        elif isolation.is_cut_off and not was_cut_off:
+            log.warning("%s: it sends clients that ask for metadata to other brokers", _DOUBT)
+        elif was_cut_off and not isolation.is_cut_off:
             log.info("this broker is no longer isolated")
-            for key, handle in self._originals.items():
-                self._table[key].handle = handle
-            self._originals = {}
             self._due_ms.clear()
             self._refused.clear()
 
-    def _start(self) -> None:
-        self._began_ms = self._clock.now_ms()
-        wrappers: dict[int, Callable[[Handle, Any, RequestContext], HandlerResult[Any]]] = {
-            PRODUCE.key: self._produce,
-            FETCH.key: self._fetch,
-        }
-        for api in _MEMBER_APIS:
-            wrappers[api.key] = self._member_request
-        self._originals = {key: self._table[key].handle for key in wrappers if key in self._table}
-        for key, handle in self._originals.items():
-            self._table[key].handle = partial(wrappers[key], handle)
-
-    def _produce(self, handle: Handle, request: ProduceRequest, context: RequestContext) -> HandlerResult[Any]:
-        keys = ((each.name or each.topic_id, data.index) for each in request.topic_data for data in each.partition_data)
-        if not self._isolated.isdisjoint(keys) and self._is_due(context):
+    def _answer(self, answer: Answer, handle: Handle, request: Any, context: RequestContext) -> HandlerResult[Any]:
+        if answer is Answer.RECORDS:
+            return self._fetch(partial(self._fetch_without_final_errors, handle), request, context)
+        if self._sends_away(answer, request) and self._is_due(context):
             raise CloseConnection(_REASON)
-        return handle(request, context)
+        result = handle(request, context)
+        if answer is Answer.WITHOUT_WAITING and self._isolation.is_cut_off and isinstance(result, Coroutine):
+            return self._respond_soon(result)
+        if answer in RETRY_CODES:
+            replace = partial(self._replace_final_errors, RETRY_CODES[answer])
+            return map_response_in_steps(result, replace, request, context.api_version)
+        return result
+
+    def _sends_away(self, answer: Answer, request: Request[Any]) -> bool:
+        if isinstance(request, ProduceRequest):
+            topics = request.topic_data
+            keys = ((each.name or each.topic_id, data.index) for each in topics for data in each.partition_data)
+            return not self._isolated.isdisjoint(keys)
+        if answer in (Answer.FROM_REPLICA, Answer.FROM_COORDINATOR):
+            return bool(self._isolated)
+        return self._isolation.is_cut_off
+
+    async def _respond_soon(self, response: Coroutine[Any, Any, Any]) -> Any:
+        """Return the response, or close the connection if the response takes longer than the client may stay."""
+        task = asyncio.ensure_future(response)
+
+        def give_up() -> None:
+            task.cancel()
+
+        timer = self._clock.call_later_ms(STAY_MS, give_up)
+        try:
+            await asyncio.wait((task,))
+        finally:
+            timer.cancel()
+            task.cancel()
+        if task.cancelled():
+            raise CloseConnection(_REASON)
+        return task.result()
+
+    def _replace_final_errors(self, retry_code: ErrorCode, response: Struct) -> Steps[None]:
+        # The controllers may have come back while the request waited, and then the error is theirs.
+        if retry_code is ErrorCode.NOT_CONTROLLER and self._heartbeat_overdue_ms() < OVERDUE_MS:
+            return
+        budget = Budget()
+        for part in _parts(response):
+            if _is_final(part):
+                _set_error(part, retry_code)
+            if budget.spend():
+                yield
 
     def _fetch(self, handle: Handle, request: FetchRequest, context: RequestContext) -> HandlerResult[Any]:
+        if not self._isolated:
+            return handle(request, context)
         # Only a full request tells which partitions the client reads.
         if request.session_epoch > NEW_SESSION_EPOCH:
             return FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
@@ -134,21 +182,66 @@ class Redirects:
                 data.error_code = data.error_code or ErrorCode.NOT_LEADER_OR_FOLLOWER
         return result
 
-    def _member_request(self, handle: Handle, request: object, context: RequestContext) -> HandlerResult[Any]:
-        if self._is_due(context):
-            raise CloseConnection(_REASON)
-        return handle(request, context)
+    def _fetch_without_final_errors(
+        self, handle: Handle, request: FetchRequest, context: RequestContext
+    ) -> HandlerResult[Any]:
+        """An offset below the start of the log stays out of range, so that its consumer can reset and read on."""
+
+        def replace(response: FetchResponse) -> None:
+            offsets = {
+                (each.topic or each.topic_id, item.partition): item.fetch_offset
+                for each in request.topics
+                for item in each.partitions
+            }
+            for each in response.responses:
+                for data in each.partitions:
+                    key = each.topic or each.topic_id, data.partition_index
+                    if _is_final(data) and not (key in offsets and self._is_deleted(*key, offsets[key])):
+                        _set_error(data, RETRY_CODES[Answer.RECORDS])
+
+        return map_response(handle(request, context), replace, request, context.api_version)
+
+    def _is_deleted(self, topic: str | Uuid, number: int, offset: int) -> bool:
+        try:
+            if isinstance(topic, str):
+                return offset < self._replicas.partition(topic, number).tiers.start_offset
+            return offset < self._replicas.partition_by_id(topic, number).tiers.start_offset
+        except KafkaError:
+            return False
 
     def _is_due(self, context: RequestContext) -> bool:
-        """Return whether the client has been served for long enough. Requests of other brokers never are."""
-        if context.close_callbacks is None:
-            return False
+        """Return whether the client has been served for long enough."""
+        assert context.close_callbacks is not None, "only clients are sent away"
         address, now_ms = context.client_address, self._clock.now_ms()
         if address not in self._due_ms:
-            self._due_ms[address] = now_ms if now_ms - self._began_ms < FIRST_ROUND_MS else now_ms + STAY_MS
+            is_first_round = bool(self._isolated) and now_ms - self._began_ms < FIRST_ROUND_MS
+            self._due_ms[address] = now_ms if is_first_round else now_ms + STAY_MS
             context.close_callbacks[self] = partial(self._forget, address)
         return now_ms >= self._due_ms[address]
 
     def _forget(self, address: str) -> None:
         self._due_ms.pop(address, None)
         self._refused.discard(address)
+
+
+def _parts(struct: Struct) -> Iterator[Struct]:
+    """Yield `struct` and the elements of its arrays, at any depth."""
+    yield struct
+    for name in struct.rows:
+        value = getattr(struct, name)
+        if isinstance(value, list | tuple) and value and isinstance(value[0], Struct):
+            for element in value:
+                yield from _parts(element)
+
+
+def _is_final(part: Struct) -> bool:
+    code = getattr(part, "error_code", ErrorCode.NONE)
+    # An epoch that this log does not know yet has no end, which makes a consumer reset as an error would.
+    is_unknown_epoch = isinstance(part, EpochEndOffset) and not code and part.end_offset < 0
+    return code not in STANDING_CODES or is_unknown_epoch
+
+
+def _set_error(part: Any, code: ErrorCode) -> None:
+    if "error_message" in part.rows:
+        part.error_message = f"{part.error_message or ErrorCode(part.error_code).name} (but {_DOUBT})"
+    part.error_code = code

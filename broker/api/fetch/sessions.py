@@ -12,13 +12,14 @@ from typing import Final
 from broker.metadata.cluster_view import Images
 from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
-from broker.requests.registry import Handle, Route
+from broker.requests.registry import Handle
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
 from cluster.metadata.topic_names import is_legal_name
 from cluster.seams import Clock
 from cluster.wire.messages.fetch import (
+    FETCH,
     FIRST_VERSION_BY_ID,
     NEW_SESSION_EPOCH,
     NO_SESSION,
@@ -29,6 +30,7 @@ from cluster.wire.messages.fetch import (
     FetchTopic,
     PartitionData,
 )
+from cluster.wire.schema import Api
 
 #: The partitions of all sessions together.
 PARTITIONS_MAX: Final = 200_000
@@ -167,9 +169,9 @@ class FetchSessions:
         #: It starts at the time, so that a restarted broker does not repeat the ids that clients still have.
         self._last_id = clock.wall_ms()
 
-    def install(self, route: Route) -> None:
-        """Wrap the route of Fetch, which must have its guard already."""
-        route.handle = partial(self._serve, route.handle)
+    def wrap(self, api: Api, handle: Handle) -> Handle:
+        """Return the handler of `api`. That of Fetch, which must have its guard already, gets sessions."""
+        return partial(self._serve, handle) if api is FETCH else handle
 
     def find(self, session_id: int) -> FetchSession | None:
         return self._sessions.get(session_id)

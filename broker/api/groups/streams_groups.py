@@ -93,7 +93,9 @@ class StreamsGroupsApi:
         """Create topics as if the client had sent CreateTopics. Return a description of each failure."""
         request = CreateTopicsRequest(topics=[_creatable(topic) for topic in topics], timeout_ms=_CREATE_TIMEOUT_MS)
         handle = self._table()[CREATE_TOPICS.key].handle
-        response = await await_response(handle(request, context._replace(api_version=_CREATE_TOPICS_VERSION)))
+        # The client has not sent this request, so the request must not close the client's connection.
+        context = context._replace(api_version=_CREATE_TOPICS_VERSION, close_callbacks=None)
+        response = await await_response(handle(request, context))
         return [
             f"{topic.name} ({(topic.error_message or ErrorCode(topic.error_code).name)[:500]})"
             for topic in response.topics

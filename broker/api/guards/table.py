@@ -22,7 +22,7 @@ from broker.api.guards import (
 )
 from broker.api.guards.access import AccessControl
 from broker.api.guards.common import Guard, guarded, require, require_on_cluster
-from broker.requests.registry import ApiTable
+from broker.requests.registry import Handle
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages import backup, share_fetch, share_groups, share_state
 from cluster.wire.messages.acls import CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS
@@ -196,13 +196,7 @@ GUARDS: Final[Mapping[Api, Sequence[Guard]]] = {
 }
 
 
-def check_guards(table: ApiTable) -> None:
-    """Assert that every API has a row, so that none is left unprotected by accident."""
-    for route in table.values():
-        assert route.api in GUARDS, f"{route.api.name} has no row in broker/api/guards/table.py"
-
-
-def guard_all(table: ApiTable, access: AccessControl) -> None:
-    """Wrap every handler in `table` in its guards."""
-    for route in table.values():
-        route.handle = guarded(access, GUARDS[route.api], route.handle)
+def with_guards(api: Api, handle: Handle, access: AccessControl | None) -> Handle:
+    """Wrap `handle` in the guards of `api`. Without an authorizer too, the API must have a row."""
+    assert api in GUARDS, f"{api.name} has no row in broker/api/guards/table.py"
+    return handle if access is None else guarded(access, GUARDS[api], handle)

@@ -85,7 +85,7 @@ class Rig:
         self.created: list[str] = []
         self.txn_verifier = FakeTxnVerifier()
         self.handlers = (
-            CoordinatorsApi(images=self.controller, create={OFFSETS: self._create}),
+            CoordinatorsApi(images=self.controller, create={OFFSETS: self._create}, find_replica=self.replicas.find),
             CommittedOffsetsApi(groups=self.groups),
             TxnOffsetsApi(
                 groups=self.groups, verification=VerificationQueue(self.txn_verifier, self.replicas, self.clock)

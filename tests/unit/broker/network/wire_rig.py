@@ -216,7 +216,11 @@ class Client:
         self.client_quotas = ClientQuotas()
         self.handlers = Handlers()
         handlers = [self.handlers, SaslApi()]
-        table = table or ApiTable([*handlers, ApiVersionsApi(ApiTable(handlers).advertised)])
+        if table is None:
+            table = ApiTable([*handlers, ApiVersionsApi(ApiTable(handlers).advertised)])
+            # The tests of the response queue need many requests in flight. `test_overlaps` has a broker's rules.
+            for route in table.values():
+                route.overlaps = frozenset(table)
         self.connection = ClientConnection(
             listener="PLAINTEXT",
             table=table,

@@ -163,9 +163,10 @@ class Coordinators(ManualClock):
         super().__init__()
         self.ending = list(ending) or [()]
         self.image = cluster_image({TRANSACTION_STATE: [partition_image()]})
-        holds = CommitHoldsApi(images=self, clock=self)
+        holds = CommitHoldsApi(images=self, clock=self, coordinator_apis=ApiTable([self]))
         self._table = ApiTable([self, holds])
-        holds.install(self._table)
+        for route in self._table.values():
+            route.handle = holds.wrap(route.api, route.handle)
 
     async def sleep_ms(self, delay_ms):
         self.advance(delay_ms)

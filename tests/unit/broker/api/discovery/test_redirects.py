@@ -8,6 +8,7 @@ import pytest
 
 from broker.api.discovery.redirects import FIRST_ROUND_MS, STAY_MS, Redirects
 from broker.api.fetch.handler import FetchApi
+from broker.api.fetch.list_offsets import OffsetsApi
 from broker.api.fetch.sessions import FetchSessions
 from broker.api.produce.handler import ProduceApi
 from broker.api.slicings import slice_all
@@ -19,6 +20,11 @@ from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.tasks.steps import WORK_PER_STEP
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from cluster.wire.messages.list_offsets import (
+    OffsetForLeaderEpochRequest,
+    OffsetForLeaderPartition,
+    OffsetForLeaderTopic,
+)
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.fakes.clocks import ManualClock
 from tests.unit.broker.network.wire_rig import Client, on_loop, sent
@@ -47,6 +53,7 @@ class Leader:
         self.table = ApiTable(
             [
                 ProduceApi(**shared, clock=self.clock, txn_verifier=None),
+                OffsetsApi(replicas=replicas),
                 FetchApi(
                     **shared,
                     clock=self.clock,
@@ -57,14 +64,15 @@ class Leader:
                 ),
             ]
         )
-        sessions.install(self.table[FetchRequest.api.key])
-        slice_all(self.table, self.clock, {})
         self.redirects = Redirects(
-            table=self.table,
             isolation=Isolation(lambda: [partition]),
+            replicas=replicas,
             heartbeat_overdue_ms=lambda: self.overdue_ms,
             clock=self.clock,
         )
+        for route in self.table.values():
+            route.handle = self.redirects.wrap(route.api, sessions.wrap(route.api, route.handle))
+        slice_all(self.table, self.clock, {})
 
     def lose_controllers(self):
         self.overdue_ms = OVERDUE_MS
@@ -160,6 +168,24 @@ def test_a_lone_survivor_can_be_read_to_its_end(tmp_path):
     assert leader.read(1).error_code == ErrorCode.NONE
     leader.wait(10 * STAY_MS)
     assert leader.read(0).records
+
+
+@pytest.mark.parametrize("version", [12, 16])
+def test_a_consumer_beyond_the_end_is_not_reset_but_one_below_the_start_is(tmp_path, version):
+    leader = Leader(tmp_path)
+    assert leader.read(50, version).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    leader.lose_controllers().wait(FIRST_ROUND_MS)
+    assert leader.read(50, version).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert leader.read(-1, version).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+
+
+@pytest.mark.parametrize(("epoch", "expected"), [(4, ErrorCode.NONE), (5, ErrorCode.NOT_LEADER_OR_FOLLOWER)])
+def test_a_consumer_that_has_read_a_later_epoch_is_not_told_that_the_epoch_has_no_end(tmp_path, epoch, expected):
+    leader = Leader(tmp_path).lose_controllers()
+    leader.wait(FIRST_ROUND_MS)
+    topic = OffsetForLeaderTopic(topic="t", partitions=[OffsetForLeaderPartition(partition=0, leader_epoch=epoch)])
+    response = leader.send(OffsetForLeaderEpochRequest(topics=[topic]), 4, "consumer")
+    assert response.topics[0].partitions[0].error_code == expected
 
 
 def test_a_leader_with_a_follower_goes_on_without_controllers(tmp_path):
