@@ -3,6 +3,9 @@
 The stamp is the only way in which a controller's clock, randomness and static config enter the replicated state.
 """
 
+import logging
+from collections.abc import Callable
+
 from cluster.ids import ZERO_UUID, Uuid
 from cluster.metadata.commands import Command, CommandEnvelope, Stamp
 from cluster.metadata.releases import CURRENT
@@ -10,6 +13,9 @@ from cluster.metadata.results import AppliedCommand
 from cluster.metadata.serde import codec
 from cluster.seams import Clock, Quorum, Rng
 from cluster.structures.value_class import value_class
+from controller.agreed_rules import AgreedRules, agree_on_rules
+
+log = logging.getLogger(__name__)
 
 IN_FLIGHT_MAX = 256
 
@@ -32,11 +38,15 @@ class TooManyInFlight(Exception):
 class Proposer:
     """Proposes commands to the quorum. Proposals succeed only while this voter is the leader."""
 
-    def __init__(self, quorum: Quorum, clock: Clock, rng: Rng, defaults: StampDefaults) -> None:
+    def __init__(
+        self, quorum: Quorum, clock: Clock, rng: Rng, defaults: StampDefaults, rules_in_force: Callable[[], int]
+    ) -> None:
         self._quorum = quorum
         self._clock = clock
         self._rng = rng
         self._defaults = defaults
+        self._rules_in_force = rules_in_force
+        self._logged_limit: AgreedRules | None = None
         self._in_flight = 0
 
     async def propose(
@@ -75,5 +85,25 @@ class Proposer:
             min_insync_replicas=defaults.min_insync_replicas,
             unclean_leader_election_enable=defaults.unclean_leader_election_enable,
             balance_enable=defaults.balance_enable,
-            rules=CURRENT.rules,
+            rules=self._agreed_rules(),
         )
+
+    def _agreed_rules(self) -> int:
+        quorum = self._quorum
+        voters = {quorum.node_id, *quorum.voter_ids}
+        controllers = voters.union(state.voter_id for state in quorum.voter_states())
+        announced = {each: quorum.announced_rules(each) for each in controllers}
+        agreed = agree_on_rules(announced, voters, self._rules_in_force())
+        limit = agreed if agreed.rules < CURRENT.rules else None
+        if limit != self._logged_limit:
+            self._logged_limit = limit
+            if limit is None:
+                log.info("all controllers know the rules of %s", CURRENT.name)
+            else:
+                log.warning(
+                    "commands follow the rules of an earlier release (version %d) until controller %s runs %s",
+                    limit.rules,
+                    " and ".join(map(str, limit.limited_by)),
+                    CURRENT.name,
+                )
+        return agreed.rules

@@ -13,6 +13,7 @@ from cluster.seams import Clock, Disk, Net, Quorum, Rng, Spawner, StateMachine
 from cluster.security.initial_users import parse_initial_users
 from controller.balancing.leader_balancer import Rebalancer, RebalanceSettings
 from controller.balancing.replica_balancer import ReplicaBalancer
+from controller.decision_checksums import DecisionChecksums
 from controller.history.service import HistoryService
 from controller.joining import Joining
 from controller.liveness import LivenessSettings
@@ -80,11 +81,12 @@ class ControllerServer:
         else:
             self._quorum = quorum(machine)
         defaults = stamp_defaults(config)
-        proposer = Proposer(self._quorum, clock, rng, defaults)
+        proposer = Proposer(self._quorum, clock, rng, defaults, lambda: machine.rules_in_force)
         self._sessions = Sessions(
             net, clock, spawner, proposer, liveness_settings(config), lambda: known_controllers(self._quorum)
         )
-        self._voter_changes = VoterChanges(self._quorum, clock, lambda: self.image)
+        self._voter_changes = VoterChanges(self._quorum, clock, lambda: self.image, lambda: machine.rules_in_force)
+        self._checksums = DecisionChecksums(self._quorum, net, clock, machine.recent_decisions)
         auto_join = config.properties.boolean("controller.quorum.auto.join.enable")
         servers = config.bootstrap_servers or tuple(config.voters.values())
         self._joining = Joining(self._quorum, net, clock, servers, auto_join=auto_join)
@@ -149,6 +151,7 @@ class ControllerServer:
         self._spawner.spawn(self._history.run(), "controller-history")
         self._spawner.spawn(self._voter_changes.run(), "controller-voters")
         self._spawner.spawn(self._joining.run(), "controller-joining")
+        self._spawner.spawn(self._checksums.run(), "controller-checksums")
         log.info("controller %d listens on %s", self._quorum.node_id, bound)
 
     async def stop(self) -> None:

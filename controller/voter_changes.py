@@ -20,6 +20,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import ChangeVotersRequest, NotController, OutcomeUnknown, SubmitResponse
 from cluster.metadata.results import AppliedCommand, CommandFailed, CommandResult, Done
 from cluster.seams import Clock, NotLeader, Quorum, UnknownOutcome, VoterState
+from controller.agreed_rules import supports_rules
 
 log = logging.getLogger(__name__)
 
@@ -78,10 +79,13 @@ def _ids(states: Sequence[VoterState]) -> str:
 class VoterChanges:
     """Changes the set of voters, one request at a time."""
 
-    def __init__(self, quorum: Quorum, clock: Clock, image: Callable[[], MetadataImage]) -> None:
+    def __init__(
+        self, quorum: Quorum, clock: Clock, image: Callable[[], MetadataImage], rules_in_force: Callable[[], int]
+    ) -> None:
         self._quorum = quorum
         self._clock = clock
         self._image = image
+        self._rules_in_force = rules_in_force
         self._lock = asyncio.Lock()
 
     async def run(self) -> None:
@@ -148,8 +152,15 @@ class VoterChanges:
     async def _add(self, controller_id: int) -> None:
         check_addition(controller_id, self._states())
         address = self._quorum.announced_address(controller_id)
-        if address is None:
+        rules = self._quorum.announced_rules(controller_id)
+        if address is None or rules is None:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, f"controller {controller_id} has disconnected")
+        if not supports_rules(rules, self._rules_in_force()):
+            raise KafkaError(
+                ErrorCode.INVALID_REQUEST,
+                f"controller {controller_id} runs an earlier release than the voters, and cannot follow their "
+                "metadata: upgrade it, and delete its directory __cluster_metadata",
+            )
         await self._quorum.change_voters({**self._quorum.stored_voters, controller_id: address}, COMMIT_TIMEOUT_MS)
         log.info("controller %d at %s was added to the voters", controller_id, address)
 

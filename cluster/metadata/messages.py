@@ -20,6 +20,8 @@ SESSION = "controller.Controller/Session"
 STATUS = "controller.Controller/Status"
 #: Call: ChangeVotersRequest -> SubmitResponse, whose result is Done or CommandFailed.
 CHANGE_VOTERS = "controller.Controller/ChangeVoters"
+#: Call between controllers: ChecksumsRequest -> ChecksumsResponse.
+CHECKSUMS = "controller.Controller/Checksums"
 #: Call served by brokers: ProbeRequest -> ProbeResponse.
 PROBE = "broker.Broker/Probe"
 
@@ -163,6 +165,29 @@ class ChangeVotersRequest:
 
     controller_id: int
     is_addition: bool
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class ChecksumsRequest:
+    """A request for the checksums of a controller's recent decisions."""
+
+    after_index: int
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class DecisionChecksum:
+    """The CRC-32C of the command at an index of the Raft log, and that of the records which were computed from it."""
+
+    index: int
+    command: int
+    records: int
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class ChecksumsResponse:
+    checksums: tuple[DecisionChecksum, ...]
+    #: No later response has further checksums up to this index.
+    last_index: int
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

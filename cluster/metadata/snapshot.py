@@ -74,6 +74,8 @@ class ControllerSnapshot:
     clients: tuple[ClientSnapshot, ...]
     #: Oldest first.
     history: tuple[HistoryBlock, ...] = ()
+    #: `Stamp.rules` of the last command. None from releases before 0.8.0.
+    rules: int | None = None
 
 
 def snapshot_of(image: MetadataImage) -> MetadataSnapshot:

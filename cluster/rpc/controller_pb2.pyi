@@ -504,14 +504,16 @@ class ClientSnapshot(_message.Message):
     def __init__(self, client: _Optional[bytes] = ..., settled_below: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettledResult, _Mapping]]] = ...) -> None: ...
 
 class ControllerSnapshot(_message.Message):
-    __slots__ = ("metadata", "clients", "history")
+    __slots__ = ("metadata", "clients", "history", "rules")
     METADATA_FIELD_NUMBER: _ClassVar[int]
     CLIENTS_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
     metadata: MetadataSnapshot
     clients: _containers.RepeatedCompositeFieldContainer[ClientSnapshot]
     history: _containers.RepeatedCompositeFieldContainer[HistoryBlock]
-    def __init__(self, metadata: _Optional[_Union[MetadataSnapshot, _Mapping]] = ..., clients: _Optional[_Iterable[_Union[ClientSnapshot, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[HistoryBlock, _Mapping]]] = ...) -> None: ...
+    rules: int
+    def __init__(self, metadata: _Optional[_Union[MetadataSnapshot, _Mapping]] = ..., clients: _Optional[_Iterable[_Union[ClientSnapshot, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[HistoryBlock, _Mapping]]] = ..., rules: _Optional[int] = ...) -> None: ...
 
 class HistoryScope(_message.Message):
     __slots__ = ("topic", "is_config")
@@ -1538,6 +1540,30 @@ class ChangeVotersRequest(_message.Message):
     controller_id: int
     is_addition: bool
     def __init__(self, controller_id: _Optional[int] = ..., is_addition: bool = ...) -> None: ...
+
+class ChecksumsRequest(_message.Message):
+    __slots__ = ("after_index",)
+    AFTER_INDEX_FIELD_NUMBER: _ClassVar[int]
+    after_index: int
+    def __init__(self, after_index: _Optional[int] = ...) -> None: ...
+
+class DecisionChecksum(_message.Message):
+    __slots__ = ("index", "command", "records")
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    index: int
+    command: int
+    records: int
+    def __init__(self, index: _Optional[int] = ..., command: _Optional[int] = ..., records: _Optional[int] = ...) -> None: ...
+
+class ChecksumsResponse(_message.Message):
+    __slots__ = ("checksums", "last_index")
+    CHECKSUMS_FIELD_NUMBER: _ClassVar[int]
+    LAST_INDEX_FIELD_NUMBER: _ClassVar[int]
+    checksums: _containers.RepeatedCompositeFieldContainer[DecisionChecksum]
+    last_index: int
+    def __init__(self, checksums: _Optional[_Iterable[_Union[DecisionChecksum, _Mapping]]] = ..., last_index: _Optional[int] = ...) -> None: ...
 
 class ProbeRequest(_message.Message):
     __slots__ = ()

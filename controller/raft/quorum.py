@@ -144,6 +144,9 @@ class PySyncObjQuorum:
     def announced_address(self, node_id: int) -> Endpoint | None:
         return self._transport.announced_address(node_id)
 
+    def announced_rules(self, node_id: int) -> int | None:
+        return self._transport.announced_rules(node_id)
+
     def set_contacts(self, contacts: Mapping[int, Endpoint]) -> None:
         self._transport.set_contacts(contacts)
 

@@ -1,5 +1,6 @@
 """The timeouts and limits of the Raft quorum, and the constraints between them."""
 
+from cluster.metadata.releases import CURRENT
 from cluster.structures.value_class import value_class
 
 
@@ -16,6 +17,8 @@ class RaftSettings:
     initial: bool = True
     #: The directory for Raft's files, relative to the disk's root.
     directory: str = "raft"
+    #: The newest version of the state machine's rules, which this voter announces to its peers.
+    rules: int = CURRENT.rules
 
     append_entries_period_ms: int = 100
     election_timeout_min_ms: int = 1000

@@ -77,6 +77,8 @@ class _Inbox:
         self.founding_id = b""
         #: None if the peer runs a release that sends no greeting.
         self.greeting: Greeting | None = None
+        #: The rules that the peer announced on its last stream. None before its first.
+        self.rules: int | None = None
         #: Schedules the warnings about refused streams.
         self.refusals = WarningSchedule()
 
@@ -180,6 +182,13 @@ class StreamTransport:
             return None
         return Endpoint(inbox.greeting.host, inbox.greeting.port)
 
+    def announced_rules(self, peer: int) -> int | None:
+        """See `Quorum.announced_rules`."""
+        if peer == self._node_id:
+            return self._settings.rules
+        inbox = self._inboxes.get(peer)
+        return None if inbox is None else inbox.rules
+
     def addresses(self) -> dict[int, Endpoint]:
         """Return the best known address of this node and of each peer, sorted by id."""
         candidates = {peer: self._candidates(peer) for peer in sorted({self._node_id, *self._links})}
@@ -216,7 +225,9 @@ class StreamTransport:
 
     def _greeting_frame(self, peer: int) -> bytes:
         own = self._configured[self._node_id]
-        greeting = Greeting(receiver_id=peer, host=own.host, port=own.port, voter_ids=self._voters.ids)
+        greeting = Greeting(
+            receiver_id=peer, host=own.host, port=own.port, voter_ids=self._voters.ids, rules=self._settings.rules
+        )
         return Frame(founding=self._founding_id, greeting=greeting).SerializeToString()
 
     # Interface to the voter
@@ -318,6 +329,7 @@ class StreamTransport:
         try:
             if not self._accepts(peer, inbox, frame):
                 return
+            inbox.rules = frame.greeting.rules
             self._update_links()
             if peer in self._links:
                 # The peer is up, so reconnect to it without waiting.

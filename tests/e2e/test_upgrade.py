@@ -1,16 +1,22 @@
 """A cluster of an earlier release is upgraded node by node under load, with its configuration unchanged."""
 
+import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from blumfeld.sync import Admin
+from cluster.metadata.releases import CURRENT, RELEASES
 from testkit.local.cluster import secure
+from tests.e2e import replay
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
+from tests.e2e.journals import journal_of_configs, random_journal
 from tests.e2e.secured import lay_out
 from tests.e2e.test_testing_page import run
+from tests.e2e.test_voters import served_nodes
 
 LAST_RELEASE = "7c1be59"
 #: The release that introduced data format 3.
@@ -85,3 +91,60 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(
         assert "Traceback" not in cluster.logs()
     finally:
         blumfeld("down", "--dir", str(tmp_path))
+
+
+def test_controllers_can_be_upgraded_after_the_brokers(tmp_path_factory, tmp_path):
+    """Nodes 1 and 2 have both roles, node 3 is a controller, and node 4 a broker. Node 3 is upgraded last."""
+    roles = {1: "broker,controller", 2: "broker,controller", 4: "broker", 3: "controller"}
+    earlier = os.environ | {"PYTHONPATH": str(extract(LAST_RELEASE, tmp_path_factory.mktemp("release")))}
+    with served_nodes(tmp_path) as nodes:
+        settings = (nodes.voters(1, 2, 3), "min.insync.replicas=2", "default.replication.factor=3")
+        bootstrap = ",".join(map(nodes.client_address, (1, 2, 4)))
+
+        def restart(node_id, environment=None):
+            nodes.stop(node_id)
+            nodes.start(node_id, roles[node_id], *settings, environment=environment)
+            blumfeld("cluster", "status", "--wait", "--timeout", "60s", "-b", bootstrap)
+
+        def logs():
+            return "".join(map(nodes.log, roles))
+
+        for node_id in roles:
+            nodes.start(node_id, roles[node_id], *settings, environment=earlier)
+        creation = ("topic", "create", "orders", "-p", "3", "-r", "3", "-b", bootstrap)
+        wait_for(lambda: blumfeld(*creation, check=False).returncode == 0 or None, "three brokers", 60)
+        assert logs().count(OLD_CODE_MARK) == 4
+        with Load(bootstrap, "orders", 3) as load:
+            for node_id in (1, 2, 4):
+                restart(node_id)
+            # This makes an upgraded controller the active one.
+            restart(3, earlier)
+            blumfeld("topic", "create", "meanwhile", "-b", bootstrap)
+            assert f"until controller 3 runs {CURRENT.name}" in logs()
+            assert "all controllers know" not in logs()
+            restart(3)
+            blumfeld("topic", "create", "afterwards", "-b", bootstrap)
+            assert f"all controllers know the rules of {CURRENT.name}" in logs()
+            restart(1)
+        load.check()
+        assert "differently" not in logs()
+
+
+def test_the_last_release_and_this_one_make_the_same_records_of_one_journal(tmp_path):
+    """The journals have the rules of the last release, as long as one of its controllers remains."""
+    rules = RELEASES[-2].rules
+    journals = [journal_of_configs(rules), *(random_journal(seed, rules) for seed in range(20))]
+    file = tmp_path / "journals"
+    file.write_text("".join(" ".join(command.hex() for command in journal) + "\n" for journal in journals))
+    earlier = subprocess.run(
+        [sys.executable, "-P", replay.__file__, file],
+        env=os.environ | {"PYTHONPATH": str(extract(LAST_RELEASE, tmp_path / "release"))},
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    source, *decisions = earlier.stdout.splitlines()
+    assert source.startswith(str(tmp_path))
+    assert sum(map(bool, decisions)) > 1000
+    for theirs, ours in zip(decisions, replay.replay(file), strict=True):
+        assert ours == theirs

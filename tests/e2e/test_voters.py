@@ -79,7 +79,7 @@ class Nodes:
     def controller_address(self, node_id):
         return f"127.0.0.1:{self.port + 100 + node_id}"
 
-    def start(self, node_id, roles, *settings):
+    def start(self, node_id, roles, *settings, environment=None):
         listeners = {
             "broker": f"PLAINTEXT://{self.client_address(node_id)}",
             "controller": f"CONTROLLER://{self.controller_address(node_id)}",
@@ -96,7 +96,14 @@ class Nodes:
         file.write_text("\n".join(lines))
         with (self.directory / f"{node_id}.log").open("ab") as log:
             command = [*BLUMFELD, "serve", "--no-environment", str(file)]
-            self.processes[node_id] = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
+            self.processes[node_id] = subprocess.Popen(
+                command, stdout=log, stderr=log, start_new_session=True, env=environment
+            )
+
+    def stop(self, node_id):
+        process = self.processes.pop(node_id)
+        process.terminate()
+        assert process.wait(60) == 0
 
     def kill(self, node_id):
         process = self.processes.pop(node_id)

@@ -5,6 +5,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from cluster.ids import Endpoint
+from cluster.metadata.releases import CURRENT
 from cluster.seams import (
     CallHandler,
     NotLeader,
@@ -251,6 +252,9 @@ class FakeQuorum:
 
     def announced_address(self, node_id):
         return None
+
+    def announced_rules(self, node_id):
+        return CURRENT.rules
 
     def set_contacts(self, contacts):
         pass

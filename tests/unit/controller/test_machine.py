@@ -170,6 +170,7 @@ def test_any_decodable_command_gets_a_result(data: st.DataObject) -> None:
     world.start(0, 1)
     world.create("t", (0, 1))
     envelope = data.draw(values(CommandEnvelope))
+    envelope = replace(envelope, stamp=replace(envelope.stamp, rules=min(envelope.stamp.rules, CURRENT.rules)))
     world.apply(envelope)
     assert decide(Context(image=world.image, stamp=envelope.stamp, index=99), envelope.command).result is not None
 

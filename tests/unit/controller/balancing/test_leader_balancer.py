@@ -88,7 +88,7 @@ def _rig(settings: RebalanceSettings) -> tuple[ControllerMachine, Rebalancer]:
     group = Group()
     quorum = group.join(1, machine)
     group.elect(1)
-    proposer = Proposer(quorum, LoopClock(), SimRng(0), StampDefaults())
+    proposer = Proposer(quorum, LoopClock(), SimRng(0), StampDefaults(), lambda: machine.rules_in_force)
     observer.rebalancer = Rebalancer(LoopClock(), proposer, settings)
     return machine, observer.rebalancer
 

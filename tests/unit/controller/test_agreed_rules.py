@@ -1,0 +1,219 @@
+"""Controllers of different releases decide by the same rules, and notice if their results differ all the same."""
+
+import asyncio
+from dataclasses import replace
+from itertools import product
+
+import pytest
+
+from cluster.config.node import node_config
+from cluster.config.properties import BrokerProperties
+from cluster.host.spawner import TaskSpawner
+from cluster.ids import ZERO_UUID, Endpoint
+from cluster.metadata.commands import AnnounceController, CommandEnvelope, ReserveProducerIds
+from cluster.metadata.messages import CHANGE_VOTERS, SUBMIT, ChangeVotersRequest, SubmitRequest, SubmitResponse
+from cluster.metadata.releases import CURRENT, V0_6, V0_7
+from cluster.metadata.results import AppliedCommand
+from cluster.metadata.serde import codec
+from cluster.metadata.snapshot import ControllerSnapshot
+from cluster.rpc import controller_pb2
+from controller.agreed_rules import NOT_ANNOUNCED, agree_on_rules
+from controller.decision_checksums import DecisionsDiverged
+from controller.machine import RulesUnknown
+from controller.raft.quorum import PySyncObjQuorum
+from controller.raft.settings import RaftSettings
+from controller.server import ControllerServer
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
+from tests.sim.host import SimRng
+from tests.unit.controller.fakes import FakeNet, Hub
+from tests.unit.controller.raft.disk import MemoryDisk
+from tests.unit.controller.world import World
+
+NEWER = CURRENT.rules + 1
+
+
+def address(node_id):
+    return Endpoint("host", 9000 + node_id)
+
+
+class Controllers:
+    """Controllers on the real quorum, of which 1, 2 and 3 are voters."""
+
+    def __init__(self):
+        self.hub, self.nets = Hub(), {}
+        self.disks, self.servers, self.machines, self.quorums, self.spawners, self.failures = {}, {}, {}, {}, {}, {}
+        self.client = FakeNet(self.hub, "broker-9")
+
+    async def start(self, *node_ids, rules=CURRENT.rules):
+        for node_id in node_ids:
+            await self._start(node_id, RaftSettings(rules=rules))
+        await asyncio.sleep(5)
+
+    async def _start(self, node_id, settings):
+        voters = {each: address(each) for each in (1, 2, 3)}
+        keys = {"node.id": str(node_id), "process.roles": "controller", "listeners": f"CONTROLLER://{address(node_id)}"}
+        if node_id in voters:
+            keys["controller.quorum.voters"] = ",".join(f"{each}@{at}" for each, at in voters.items())
+        else:
+            keys["controller.quorum.bootstrap.servers"] = str(address(1))
+        config = node_config(BrokerProperties.of(keys))
+        clock, rng = LoopClock(), SimRng(node_id)
+        net = self.nets[node_id] = FakeNet(self.hub, f"controller-{node_id}")
+        disk = self.disks.setdefault(node_id, MemoryDisk())
+        spawner = self.spawners[node_id] = TaskSpawner(lambda _, error: self.failures.setdefault(node_id, error))
+
+        def quorum(machine):
+            self.machines[node_id] = machine
+            self.quorums[node_id] = PySyncObjQuorum(
+                node_id, config.voters, net, disk, clock, rng, spawner, machine, settings, address(node_id)
+            )
+            return self.quorums[node_id]
+
+        self.servers[node_id] = ControllerServer(
+            config=config, net=net, disk=disk, clock=clock, rng=rng, spawner=spawner, quorum=quorum
+        )
+        await self.servers[node_id].start()
+
+    async def kill(self, *node_ids):
+        for node_id in node_ids:
+            del self.servers[node_id]
+            self.hub.kill(self.nets[node_id])
+            await self.spawners[node_id].cancel_all()
+
+    @property
+    def leader(self):
+        [node_id] = [node_id for node_id, server in self.servers.items() if server.is_active]
+        return node_id
+
+    async def call(self, method, request):
+        data = await self.client.call(address(self.leader), method, codec(type(request)).encode(request), 5000)
+        outcome = codec(SubmitResponse).decode(data).outcome
+        assert isinstance(outcome, AppliedCommand)
+        return outcome.result
+
+    async def submit(self, command):
+        request = SubmitRequest(client=ZERO_UUID, sequence=0, settled_below=0, command=command, timeout_ms=5000)
+        return await self.call(SUBMIT, request)
+
+    async def stamped_rules(self):
+        await self.submit(AnnounceController(controller_id=1))
+        return self.machines[self.leader].rules_in_force
+
+
+def scenario(story):
+    async def main():
+        controllers = Controllers()
+        await story(controllers)
+        await controllers.kill(*controllers.servers)
+        assert controllers.failures == {}
+
+    run(main)
+
+
+@pytest.mark.parametrize("in_force", [V0_6.rules, V0_7.rules, CURRENT.rules])
+def test_the_rules_exceed_no_announcement_and_rise_only_when_all_have_announced(in_force):
+    for second, third, is_voter in product(*[(None, NOT_ANNOUNCED, CURRENT.rules, NEWER)] * 2, (True, False)):
+        rules = agree_on_rules({1: NEWER, 2: second, 3: third}, (1, 2, 3) if is_voter else (1, 2), in_force).rules
+        if second and third:
+            assert rules == min(second, third)
+        elif second == NOT_ANNOUNCED or (third == NOT_ANNOUNCED and is_voter):
+            assert rules == min(in_force, V0_7.rules)
+        else:
+            assert rules == in_force
+
+
+def test_the_rules_stay_until_the_last_voter_is_upgraded(caplog):
+    async def story(controllers):
+        await controllers.start(1, 2, 3, rules=NOT_ANNOUNCED)
+        for node_id in (1, 2):
+            await controllers.kill(node_id)
+            await controllers.start(node_id)
+            assert await controllers.stamped_rules() == V0_7.rules
+        # A voter that is down may return with its earlier release, also if nobody remembers having heard it.
+        await controllers.kill(1, 2, 3)
+        await controllers.start(1, 2)
+        assert await controllers.stamped_rules() == V0_7.rules
+        assert f"until controller 3 runs {CURRENT.name}" in caplog.text
+        await controllers.start(3)
+        assert await controllers.stamped_rules() == CURRENT.rules
+        await controllers.kill(1, 2, 3)
+        await controllers.start(1, 2)
+        assert await controllers.stamped_rules() == CURRENT.rules
+        await controllers.start(3, rules=NOT_ANNOUNCED)
+        assert await controllers.stamped_rules() == V0_7.rules
+
+    scenario(story)
+
+
+def test_a_controller_of_an_earlier_release_does_not_become_a_voter():
+    async def story(controllers):
+        await controllers.start(1, 2, 3)
+        await controllers.start(4, rules=NOT_ANNOUNCED)
+        assert await controllers.stamped_rules() == CURRENT.rules
+        refusal = await controllers.call(CHANGE_VOTERS, ChangeVotersRequest(controller_id=4, is_addition=True))
+        assert "controller 4 runs an earlier release" in refusal.message
+
+    scenario(story)
+
+
+@pytest.mark.parametrize("is_known_command", [True, False])
+def test_a_voter_stops_at_newer_rules_and_applies_nothing(is_known_command):
+    envelope = controller_pb2.CommandEnvelope.FromString(
+        codec(CommandEnvelope).encode(
+            CommandEnvelope(stamp=World(rules=CURRENT.rules).stamp(), command=ReserveProducerIds(next_producer_id=5000))
+        )
+    )
+    envelope.stamp.rules = NEWER
+    if not is_known_command:
+        envelope.ClearField("command")
+
+    async def story(controllers):
+        await controllers.start(1, 2, 3)
+        leader = controllers.leader
+        proposing = asyncio.ensure_future(controllers.quorums[leader].propose(envelope.SerializeToString(), 1000))
+        await asyncio.gather(proposing, asyncio.sleep(10), return_exceptions=True)
+        assert leader in controllers.failures
+        for node_id in list(controllers.failures):
+            assert isinstance(controllers.failures.pop(node_id), RulesUnknown)
+        assert {machine.image.next_producer_id for machine in controllers.machines.values()} == {0}
+
+    scenario(story)
+
+
+def test_a_snapshot_keeps_the_rules_in_force_and_one_with_newer_rules_is_refused():
+    def with_rules(world, rules):
+        snapshots = codec(ControllerSnapshot)
+        return snapshots.encode(replace(snapshots.decode(world.machine.snapshot()), rules=rules))
+
+    world, other = World(rules=V0_6.rules), World()
+    other.machine.restore(world.machine.snapshot())
+    assert other.machine.rules_in_force == V0_6.rules
+    with pytest.raises(ValueError, match="rules of a release after"):
+        other.machine.restore(with_rules(world, NEWER))
+    # Earlier releases do not store their rules.
+    for level, rules in ((CURRENT.level, V0_7.rules), (V0_6.level, V0_6.rules)):
+        world = World(rules=V0_6.rules, level=level)
+        world.start(1)
+        other.machine.restore(with_rules(world, None))
+        assert other.machine.rules_in_force == rules
+
+
+@pytest.mark.parametrize("is_leader", [True, False])
+def test_the_controller_that_a_majority_contradicts_stops(is_leader, caplog):
+    async def story(controllers):
+        await controllers.start(1, 2, 3)
+        leader = controllers.leader
+        follower, absent = sorted({1, 2, 3} - {leader})
+        odd = leader if is_leader else follower
+        machine = controllers.machines[odd]
+        machine._image = replace(machine.image, next_producer_id=9000)
+        await controllers.kill(absent)
+        await controllers.submit(ReserveProducerIds(next_producer_id=5000))
+        await asyncio.sleep(5)
+        assert controllers.failures == {}
+        assert caplog.text.count("differently") == 2
+        await controllers.start(absent)
+        assert isinstance(controllers.failures.pop(odd), DecisionsDiverged)
+
+    scenario(story)
