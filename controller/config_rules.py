@@ -9,22 +9,18 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
-from cluster.config.keys import INTERNAL_SEGMENT_BYTES
 from cluster.config.resource_keys import KEYS_BY_RESOURCE_TYPE
 from cluster.config.values import ConfigError, ConfigType, Key, did_you_mean
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
 from cluster.metadata.mirroring import (
-    MIRROR_KEY_PREFIX,
-    MIRROR_PARTITIONS,
     MIRROR_SOURCE,
     MIRROR_SWITCH,
     SOURCE_FORMAT,
     SWITCH_FORMAT,
 )
 from cluster.metadata.records import ResourceType
-from cluster.metadata.releases import V0_3, V0_4, V0_5, V0_6, V0_7
-from cluster.metadata.remote_log import COPIED_TOPICS, COPIES_MARK, UNFINISHED_RESTORE
+from cluster.metadata.releases import V0_3, V0_7
 
 #: Broker keys that were not dynamic under rules version 0.
 _STATIC_UNDER_RULES_0: Final = frozenset(
@@ -49,41 +45,8 @@ _STATIC_UNDER_RULES_0: Final = frozenset(
     )
 )
 
-#: The prefixes of the keys that rules version 4 added.
-_ADDED_IN_RULES_4: Final = (
-    "errors.deadletterqueue.",
-    "group.share.",
-    "share.coordinator.",
-    "group.streams.",
-    "blumfeld.metrics.",
-    "blumfeld.log.format",
-    "blumfeld.log.scrub.",
-    "blumfeld.disk.reserve.",
-    "blumfeld.balance.",
-)
-_ADDED_IN_RULES_9: Final = frozenset(
-    (
-        "group.coordinator.rebalance.protocols",
-        "max.incremental.fetch.session.cache.slots",
-        "producer.id.expiration.check.interval.ms",
-        "max.decompressed.message.bytes",
-        "blumfeld.remote.scan.interval.ms",
-        "remote.log.manager.copy.max.bytes.per.second",
-        "remote.copy.lag.bytes",
-        "remote.copy.lag.ms",
-        "log.remote.copy.lag.bytes",
-        "log.remote.copy.lag.ms",
-        "group.streams.assignors",
-        "group.streams.rack.aware.assignment.tags",
-        "streams.assignor.name",
-        "streams.rack.aware.assignment.tags",
-        "sasl.oauthbearer.allow.unverified.audience",
-        "sasl.oauthbearer.allow.unverified.issuer",
-    )
-)
-_TIERING_PREFIXES: Final = ("blumfeld.remote.", "remote.")
-#: The bounds of group keys before rules version 4. Now each broker checks its own configured bounds.
-_BOUNDS_BEFORE_RULES_4: Final = {
+#: The bounds of group keys before 0.3.0. Now each broker checks its own configured bounds.
+_BOUNDS_BEFORE_0_3: Final = {
     "share.delivery.count.limit": (2, 10),
     "share.heartbeat.interval.ms": (5000, 15_000),
     "share.partition.max.record.locks": (100, 4000),
@@ -96,7 +59,7 @@ _BOUNDS_BEFORE_RULES_4: Final = {
 
 #: Kafka's limit. A throttled move lists every replica of a topic in one value.
 VALUE_BYTES_MAX: Final = 2**15 - 1
-_VALUE_CHARS_MAX_BEFORE_RULES_9: Final = 4096
+_VALUE_CHARS_MAX_BEFORE_0_7: Final = 4096
 #: The switch of a mirrored topic lists an offset for each partition.
 _SWITCH_CHARS_MAX: Final = 2**18
 NAME_CHARS_MAX = 249
@@ -133,26 +96,13 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     """
     table = KEYS_BY_RESOURCE_TYPE[resource_type]
     key = table.get(name)
-    if key is not None and rules < V0_3.rules:
-        key = _key_before_rules_4(key)
-    if rules < V0_6.rules and name in ("blumfeld.machine", "blumfeld.brokers"):
-        key = None
-    if key is not None and rules < V0_7.rules and name in _ADDED_IN_RULES_9:
+    if key is not None and rules < key.since.rules:
         if resource_type is not ResourceType.BROKER:
-            raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.6.0")
+            message = f"{name} can be set only once every node runs {key.since.name} or later"
+            raise KafkaError(ErrorCode.INVALID_CONFIG, message)
         key = None
-    if key is not None and rules < V0_7.rules and name == INTERNAL_SEGMENT_BYTES:
-        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.6.0")
-    if rules < V0_7.rules and name in (COPIED_TOPICS, COPIES_MARK, UNFINISHED_RESTORE):
-        key = None
-    if rules < V0_6.rules and resource_type is ResourceType.BROKER and name.startswith(_TIERING_PREFIXES):
-        key = None
-    if key is not None and rules < V0_4.rules and name.startswith("blumfeld.share.retry."):
-        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every broker is newer than 0.3.0")
-    if key is not None and rules < V0_5.rules and name.startswith(MIRROR_KEY_PREFIX):
-        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.4.0")
-    if key is not None and rules < V0_6.rules and name == MIRROR_PARTITIONS:
-        raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name} can be set only once every node is newer than 0.5.4")
+    if key is not None and rules < V0_3.rules and (bounds := _BOUNDS_BEFORE_0_3.get(name)):
+        key = replace(key, minimum=bounds[0], maximum=bounds[1])
     if rules == 0 and resource_type is ResourceType.BROKER and (key is None or name in _STATIC_UNDER_RULES_0):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{name[:200]} is not a dynamic config")
     if key is None:
@@ -169,13 +119,6 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     return key
 
 
-def _key_before_rules_4(key: Key) -> Key | None:
-    if key.name.startswith(_ADDED_IN_RULES_4):
-        return None
-    bounds = _BOUNDS_BEFORE_RULES_4.get(key.name)
-    return key if bounds is None else replace(key, minimum=bounds[0], maximum=bounds[1])
-
-
 def validate(rules: int, resource_type: ResourceType, name: str, value: str) -> None:
     """Validate one value. Raises KafkaError that names the key, the value and the allowed values."""
     code = ErrorCode.INVALID_REQUEST if resource_type is ResourceType.BROKER else ErrorCode.INVALID_CONFIG
@@ -184,7 +127,7 @@ def validate(rules: int, resource_type: ResourceType, name: str, value: str) -> 
     if key is not None and name == MIRROR_SWITCH:
         size, size_max, unit = len(value), _SWITCH_CHARS_MAX, "characters"
     elif rules < V0_7.rules:
-        size, size_max, unit = len(value), _VALUE_CHARS_MAX_BEFORE_RULES_9, "characters"
+        size, size_max, unit = len(value), _VALUE_CHARS_MAX_BEFORE_0_7, "characters"
     if size > size_max:
         raise KafkaError(code, f"{name} has {size} {unit}; at most {size_max} are allowed")
     if key is None:
