@@ -67,6 +67,10 @@ external:
   port: 30092
   # Of each service. $(POD) is the pod's name here, too.
   annotations: {}
+  tls:
+    # A secret with tls.crt and tls.key for external clients, such as one of an ACME issuer. Otherwise they get the
+    # certificate of tls.existingSecret.
+    existingSecret: ""
 
 # Topics to create if they do not exist: {name: orders, partitions: 6, replicas: 3, configs: {retention.ms: 86400000}}.
 topics: []

@@ -26,8 +26,10 @@ pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="run it with: m
 DEPLOY = Path(__file__).parents[2] / "deploy"
 CHART = DEPLOY / "chart"
 TLS, AUTH = {"tls": {"existingSecret": "tls"}}, {"auth": {"existingSecret": "users"}}
+EXTERNAL_TLS = {"enabled": True, "tls": {"existingSecret": "external-tls"}}
 SECRETS = {
     "tls": {"tls.key": "KEY", "tls.crt": "CERTIFICATE", "ca.crt": "CA"},
+    "external-tls": {"tls.key": "PUBLIC KEY", "tls.crt": "PUBLIC CERTIFICATE"},
     "users": {"node": 'a "b" \\ $(POD) c', "admin": "d, e; f\n", "first.last-name": "g"},
     "store": {"key": "hidden"},
     "more-settings": {"KAFKA_NUM_PARTITIONS": "7"},
@@ -47,7 +49,7 @@ EVERYTHING = {
     "brokers": {"count": 4, "storage": {"className": "fast"}, **PLACEMENT},
     "controllers": {"dedicated": True},
     "settings": {"blumfeld.brokers": 2},
-    "external": {"enabled": True, "annotations": {"name": "$(POD).example.com"}},
+    "external": {**EXTERNAL_TLS, "annotations": {"name": "$(POD).example.com"}},
     "topics": [{"name": "orders", "configs": {"retention.bytes": 1 << 30}}],
     "registry": {"enabled": True},
     "console": {"enabled": True, "existingSecret": "token", "readOnly": True, "hosts": ["console.example.com"]},
@@ -148,6 +150,7 @@ def test_the_chart_passes_lint_and_the_kubernetes_schema_and_renders_the_same_tw
         ({"brokers": {"count": None}, "controllers": {"dedicated": True}}, "count"),
         ({"controllers": {"count": None}}, "count"),
         ({"external": {"enabled": True, "port": None}}, "port"),
+        ({"external": EXTERNAL_TLS}, "set tls.existingSecret too"),
         ({"tls": None}, "specifications of the schema"),
         ({"settings": {"blumfeld.brokers": "two"}}, "blumfeld.brokers"),
         ({"settings": {"blumfeld.brokers": 0}}, "blumfeld.brokers"),
@@ -257,6 +260,19 @@ def test_every_port_has_the_same_protection(start, values, protocol):
         protocol
     }
     assert not (*broker.properties.warnings, *controller.properties.warnings)
+
+
+def test_external_clients_get_the_certificate_of_their_own_secret_and_only_brokers_mount_it(start, tmp_path):
+    rendered = render(EVERYTHING | {"settings": {}})
+    broker = config(start(rendered, "blumfeld-0"))
+    stores = {each.advertised.name: each.tls.stores.key_store.path for each in broker.listeners}
+    assert stores == {"SASL_SSL": "/dev/shm/key-store.pem", "EXTERNAL": "/dev/shm/external-key-store.pem"}
+    assert broker.broker_link.tls.stores.key_store.path == stores["SASL_SSL"]
+    joined = tmp_path / "dev/shm/external-key-store.pem"
+    assert (joined.read_text(), joined.stat().st_mode & 0o077) == ("PUBLIC KEY\nPUBLIC CERTIFICATE", 0)
+    assert [key for key, each in rendered.items() if "external-tls" in json.dumps(each)] == [
+        ("StatefulSet", "blumfeld")
+    ]
 
 
 def test_passwords_and_settings_arrive_unchanged(start):

@@ -9,6 +9,11 @@
 {{ if .Values.auth.existingSecret }}SASL_{{ end }}{{ if .Values.tls.existingSecret }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- end }}
 
+{{/* The secret of the external listener, if these pods have one. Arguments: root, and hasBrokers. */}}
+{{- define "blumfeld.externalSecret" -}}
+{{ if and .hasBrokers .root.Values.external.enabled }}{{ (.root.Values.external.tls | default dict).existingSecret }}{{ end }}
+{{- end }}
+
 {{- define "blumfeld.isSecured" -}}
 {{ if or .Values.auth.existingSecret .Values.tls.existingSecret }}true{{ end }}
 {{- end }}
@@ -105,7 +110,7 @@ securityContext:
 {{- end }}
 
 {{/*
-Arguments: root, isClient, needsKey and isOptional. A client gets only the administrator's password and the CA.
+Arguments: root, hasBrokers, isClient, needsKey and isOptional. A client gets only the administrator's password and the CA.
 Argo CD runs the check job before it creates the secrets of a new application, so that job starts without them.
 */}}
 {{- define "blumfeld.secretVolumes" -}}
@@ -119,6 +124,11 @@ Argo CD runs the check job before it creates the secrets of a new application, s
     {{- if and $.isClient (not $.needsKey) }}
     items: [{key: ca.crt, path: ca.crt}]
     {{- end }}
+{{- end }}
+{{- with include "blumfeld.externalSecret" . }}
+- name: external-tls
+  secret:
+    secretName: {{ quote . }}
 {{- end }}
 {{- with .root.Values.auth.existingSecret }}
 - name: users
@@ -213,6 +223,9 @@ Argo CD runs the check job before it creates the secrets of a new application, s
   {{- if and .enabled (gt $brokers $pods) (gt $pods 10) -}}
     {{- fail "with blumfeld.brokers, the external ports of more than 10 pods would collide" -}}
   {{- end -}}
+{{- end -}}
+{{- if and (include "blumfeld.externalSecret" (dict "root" . "hasBrokers" true)) (not .Values.tls.existingSecret) -}}
+  {{- fail "external.tls.existingSecret only replaces the certificate for external clients: set tls.existingSecret too" -}}
 {{- end -}}
 {{- if and .Values.registry.enabled .Values.auth.existingSecret (not .Values.tls.existingSecret) -}}
   {{- fail "the registry takes passwords only over HTTPS: set tls.existingSecret" -}}

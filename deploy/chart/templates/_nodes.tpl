@@ -35,6 +35,9 @@
   {{- $_ := set $keys "ssl.keystore.location" "/dev/shm/key-store.pem" -}}
   {{- $_ := set $keys "ssl.truststore.location" "/run/blumfeld/tls/ca.crt" -}}
 {{- end -}}
+{{- if include "blumfeld.externalSecret" . -}}
+  {{- $_ := set $keys "listener.name.external.ssl.keystore.location" "/dev/shm/external-key-store.pem" -}}
+{{- end -}}
 {{- if $values.auth.existingSecret -}}
   {{- $_ := set $keys "sasl.enabled.mechanisms" "PLAIN,SCRAM-SHA-512" -}}
   {{- $_ := set $keys "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" -}}
@@ -80,6 +83,9 @@ export KAFKA_ADVERTISED_LISTENERS="$KAFKA_ADVERTISED_LISTENERS,EXTERNAL://$EXTER
 {{- end }}
 {{- if $values.tls.existingSecret }}
 {{ .root.Files.Get "scripts/certificate.sh" | trim }}
+{{- end }}
+{{- if include "blumfeld.externalSecret" . }}
+keep_key_store external-tls external-key-store
 {{- end }}
 {{- if $values.auth.existingSecret }}
 {{ .root.Files.Get "scripts/users.sh" | trim }}
@@ -249,10 +255,13 @@ spec:
             {{- with include "blumfeld.secretMounts" .root | trim }}
             {{- nindent 12 . }}
             {{- end }}
+            {{- if include "blumfeld.externalSecret" . }}
+            - {name: external-tls, mountPath: /run/blumfeld/external-tls, readOnly: true}
+            {{- end }}
             {{- with $values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-      {{- with concat (include "blumfeld.secretVolumes" (dict "root" .root) | fromYamlArray) ($values.extraVolumes | default list) }}
+      {{- with concat (include "blumfeld.secretVolumes" . | fromYamlArray) ($values.extraVolumes | default list) }}
       volumes:
         {{- toYaml . | nindent 8 }}
       {{- end }}
