@@ -156,7 +156,7 @@ def _segments(disk: Disk, directory: str) -> list[str]:
 
 def _metadata_disk(disk: Disk) -> HostDisk:
     assert isinstance(disk, HostDisk)
-    return HostDisk(os.path.join(disk.root, CONTROLLER_DIRECTORY))
+    return HostDisk(os.path.join(disk.root, CONTROLLER_DIRECTORY), is_private=True)
 
 
 def _set_metadata_aside(disk: Disk) -> list[str]:

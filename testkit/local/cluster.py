@@ -275,6 +275,8 @@ def write_properties(node: LocalNode, values: Mapping[str, str]) -> None:
     node_config(BrokerProperties.of(values))
     # Write relative paths, so that the cluster's directory can be moved or copied.
     portable = relative(values, node.properties_file, node.directory.parent)
+    # The settings may include passwords and keys.
+    node.properties_file.touch(0o600)
     node.properties_file.write_text(render_properties(portable))
 
 

@@ -520,3 +520,11 @@ def test_the_page_cache_is_limited_by_the_cgroup_of_the_process_and_those_above_
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{content}\n")
     assert page_cache.size_bytes(str(tmp_path)) == 4096
+
+
+def test_a_private_disk_hides_its_earlier_and_its_new_files_from_other_users(tmp_path: Path) -> None:
+    tmp_path.chmod(0o755)
+    disk = HostDisk(str(tmp_path), is_private=True)
+    replace_file(disk, "journal", b"keys")
+    disk.close()
+    assert [path.stat().st_mode & 0o077 for path in (tmp_path, tmp_path / "journal")] == [0, 0]
