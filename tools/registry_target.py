@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from client.config import CLIENT_KEYS, client_config
 from client.security.tls import make_context
 from cluster.config.values import ConfigError
+from cluster.net.tls_client import https_context
 from cluster.security import jaas
 from tools.local_cluster import CLUSTER_FILE
 from tools.target import Target
@@ -55,7 +56,7 @@ class RegistryTarget:
             username, _, password = login.partition(":")
         if self.authority_file is not None:
             try:
-                tls = ssl.create_default_context(cafile=self.authority_file)
+                tls = https_context(str(self.authority_file))
             except OSError as error:
                 raise ConfigError(f"{self.authority_file} is not a readable PEM file: {error.strerror}") from None
         return SchemaRegistry(url, username=username, password=password, tls=tls, timeout_ms=self.target.timeout_ms)

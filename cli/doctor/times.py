@@ -13,6 +13,8 @@ from cluster.net.identity import EXPIRY_WARNING_PERIOD
 _OFFSET_WARNING_MS: Final = 10_000
 #: The default of message.timestamp.after.max.ms. A broker refuses the records of a client that is further ahead.
 _OFFSET_PROBLEM_MS: Final = 3_600_000
+#: For brokers that do not say when to warn.
+_WARNING_PERIOD_MS: Final = EXPIRY_WARNING_PERIOD // timedelta(milliseconds=1)
 _CLOCK_CURE: Final = "synchronize the clocks of both machines: retention and the check of timestamps depend on them"
 _CERTIFICATE_CURE: Final = "renew it, and replace the file; the node needs no restart"
 
@@ -39,11 +41,14 @@ def _clock_findings(offsets_ms: Mapping[int, int]) -> Iterator[Finding]:
 
 def _certificate_findings(reports: Mapping[int, LogDir], now_ms: int) -> Iterator[Finding]:
     users: dict[tuple[int, str], list[int]] = {}
+    due: set[tuple[int, str]] = set()
     for node_id, each in reports.items():
         if each.certificate_expiry_ms is not None:
-            users.setdefault((each.certificate_expiry_ms - now_ms, each.certificate), []).append(node_id)
-    due = sorted(each for each in users if each[0] <= EXPIRY_WARNING_PERIOD / timedelta(milliseconds=1))
-    for left_ms, certificate in due:
+            key = (each.certificate_expiry_ms - now_ms, each.certificate)
+            users.setdefault(key, []).append(node_id)
+            if now_ms >= (each.certificate_warning_ms or each.certificate_expiry_ms - _WARNING_PERIOD_MS):
+                due.add(key)
+    for left_ms, certificate in sorted(due):
         when = f"expires in {_span(left_ms)}" if left_ms > 0 else f"expired {_span(left_ms)} ago"
         text = f"on {_brokers(users[left_ms, certificate])}, {certificate} {when}"
         yield Finding(Severity.WARNING if left_ms > 0 else Severity.PROBLEM, "certificates", text, _CERTIFICATE_CURE)

@@ -29,31 +29,34 @@ def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
         config = node_config(BrokerProperties.of(settings.values))
         further = [each for each, _ in further_brokers(config, settings.values)]
         check_distinct(config, further)
-        for each in (config, *further):
-            _check_certificates(each)
+        problems = dict.fromkeys(problem for each in (config, *further) for problem in _certificate_problems(each))
         _check_store(config)
     except (ConfigError, OSError, ValueError) as error:
         return [f"error: {error}"], []
     return [], [
         *(line for each in (config, *further) for line in _description(each)),
-        *(f"warning: {text}" for text in (*settings.warnings, *config.properties.warnings)),
+        *(f"warning: {text}" for text in (*settings.warnings, *config.properties.warnings, *problems)),
     ]
 
 
-def _check_certificates(config: NodeConfig) -> None:
-    for link in (config.controller_link, config.broker_link):
-        if link.tls is not None:
-            # Imported late because most nodes do not need the TLS library.
-            from cluster.net.node_tls import NodeTls
-
-            NodeTls(link, config.node_id)
+def _certificate_problems(config: NodeConfig) -> list[str]:
+    """Load the certificates as a start does, and return why peers may refuse them. Raises ValueError."""
     tls_listeners = [listener for listener in config.listeners if listener.tls is not None]
-    if tls_listeners:
-        from cluster.net.tls_port import TlsPorts
+    if not (tls_listeners or config.controller_link.tls or config.broker_link.tls):
+        return []
+    # Imported late because most nodes do not need the TLS library.
+    from cluster.net.tls_port import TlsPorts
+    from node.runtime.node_auth import NodeAuth
 
-        ports = TlsPorts()
-        for listener in tls_listeners:
-            ports(listener)
+    sources = [source for role in _roles(config) for source in NodeAuth(config, role).sources()]
+    ports = TlsPorts()
+    for listener in tls_listeners:
+        ports(listener)
+    return [source.problem for source in (*sources, *ports.sources()) if source.problem is not None]
+
+
+def _roles(config: NodeConfig) -> list[str]:
+    return [role for role, has_role in (("controller", config.is_controller), ("broker", config.is_broker)) if has_role]
 
 
 def _check_store(config: NodeConfig) -> None:
@@ -66,10 +69,7 @@ def _check_store(config: NodeConfig) -> None:
 
 
 def _description(config: NodeConfig) -> Iterator[str]:
-    roles = [
-        role for role, has_role in (("controller", config.is_controller), ("broker", config.is_broker)) if has_role
-    ]
-    yield f"ok: node {config.node_id}, {' and '.join(roles)}, with its data in {config.log_dir}"
+    yield f"ok: node {config.node_id}, {' and '.join(_roles(config))}, with its data in {config.log_dir}"
     yield from describe_ports(config)
     voters = ", ".join(f"{node_id} at {endpoint}" for node_id, endpoint in sorted(config.voters.items()))
     yield f"controllers: {voters or 'asked for at ' + ', '.join(map(str, config.bootstrap_servers))}"

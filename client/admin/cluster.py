@@ -123,6 +123,8 @@ class LogDir:
     #: Which of the broker's certificates and their CAs expires first, and when. Only Blumfeld reports that.
     certificate: str = ""
     certificate_expiry_ms: int | None = None
+    #: From when that certificate is overdue for renewal. None before Blumfeld 0.8.0.
+    certificate_warning_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -345,6 +347,7 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int, sent_ms: int, rec
             clock_offset_ms=None if (at_ms := result.wall_ms) < 0 else at_ms - min(max(at_ms, sent_ms), received_ms),
             certificate=result.certificate,
             certificate_expiry_ms=result.certificate_expiry_ms if result.certificate else None,
+            certificate_warning_ms=result.certificate_warning_ms or None,
             offline_problem=result.offline_problem,
             strays=tuple(result.strays),
             damage=tuple(

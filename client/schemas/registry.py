@@ -10,6 +10,7 @@ from urllib.parse import SplitResult, quote, unquote, urlencode, urlsplit
 
 from client.schemas.format import IMPORTED_BYTES_MAX, IMPORTS_MAX, InvalidSchema
 from cluster.config.values import ConfigError
+from cluster.net.tls_client import https_context
 
 _MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 _RESPONSE_BYTES_MAX: Final = 32 * 2**20
@@ -207,7 +208,7 @@ class SchemaRegistry:
         host = instance.netloc.rpartition("@")[2]
         address = f"{instance.scheme}://{host}{instance.path}"
         if instance.scheme == "https":
-            self._tls = self._tls or ssl.create_default_context()
+            self._tls = self._tls or https_context()
             connection: HTTPConnection = HTTPSConnection(host, timeout=self._timeout_s, context=self._tls)
         else:
             connection = HTTPConnection(host, timeout=self._timeout_s)

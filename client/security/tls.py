@@ -16,6 +16,7 @@ from cluster.errors import ErrorCode
 from cluster.former_names import add_former_names
 from cluster.ids import Endpoint
 from cluster.net.key_stores import KeyPair, file_states, is_pem, read_file, read_key_pair, trust
+from cluster.net.tls_client import client_context
 
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
 
@@ -68,12 +69,11 @@ class ClientTls:
 
 def make_context(config: SecurityConfig) -> ssl.SSLContext:
     """Build a TLS context from the config. Raises ConfigError."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = client_context(verifies_host=config.ssl_endpoint_identification_algorithm == "https")
     versions = sorted(_VERSIONS[name] for name in config.ssl_enabled_protocols)
     if not versions:
         raise ConfigError("ssl.enabled.protocols is empty: expected TLSv1.2, TLSv1.3")
     context.minimum_version, context.maximum_version = versions[0], versions[-1]
-    context.check_hostname = config.ssl_endpoint_identification_algorithm == "https"
     _load_trust_store(context, config)
     pair = _load_key_pair(config)
     if pair is not None:

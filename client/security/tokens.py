@@ -26,6 +26,7 @@ from client.errors import AuthenticationError, ClientError
 from client.security.settings import TokenProvider
 from cluster.errors import ErrorCode
 from cluster.former_names import add_former_names
+from cluster.net.tls_client import https_context
 from cluster.seams import Clock
 
 T = TypeVar("T")
@@ -113,8 +114,9 @@ class TokenEndpoint:
     def _request_token(self) -> bytes:
         """Request a token and return the response body. Blocks. Raises ClientError."""
         request = urllib.request.Request(self._url, self._body, self._headers)
+        opener = urllib.request.build_opener(_NoRedirects, urllib.request.HTTPSHandler(context=https_context()))
         try:
-            with _OPENER.open(request, timeout=self._timeout_s) as response:
+            with opener.open(request, timeout=self._timeout_s) as response:
                 return _read_limited(response)
         except urllib.error.HTTPError as error:
             with error:
@@ -137,9 +139,6 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
         self, req: urllib.request.Request, fp: IO[bytes], code: int, msg: str, headers: HTTPMessage, newurl: str
     ) -> None:
         return None
-
-
-_OPENER: Final = urllib.request.build_opener(_NoRedirects)
 
 
 def parse_token_response(answer: bytes, url: str, now_s: float) -> tuple[str, float]:

@@ -1,7 +1,7 @@
 """Load and validate a node's certificates, and reload them when their files change.
 
 A node has a key store with its private key and certificate, and a trust store with its CAs. Renewed files take effect
-for new connections. Certificates that are about to expire are reported in the log.
+for new connections, unless peers would refuse them. Certificates that are about to expire are reported in the log.
 """
 
 import asyncio
@@ -25,7 +25,9 @@ from cluster.net.identity import (
     NodeCertificates,
     node_name,
 )
-from cluster.net.key_stores import file_states, read_ca_certificates, read_file, read_key_pair
+from cluster.net.key_stores import file_states, read_ca_certificates, read_file, read_key_pair, trust
+from cluster.net.tls_client import client_context
+from cluster.net.trial_handshake import handshake_problem
 
 log = logging.getLogger(__name__)
 
@@ -33,6 +35,9 @@ log = logging.getLogger(__name__)
 EXPIRY_WARNING_INTERVAL: Final = timedelta(days=1)
 #: How often the files are checked when there are no new connections.
 _WATCH_S: Final = 60.0
+#: The delay before refused files are tried again, because they may have been early. It doubles up to the maximum.
+_RETRY_DELAY_MIN: Final = timedelta(seconds=1)
+_RETRY_DELAY_MAX: Final = timedelta(minutes=1)
 _NODE_NAME: Final = re.compile(r"node-\d+")
 
 
@@ -44,78 +49,127 @@ def _utc_now() -> datetime:
     return datetime.now(UTC)
 
 
+#: Returns why peers would refuse the certificate, as the rest of a sentence about it, or None. Raises ConfigError.
+Trial = Callable[[NodeCertificates], str | None]
+
+
+def try_as_server(certificates: NodeCertificates) -> str | None:
+    """The `Trial` of a certificate for clients, whose CAs and host names this node does not know."""
+    server, client = key_pair_context(certificates), client_context(verifies_host=False)
+    trust(client, certificates.chain, "the key store")
+    return handshake_problem(client, server)
+
+
+def key_pair_context(certificates: NodeCertificates) -> ssl.SSLContext:
+    """Return a server's context with OpenSSL's defaults. Raises ConfigError."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    read_key_pair(certificates.private_key, certificates.chain, "the key store").load_into(context)
+    return context
+
+
 class RenewableCertificates:
     """A `CertificateSource` that reloads the stores when their files change.
 
     With a `node_id`, the certificate must be valid now and must not name another node. Without one, it is for a client
-    listener and is not checked. Raises the same errors as `load_certificates`.
+    listener. Certificates that fail the `trial` never replace ones that have passed it. Raises the same errors as
+    `load_certificates`.
     """
 
-    def __init__(self, stores: CertificateStores, node_id: int | None, now: Callable[[], datetime] = _utc_now) -> None:
-        self._stores = stores
+    def __init__(
+        self,
+        stores: CertificateStores,
+        node_id: int | None,
+        now: Callable[[], datetime] = _utc_now,
+        trial: Trial = try_as_server,
+    ) -> None:
+        self.stores: Final = stores
         self._node_id = node_id
         self._now = now
+        self._trial = trial
         self._lock = threading.Lock()
         self._last_state = self._state()
         self._current = self._load()
+        #: Why the current certificates have failed the trial, or None.
+        self.problem = self._try(self._current)
         self._expiries = _expiries(self._current, stores)
-        self._first_expiry = _first_expiry(self._current, stores)
         self._warned_at: datetime | None = None
+        #: When the changed files were last refused; None if they are in use.
+        self._refused_at: datetime | None = None
+        self._retry_delay = _RETRY_DELAY_MIN
 
     def current(self) -> NodeCertificates:
-        """Return the certificates, reloading changed files. Invalid files are logged once and ignored."""
+        """Return the certificates, reloading changed files. Unusable files are logged once, and tried again later."""
         with self._lock:
             state = self._state()
             if state != self._last_state:
                 self._last_state = state
+                self._retry_delay = _RETRY_DELAY_MIN
+                if (refusal := self._reload()) is not None:
+                    log.error("the changed certificates cannot be used, so the previous ones stay in use: %s", refusal)
+            elif self._refused_at is not None and abs(self._now() - self._refused_at) >= self._retry_delay:
+                self._retry_delay = min(2 * self._retry_delay, _RETRY_DELAY_MAX)
                 self._reload()
             self._warn_of_expiry()
             return self._current
 
+    def expiries(self) -> list[CertificateExpiry]:
+        """Return when the certificates of the current chain and its CAs expire."""
+        self.current()
+        return self._expiries
+
     def first_expiry(self) -> CertificateExpiry:
         """Return when peers begin to refuse the current certificate."""
-        self.current()
-        return self._first_expiry
+        return min(self.expiries())
 
     def _state(self) -> list[tuple[int, int, int] | None]:
         """Return a fingerprint that changes whenever one of the files changes."""
-        stores = (self._stores.key_store, self._stores.trust_store)
+        stores = (self.stores.key_store, self.stores.trust_store)
         return file_states(store.path for store in stores if store is not None and store.path is not None)
 
     def _load(self) -> NodeCertificates:
         if self._node_id is None:
-            return read_stores(self._stores)
-        return load_certificates(self._stores, self._node_id, self._now)
+            return read_stores(self.stores)
+        return load_certificates(self.stores, self._node_id, self._now)
 
-    def _reload(self) -> None:
+    def _try(self, certificates: NodeCertificates) -> str | None:
+        problem = self._trial(certificates)
+        return None if problem is None else f"the certificate in {self.stores.key_store} {problem}"
+
+    def _reload(self) -> str | None:
+        """Use the files, or return why they are refused."""
+        self._refused_at = self._now()
         try:
             renewed = self._load()
+            problem = self._try(renewed)
         except ValueError as error:
-            log.error("the changed certificates cannot be used, so the previous ones stay in use: %s", error)
-            return
+            return str(error)
+        if problem is not None and self.problem is None:
+            return problem
+        self._refused_at = None
         if renewed != self._current:
-            self._current = renewed
-            self._expiries = _expiries(renewed, self._stores)
-            self._first_expiry = _first_expiry(renewed, self._stores)
+            self._current, self.problem = renewed, problem
+            self._expiries = _expiries(renewed, self.stores)
             self._warned_at = None
-            files = filter(None, (self._stores.key_store, self._stores.trust_store))
+            files = filter(None, (self.stores.key_store, self.stores.trust_store))
             log.info("loaded the renewed certificates from %s", " and ".join(map(str, files)))
+        return None
 
     def _warn_of_expiry(self) -> None:
         now = self._now()
         if self._warned_at is not None and now - self._warned_at < EXPIRY_WARNING_INTERVAL:
             return
-        for end, description in self._expiries:
-            if end - now > EXPIRY_WARNING_PERIOD:
+        for expiry in self._expiries:
+            if now.timestamp() * 1000 < expiry.warning_at_ms:
                 continue
             self._warned_at = now
+            end = datetime.fromtimestamp(expiry.at_ms // 1000, UTC)
             if end > now:
                 template = "%s expires at %s UTC: renew it in time; the node reloads the file without a restart"
-                log.warning(template, description, f"{end:%Y-%m-%d %H:%M}")
+                log.warning(template, expiry.description, f"{end:%Y-%m-%d %H:%M}")
             else:
                 connection_kind = "from clients" if self._node_id is None else "between nodes"
                 template = "%s expired at %s UTC: no new connection %s succeeds until it is renewed"
-                log.error(template, description, f"{end:%Y-%m-%d %H:%M}", connection_kind)
+                log.error(template, expiry.description, f"{end:%Y-%m-%d %H:%M}", connection_kind)
 
 
 class RenewableContext:
@@ -143,37 +197,37 @@ class RenewableContext:
 
 
 async def watch_expiry(source: CertificateSource) -> None:
-    """Check the certificates periodically, so that expiry warnings appear even without new connections."""
+    """Warn of a failed trial, and check the certificates periodically, even without new connections."""
+    if source.problem is not None:
+        log.warning("%s", source.problem)
     while True:
         source.current()
         await asyncio.sleep(_WATCH_S)
 
 
-def _expiries(certificates: NodeCertificates, stores: CertificateStores) -> list[tuple[datetime, str]]:
-    """Return the expiry time and a description of each certificate."""
-    return [
-        (certificate.not_valid_after_utc, _describe(certificate, store))
-        for pem, store in ((certificates.chain, stores.key_store), (certificates.ca_certificates, stores.trust_store))
-        if pem
-        for certificate in x509.load_pem_x509_certificates(pem)
-    ]
-
-
-def _first_expiry(certificates: NodeCertificates, stores: CertificateStores) -> CertificateExpiry:
-    """Return the first expiry in the node's chain and its CAs. A trust store may also have unrelated or former CAs."""
+def _expiries(certificates: NodeCertificates, stores: CertificateStores) -> list[CertificateExpiry]:
+    """Return the expiries of the node's chain and its CAs. A trust store may also have unrelated or former CAs."""
     trusted = x509.load_pem_x509_certificates(certificates.ca_certificates) if certificates.ca_certificates else []
     newest = {each.subject: each for each in sorted(trusted, key=lambda each: each.not_valid_after_utc)}
     chain = x509.load_pem_x509_certificates(certificates.chain)
-    path = [chain[-1]]
-    while path[-1].issuer in newest:
-        path.append(newest.pop(path[-1].issuer))
-    first = min(*chain, *path, key=lambda each: each.not_valid_after_utc)
-    store = stores.key_store if first in chain else stores.trust_store
-    return CertificateExpiry(int(first.not_valid_after_utc.timestamp()) * 1000, _describe(first, store))
+    expiries = [_expiry(each, stores.key_store) for each in chain]
+    last = chain[-1]
+    while last.issuer in newest:
+        last = newest.pop(last.issuer)
+        if last not in chain:
+            expiries.append(_expiry(last, stores.trust_store))
+    return expiries
 
 
-def _describe(certificate: x509.Certificate, store: Store | None) -> str:
-    return f"the certificate of {', '.join(dns_names(certificate)) or certificate.subject.rfc4514_string()} in {store}"
+def _expiry(certificate: x509.Certificate, store: Store | None) -> CertificateExpiry:
+    end = certificate.not_valid_after_utc
+    warning_period = min(EXPIRY_WARNING_PERIOD, (end - certificate.not_valid_before_utc) / 4)
+    names = ", ".join(dns_names(certificate)) or certificate.subject.rfc4514_string()
+    return CertificateExpiry(
+        at_ms=int(end.timestamp()) * 1000,
+        description=f"the certificate of {names} in {store}",
+        warning_at_ms=int((end - warning_period).timestamp()) * 1000,
+    )
 
 
 def read_stores(stores: CertificateStores) -> NodeCertificates:
@@ -210,9 +264,10 @@ def load_certificates(
     certificates = read_stores(stores)
     own = x509.load_pem_x509_certificates(certificates.chain)[0]
     if not own.not_valid_before_utc <= now() <= own.not_valid_after_utc:
+        cure = "wait, or correct the clock" if now() < own.not_valid_before_utc else "renew it"
         raise CertificateRefused(
-            f"the certificate in {stores.key_store} is valid from {own.not_valid_before_utc:%Y-%m-%d %H:%M} to "
-            f"{own.not_valid_after_utc:%Y-%m-%d %H:%M} UTC, but it is now {now():%Y-%m-%d %H:%M}: renew it"
+            f"the certificate in {stores.key_store} is valid from {own.not_valid_before_utc:%Y-%m-%d %H:%M:%S} to "
+            f"{own.not_valid_after_utc:%Y-%m-%d %H:%M} UTC, but it is now {now():%Y-%m-%d %H:%M:%S}: {cure}"
         )
     if node_name(node_id) not in dns_names(own) and any(map(_NODE_NAME.fullmatch, dns_names(own))):
         raise CertificateRefused(

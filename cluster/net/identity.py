@@ -12,7 +12,8 @@ from typing import Final, NamedTuple, Protocol
 
 from cluster.structures.value_class import value_class
 
-#: How long before its expiry a certificate causes warnings.
+#: A certificate causes warnings in the last quarter of its lifetime, but at most this long before its expiry.
+#: cert-manager and ACME clients renew it when a third is left, or earlier.
 EXPIRY_WARNING_PERIOD: Final = timedelta(days=30)
 _ROLE = re.compile(r"(?:broker|controller)-(\d+)")
 
@@ -31,6 +32,13 @@ class CertificateExpiry(NamedTuple):
     at_ms: int
     #: Names the certificate and its store.
     description: str
+    #: The wall time from which the expiry causes warnings.
+    warning_at_ms: int
+
+
+def most_urgent(expiries: Collection[CertificateExpiry], now_ms: int) -> CertificateExpiry:
+    """Return the first expiry among those that cause warnings, or else among all."""
+    return min(expiries, key=lambda each: (each.warning_at_ms > now_ms, each))
 
 
 class CertificateNames(NamedTuple):
@@ -43,6 +51,9 @@ class CertificateNames(NamedTuple):
 
 class CertificateSource(Protocol):
     """Certificates that may be renewed while the node runs."""
+
+    #: Why peers may refuse the current certificate, or None.
+    problem: str | None
 
     def current(self) -> NodeCertificates:
         """Return the current certificates, which stay the same object until they are renewed. Thread-safe."""

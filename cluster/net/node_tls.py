@@ -4,15 +4,17 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Callable
+from typing import Final
 
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from cluster.config.node_links import NodeLink
 from cluster.net.certificates import RenewableCertificates, RenewableContext, dns_names, host_names, watch_expiry
-from cluster.net.identity import CertificateExpiry, CertificateNames, NodeCertificates, node_name
+from cluster.net.identity import CertificateNames, NodeCertificates, node_name
 from cluster.net.key_stores import trust
 from cluster.net.port import Connect, NodeServer, Port
+from cluster.net.tls_client import client_context
 from cluster.net.tls_port import TlsPort
 from cluster.net.tls_server import (
     accept_tls,
@@ -21,21 +23,26 @@ from cluster.net.tls_server import (
     peer_certificate,
     server_context,
 )
+from cluster.net.trial_handshake import handshake_problem
 
 _ALPN = ["h2"]
 
 
 class NodeTls:
-    """The TLS state of one `NodeLink`. Raises ConfigError or CertificateRefused if its certificates are unusable."""
+    """The TLS state of one `NodeLink`. Raises ConfigError or CertificateRefused if its certificates are unusable.
 
-    def __init__(self, link: NodeLink, node_id: int) -> None:
+    `host` is the name by which other nodes reach this one over the link, if they do.
+    """
+
+    def __init__(self, link: NodeLink, node_id: int, host: str | None = None) -> None:
         assert link.tls is not None, "only made for links with TLS"
         self._link = link
         self._settings = link.tls
         self._node_id = node_id
-        self._source = RenewableCertificates(link.tls.stores, node_id)
-        self._server = RenewableContext(self._source, self._server_context, "this node")
-        self._client = RenewableContext(self._source, self._client_context, "this node")
+        self._host = host or None
+        self.source: Final = RenewableCertificates(link.tls.stores, node_id, trial=self._try_handshake)
+        self._server = RenewableContext(self.source, self._server_context, "this node")
+        self._client = RenewableContext(self.source, self._client_context, "this node")
 
     def client_context(self) -> ssl.SSLContext:
         return self._client.current()
@@ -49,13 +56,10 @@ class NodeTls:
 
         A Kafka client that connects to it also completes the TLS handshake, so that it can be sent an error.
         """
-        return TlsPort(name, self._link.protocol, self._settings, self._source, nodes)
-
-    def first_expiry(self) -> CertificateExpiry:
-        return self._source.first_expiry()
+        return TlsPort(name, self._link.protocol, self._settings, self.source, nodes)
 
     async def watch_expiry(self) -> None:
-        await watch_expiry(self._source)
+        await watch_expiry(self.source)
 
     @property
     def has_node_name(self) -> bool:
@@ -79,7 +83,12 @@ class NodeTls:
         return CertificateNames(principal, dns_names(certificate), host_names(certificate))
 
     def _own_certificate(self) -> x509.Certificate:
-        return x509.load_pem_x509_certificates(self._source.current().chain)[0]
+        return x509.load_pem_x509_certificates(self.source.current().chain)[0]
+
+    def _try_handshake(self, certificates: NodeCertificates) -> str | None:
+        client = self._client_context(certificates)
+        client.check_hostname = client.check_hostname and self._host is not None
+        return handshake_problem(client, self._server_context(certificates), self._host)
 
     def _server_context(self, certificates: NodeCertificates) -> ssl.SSLContext:
         context = server_context(certificates, self._settings)
@@ -87,8 +96,7 @@ class NodeTls:
         return context
 
     def _client_context(self, certificates: NodeCertificates) -> ssl.SSLContext:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname = self._link.verifies_host
+        context = client_context(verifies_host=self._link.verifies_host)
         context.set_alpn_protocols(_ALPN)
         load_key_pair_and_versions(context, certificates, self._settings)
         if certificates.ca_certificates:

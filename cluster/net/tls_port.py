@@ -26,22 +26,35 @@ _NOT_TLS_ALERT: Final = b"\x15\x03\x03\x00\x02\x02\x0a"
 
 
 class TlsPorts:
-    """Creates a broker's TLS ports. Listeners with the same stores share them, so each warning is logged once."""
+    """Creates a broker's TLS ports. Listeners with the same stores share them, so each warning is logged once.
 
-    def __init__(self) -> None:
+    `between_nodes` are the certificates for other nodes. A port that also serves nodes gets only their renewals.
+    """
+
+    def __init__(self, between_nodes: RenewableCertificates | None = None) -> None:
+        self._between_nodes = between_nodes
         self._sources: dict[CertificateStores, RenewableCertificates] = {}
 
     def __call__(self, listener: BoundListener, nodes: NodeServer | None = None) -> "TlsPort":
         """Create the port for `listener`. Raises ConfigError if its certificates cannot be used."""
         settings, advertised = listener.tls, listener.advertised
         assert settings is not None, "only called for listeners with TLS"
-        source = self._sources.get(settings.stores)
-        if source is None:
-            source = self._sources[settings.stores] = RenewableCertificates(settings.stores, None)
+        source = self._between_nodes
+        if nodes is None or source is None or source.stores != settings.stores:
+            source = self._for_clients(settings.stores)
         return TlsPort(advertised.name, advertised.security_protocol, settings, source, nodes)
 
+    def _for_clients(self, stores: CertificateStores) -> RenewableCertificates:
+        if stores not in self._sources:
+            self._sources[stores] = RenewableCertificates(stores, None)
+        return self._sources[stores]
+
+    def sources(self) -> list[RenewableCertificates]:
+        """Return the certificates that only clients get."""
+        return list(self._sources.values())
+
     def expiries(self) -> list[CertificateExpiry]:
-        return [source.first_expiry() for source in self._sources.values()]
+        return [expiry for source in self._sources.values() for expiry in source.expiries()]
 
 
 class TlsPort(Port):

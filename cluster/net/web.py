@@ -20,9 +20,12 @@ def _fetch(url: str) -> bytes:
     from http.client import HTTPException
     from urllib.request import Request, urlopen
 
+    from cluster.net.tls_client import https_context
+
+    # Some servers reject Python's default User-Agent.
+    request = Request(url, headers={"User-Agent": "blumfeld"})
     try:
-        # Some servers reject Python's default User-Agent.
-        with urlopen(Request(url, headers={"User-Agent": "blumfeld"}), timeout=TIMEOUT_S) as response:
+        with urlopen(request, timeout=TIMEOUT_S, context=https_context()) as response:
             content = response.read(SIZE_MAX + 1)
     except HTTPException as error:
         raise OSError(f"invalid HTTP response: {error!r}") from None

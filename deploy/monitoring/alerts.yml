@@ -85,7 +85,10 @@ groups:
           summary: "A log directory of {{ $labels.instance }} is not in use. Check its mount, and see the node's /readyz."
 
       - alert: BlumfeldCertificateExpires
-        expr: min by (instance) (blumfeld_certificate_expiry_timestamp_seconds{job="blumfeld"}) - time() < 14 * 86400
+        # A certificate with a short lifetime is renewed later than 14 days before its expiry.
+        expr: >-
+          min by (instance) (blumfeld_certificate_expiry_timestamp_seconds{job="blumfeld"}) - time() < 14 * 86400
+          unless min by (instance) (blumfeld_certificate_warning_timestamp_seconds{job="blumfeld"}) > time()
         labels: {severity: warning}
         annotations:
           summary: "A certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left. The node's log names it."

@@ -5,6 +5,7 @@ import logging
 import socket
 import ssl
 from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 
 import uvicorn
@@ -14,7 +15,7 @@ from cluster.config.addresses import is_loopback
 from cluster.config.tls import CertificateStores
 from cluster.errors import KafkaError
 from cluster.ids import Endpoint
-from cluster.net.key_stores import read_file, read_key_pair
+from cluster.net.certificates import RenewableCertificates, RenewableContext, key_pair_context, watch_expiry
 from node.registry.app import App
 from node.registry.errors import RegistryError
 from node.registry.logins import Logins
@@ -48,7 +49,8 @@ def listen_and_serve(bind: Endpoint, settings: RegistrySettings) -> None:
 async def serve(listener: socket.socket, settings: RegistrySettings) -> None:
     """Serve until SIGINT or SIGTERM. Raises ConfigError."""
     address = Endpoint(*listener.getsockname()[:2])
-    tls = None if settings.certificate is None else tls_context(settings.certificate)
+    certificates = None if settings.certificate is None else _certificates(settings.certificate)
+    tls = None if certificates is None else _renewing_context(certificates)
     cluster = Cluster(settings.client())
     store = Store(Topic(cluster, settings.topic), settings.compatibility)
     logins = Logins(cluster, settings.topic) if settings.needs_login(address.host) else None
@@ -71,22 +73,34 @@ async def serve(listener: socket.socket, settings: RegistrySettings) -> None:
     config.ssl = tls
     try:
         async with asyncio.TaskGroup() as tasks:
-            refreshing = tasks.create_task(_refresh(store))
+            background = [tasks.create_task(_refresh(store))]
+            if certificates is not None:
+                background.append(tasks.create_task(watch_expiry(certificates)))
             await uvicorn.Server(config).serve([listener])
-            refreshing.cancel()
+            for task in background:
+                task.cancel()
     finally:
         await cluster.close()
 
 
 def tls_context(stores: CertificateStores) -> ssl.SSLContext:
-    """Raises ConfigError."""
-    store = stores.key_store
-    content = read_file(store.path, store.key) if store.path else (store.text or "").encode()
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    pair = read_key_pair(
-        content, content, store.source, store_password=store.password, key_password=stores.key_password
-    )
-    pair.load_into(context)
+    """Return a context that gives each new connection the current certificate. Raises ConfigError."""
+    return _renewing_context(_certificates(stores))
+
+
+def _certificates(stores: CertificateStores) -> RenewableCertificates:
+    return RenewableCertificates(replace(stores, trust_store=None), None)
+
+
+def _renewing_context(certificates: RenewableCertificates) -> ssl.SSLContext:
+    renewable = RenewableContext(certificates, key_pair_context, "the registry")
+
+    def use_current(connection: ssl.SSLObject | ssl.SSLSocket, _name: str | None, _context: object) -> None:
+        connection.context = renewable.current()
+
+    # uvicorn takes one context for good. OpenSSL calls this in every handshake, also in one without a server name.
+    context = renewable.current()
+    context.sni_callback = use_current
     return context
 
 

@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any, Final
 from broker.security.authorizer import CLUSTER, Authorizer, access_rules
 from cluster.config.node import NodeConfig
 from cluster.config.node_links import NodeLink, probe_link
+from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import PROBE
@@ -38,6 +39,7 @@ from cluster.security.acls import AclOperation
 from cluster.security.principals import user
 
 if TYPE_CHECKING:
+    from cluster.net.certificates import RenewableCertificates
     from cluster.net.node_tls import NodeTls
     from node.runtime.node_login import NodeSasl
 
@@ -48,11 +50,11 @@ _NO_NAME: Final = user("")
 class _Link:
     """A `NodeLink` with its certificates and credentials loaded. The TLS and SASL modules are imported only if used."""
 
-    def __init__(self, settings: NodeLink, config: NodeConfig) -> None:
-        self.tls = _load_tls(settings, config.node_id)
+    def __init__(self, settings: NodeLink, config: NodeConfig, host: str | None) -> None:
+        self.tls = _load_tls(settings, config.node_id, host)
         if self.tls is not None and settings.without_node_name is not None and not self.tls.has_node_name:
             settings = settings.without_node_name
-            self.tls = _load_tls(settings, config.node_id)
+            self.tls = _load_tls(settings, config.node_id, host)
         self.protocol = settings.protocol
         self.sasl: NodeSasl | None = None
         if settings.login is not None:
@@ -68,12 +70,12 @@ class _Link:
         )
 
 
-def _load_tls(settings: NodeLink, node_id: int) -> "NodeTls | None":
+def _load_tls(settings: NodeLink, node_id: int, host: str | None) -> "NodeTls | None":
     if settings.tls is None:
         return None
     from cluster.net import node_tls
 
-    return node_tls.NodeTls(settings, node_id)
+    return node_tls.NodeTls(settings, node_id, host)
 
 
 class NodeAuth:
@@ -87,10 +89,28 @@ class NodeAuth:
         self._config = config
         self._is_broker = role == "broker"
         self._rules = access_rules(config.properties)
-        self._to_controllers = _Link(config.controller_link, config)
         to_brokers = config.broker_link if self._is_broker else probe_link(config.properties)
-        self._to_brokers = self._to_controllers if to_brokers == config.controller_link else _Link(to_brokers, config)
-        self._inbound_link = self._to_brokers if self._is_broker else self._to_controllers
+        own_controller = config.own_controller
+        host = config.node_host if self._is_broker or own_controller is None else own_controller.host
+        inbound = to_brokers if self._is_broker else config.controller_link
+        outbound = config.controller_link if self._is_broker else to_brokers
+        self._inbound_link = _Link(inbound, config, host)
+        outbound_link = self._inbound_link if outbound == inbound else _Link(outbound, config, None)
+        self._to_brokers = self._inbound_link if self._is_broker else outbound_link
+        self._to_controllers = outbound_link if self._is_broker else self._inbound_link
+        # Other nodes may trust more than this one, so a failed trial is certain only where a node calls itself.
+        own = self.inbound_certificates
+        if not self._is_broker and config.is_broker and own is not None and own.problem is not None:
+            raise ConfigError(f"this node's broker could not connect to its controller: {own.problem}")
+
+    @property
+    def inbound_certificates(self) -> "RenewableCertificates | None":
+        """The certificates of the link over which other nodes call this role."""
+        return None if self._inbound_link.tls is None else self._inbound_link.tls.source
+
+    def sources(self) -> "list[RenewableCertificates]":
+        links = dict.fromkeys((self._to_controllers, self._to_brokers))
+        return [link.tls.source for link in links if link.tls is not None]
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
         """Yield (name, coroutine) for each background task that must run while the role does."""
@@ -99,7 +119,7 @@ class NodeAuth:
                 yield "certificate-expiry", link.tls.watch_expiry()
 
     def expiries(self) -> list[CertificateExpiry]:
-        return [link.tls.first_expiry() for link in (self._to_controllers, self._to_brokers) if link.tls is not None]
+        return [expiry for source in self.sources() for expiry in source.expiries()]
 
     def credentials(self, peer: Endpoint) -> Credentials | None:
         """Return the credentials for a registered broker at `peer`. Any other peer is a controller."""

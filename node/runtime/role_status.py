@@ -60,3 +60,6 @@ class RoleStatus:
             description = "When the first of the role's certificates and their CAs expires."
             series = [(self._role, min(expiries).at_ms // 1000)]
             yield Metric("blumfeld_certificate_expiry_timestamp_seconds", "gauge", description, ("role",), series)
+            description = "When the first of these certificates becomes overdue for renewal."
+            series = [(self._role, min(each.warning_at_ms for each in expiries) // 1000)]
+            yield Metric("blumfeld_certificate_warning_timestamp_seconds", "gauge", description, ("role",), series)

@@ -120,7 +120,7 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Cha
         data_owner = check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
         spawner = TaskSpawner(_fail_stop)
         net, auth = _build_net("controller", config, spawner)
-        disk = HostDisk(os.path.join(config.log_dir, CONTROLLER_DIRECTORY))
+        disk = HostDisk(os.path.join(config.log_dir, CONTROLLER_DIRECTORY), is_private=True)
         server = ControllerServer(
             config=config,
             net=net if wrap_net is None else wrap_net(net),
@@ -161,7 +161,7 @@ def run_broker(
         disk = HostDisk(config.log_dir)
         if not disk.can_write_back_ranges():
             log.info("%s is not on ext4, XFS or btrfs, so logs are written back with full syncs", config.log_dir)
-        tls_ports = _tls_ports(config)
+        tls_ports = _tls_ports(config, auth)
 
         def expiries() -> list[CertificateExpiry]:
             return auth.expiries() + ([] if tls_ports is None else tls_ports.expiries())
@@ -222,13 +222,13 @@ def _status(
     return RoleStatus(role, server, disk_watchdog, stalls, expiries, series_max=series_max)
 
 
-def _tls_ports(config: NodeConfig) -> "TlsPorts | None":
+def _tls_ports(config: NodeConfig, auth: NodeAuth) -> "TlsPorts | None":
     if not any(listener.tls for listener in config.listeners):
         return None
     # Imported late because nodes without TLS do not need the library.
     from cluster.net.tls_port import TlsPorts
 
-    return TlsPorts()
+    return TlsPorts(auth.inbound_certificates)
 
 
 def _port_factory(

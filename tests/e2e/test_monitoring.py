@@ -138,7 +138,7 @@ def test_the_dashboard_has_data_and_alerts_fire_while_a_node_is_dead(monitored, 
         for expression in (target["expr"] for panel in panels for target in panel["targets"]):
             resolved = expression.replace("$node", ".*").replace("$__rate_interval", "1m")
             wait_for(lambda resolved=resolved: query(resolved) or None, f"data for {resolved}", 60)
-        only_with_tls = {"blumfeld_certificate_expiry_timestamp_seconds"}
+        only_with_tls = {f"blumfeld_certificate_{each}_timestamp_seconds" for each in ("expiry", "warning")}
         for name in set(re.findall(r"(\w+)\{job=", (MONITORING / "alerts.yml").read_text())) - only_with_tls:
             wait_for(lambda name=name: query(name) or None, f"the metric {name} of an alert")
         wait_for(lambda: not firing() or None, "no alert")

@@ -87,7 +87,7 @@ def test_three_empty_machines_become_a_secured_cluster_whose_certificate_is_rene
         for host in (2, 3):
             shutil.copy(tmp_path / "host-1/etc/node.new", tmp_path / f"host-{host}/etc")
             subprocess.check_call(on(host, install))
-        assert re.search(r"warning +certificates: on brokers 1,1001, .*node.pem.* expires in 4 days", doctor())
+        assert re.search(r"ok +certificates: the brokers' next expiry is in 4 days", doctor())
         assert (days_left(1), days_left(2)) == ([5] * 3, [365] * 3)
         subprocess.check_call(on(1, install))
         assert re.search(r"ok +clocks: 6 brokers.*\nok +certificates: .* 364 days", doctor("-X sasl.mechanism=PLAIN"))

@@ -28,7 +28,7 @@ from broker.tiering.status import TierStatus, tier_status
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.releases import V0_3
-from cluster.net.identity import CertificateExpiry
+from cluster.net.identity import CertificateExpiry, most_urgent
 from cluster.seams import Clock
 from cluster.tasks.steps import Budget, Steps, collect
 from cluster.wire.messages.log_dirs import (
@@ -158,7 +158,10 @@ class LogDirsApi:
             result.is_hung = is_hung
             result.wall_ms = self._clock.wall_ms()
             if expiries := self._certificate_expiries():
-                result.certificate_expiry_ms, result.certificate = min(expiries)
+                expiry = most_urgent(expiries, result.wall_ms)
+                result.certificate = expiry.description
+                result.certificate_expiry_ms = expiry.at_ms
+                result.certificate_warning_ms = expiry.warning_at_ms
             result.strays = [] if is_hung else self._replicas.strays()
             result.offline_problem = self._replicas.offline_problem()
             result.damage = [

@@ -83,12 +83,14 @@ class DescribeLogDirsResult(Struct):
     tiered: Array[DescribeLogDirsTiered] = field("2+", tag=PRIVATE_TAG + 6)
     #: Sent to the same clients: why the metadata, the groups' offsets or the schemas in the store are outdated.
     export_problem: str = field("2+", tag=PRIVATE_TAG + 7)
-    #: Sent to the same clients: the broker's time, and the fields of its first `CertificateExpiry` if it has TLS.
+    #: Sent to the same clients: the broker's time, and the fields of its most urgent `CertificateExpiry`, if any.
     wall_ms: int64 = field("2+", tag=PRIVATE_TAG + 8, default=-1)
     certificate_expiry_ms: int64 = field("2+", tag=PRIVATE_TAG + 9)
     certificate: str = field("2+", tag=PRIVATE_TAG + 10)
     #: Why the broker has no log for some of its replicas, or empty.
     offline_problem: str = field("2+", tag=PRIVATE_TAG + 11)
+    #: From when `certificate` causes warnings. 0 from brokers before 0.8.0.
+    certificate_warning_ms: int64 = field("2+", tag=PRIVATE_TAG + 12)
 
 
 class DescribeLogDirsTiered(Struct):

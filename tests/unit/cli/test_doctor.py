@@ -53,6 +53,20 @@ def test_a_wrong_clock_and_an_expiring_certificate_are_named(run, fake, ahead_ho
     assert result.exit_code == code
 
 
+@pytest.mark.parametrize(("warning_hours", "severity"), [(1, "ok      "), (-1, "warning ")])
+def test_a_certificate_is_warned_of_from_the_time_that_its_broker_names(run, fake, warning_hours, severity):
+    now_ms = time.time_ns() // 1_000_000
+    result = DescribeLogDirsResult(
+        log_dir="/data",
+        wall_ms=now_ms,
+        certificate="its certificate",
+        certificate_expiry_ms=now_ms + 48 * 3_600_000,
+        certificate_warning_ms=now_ms + warning_hours * 3_600_000,
+    )
+    fake.script(DESCRIBE_LOG_DIRS, *[lambda *_: DescribeLogDirsResponse(results=[result])] * 3)
+    assert f"{severity} certificates: " in run("doctor").stdout
+
+
 def test_each_bad_bootstrap_address_is_reported_with_its_own_cause(run, fake):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))

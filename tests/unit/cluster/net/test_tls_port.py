@@ -80,9 +80,15 @@ class FakeHandshakeObserver:
 class TlsRig:
     """A local TLS port and a record of its connections."""
 
-    def __init__(self, directory: Path, client_auth: ClientAuth = ClientAuth.NONE, rules: str = "DEFAULT") -> None:
+    def __init__(
+        self,
+        directory: Path,
+        client_auth: ClientAuth = ClientAuth.NONE,
+        rules: str = "DEFAULT",
+        own: Issued | None = None,
+    ) -> None:
         self.key_store, self.trust_store = directory / "broker.pem", directory / "trusted.pem"
-        self.show(BROKER)
+        self.show(own or BROKER)
         self.trust_store.write_bytes(AUTHORITY.pem)
         self.observer = FakeHandshakeObserver()
         stores = CertificateStores(
@@ -233,8 +239,7 @@ async def test_renewed_certificates_apply_to_new_connections(cert_dir: Path) -> 
 
 @on_both_loops
 async def test_an_expired_certificate_of_this_node_is_renewed_without_a_restart(cert_dir: Path) -> None:
-    rig = TlsRig(cert_dir)
-    rig.show(AUTHORITY.issue("broker", days=(-3, -1)))
+    rig = TlsRig(cert_dir, own=AUTHORITY.issue("broker", days=(-3, -1)))
     async with rig.open():
         assert "the certificate of this node" in await rig.refused(client())
         rig.show(BROKER)

@@ -2,7 +2,7 @@
 
 import ipaddress
 import ssl
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
@@ -45,13 +45,14 @@ class Issued:
 
 
 class Authority:
-    def __init__(self, name: str = "authority") -> None:
+    def __init__(self, name: str = "authority", days: tuple[float, float] = (-1, 1)) -> None:
+        self._days = days
         self._name = _name(name)
 
     @cached_property
     def own(self) -> Issued:
         key = ec.generate_private_key(ec.SECP256R1())
-        return Issued(key, self._sign(key, self._name, key, is_authority=True, days=(-1, 1)))
+        return Issued(key, self._sign(key, self._name, key, is_authority=True, days=self._days))
 
     @property
     def pem(self) -> bytes:
@@ -63,11 +64,16 @@ class Authority:
         return pkcs12.serialize_java_truststore([entry], _encryption(password))
 
     def issue(
-        self, name: str, hosts: Iterable[str] = ("localhost", "127.0.0.1"), days: tuple[int, int] = (-1, 1)
+        self,
+        name: str,
+        hosts: Iterable[str] = ("localhost", "127.0.0.1"),
+        days: tuple[float, float] = (-1, 1),
+        usages: Sequence[x509.ObjectIdentifier] = (),
     ) -> Issued:
         """Issue a certificate that is valid from `days[0]` to `days[1]` days from now."""
         key = ec.generate_private_key(ec.SECP256R1())
-        return Issued(key, self._sign(key, _name(name), self.own.key, is_authority=False, days=days, hosts=hosts))
+        subject, signer = _name(name), self.own.key
+        return Issued(key, self._sign(key, subject, signer, is_authority=False, days=days, hosts=hosts, usages=usages))
 
     def _sign(
         self,
@@ -76,8 +82,9 @@ class Authority:
         signer: ec.EllipticCurvePrivateKey,
         *,
         is_authority: bool,
-        days: tuple[int, int],
+        days: tuple[float, float],
         hosts: Iterable[str] = (),
+        usages: Sequence[x509.ObjectIdentifier] = (),
     ) -> x509.Certificate:
         now = datetime.now(UTC)
         builder = (
@@ -97,6 +104,8 @@ class Authority:
         names = [_alternative(host) for host in hosts]
         if names:
             builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=not subject)
+        if usages:
+            builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
         return builder.sign(signer, hashes.SHA256())
 
 
