@@ -503,4 +503,12 @@ RENAMED: Final = {
         "GivenToken": "ConfiguredToken",
         "token_in": "parse_token_response",
     },
+    "testkit.verdict.traffic": {
+        "Life": "ProgramStart",
+        "Traffic.life": "Traffic.current_start",
+        "Traffic.lives": "Traffic.starts",
+    },
+    "testkit.verdict.trial": {
+        "Trial.doubt": "Trial.retry_reason",
+    },
 }

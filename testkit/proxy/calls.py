@@ -19,6 +19,8 @@ TOPIC_FIELDS: Final = {
 
 @dataclass(slots=True)
 class Call:
+    """A decoded request, with the groups and topics by which a fault can select it."""
+
     api: str
     header: RequestHeader
     #: None if the codec lacks the version, which the broker then refuses.
@@ -41,7 +43,9 @@ class Call:
 def read_call(frame: bytes, topic_names: Mapping[Uuid, str]) -> Call:
     """Raises DecodeError."""
     header = decode_request_header(frame)
-    api, name, body = APIS.get(header.api_key), api_name(header.api_key), None
+    api = APIS.get(header.api_key)
+    name = api_name(header.api_key)
+    body = None
     # Clients try versions of ApiVersions that the broker may not know.
     if api is not None and header.api_version in api.versions and name != "ApiVersions":
         # Like a broker, ignore bytes after the body: librdkafka sends some when it lists all topics.

@@ -37,6 +37,8 @@ _ADDRESS_FIELDS: Final = {
 
 
 class Proxy:
+    """A TCP proxy with one port for each broker, which applies `faults` to the requests that pass."""
+
     def __init__(self) -> None:
         self.faults = Faults()
         #: Sees each request, with its fault, before the broker does.
@@ -76,6 +78,8 @@ class Proxy:
 
 
 class _Connection:
+    """One client's connection to the proxy, with the proxy's own connection to the broker."""
+
     def __init__(self, proxy: Proxy) -> None:
         self.is_open = True
         self.is_storing = False
@@ -85,7 +89,8 @@ class _Connection:
         self._session_topics: set[str] = set()
 
     async def run(self, broker_port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        reading, writers = asyncio.create_task(self._read_ahead(reader)), [writer]
+        reading = asyncio.create_task(self._read_ahead(reader))
+        writers = [writer]
         try:
             writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self._from_broker, self._to_broker = await asyncio.open_connection(HOST, broker_port)
@@ -119,7 +124,8 @@ class _Connection:
 
     async def _handle(self, frame: bytes) -> bytes | None:
         """Return what the client receives, or None to close its connection."""
-        call, request = read_call(frame, self._proxy.topic_names), _sized(frame)
+        call = read_call(frame, self._proxy.topic_names)
+        request = _sized(frame)
         if call.api == "Fetch":
             call.topics = self._session_topics = call.topics.union(
                 self._session_topics if call.is_incremental_fetch else ()
@@ -148,7 +154,8 @@ class _Connection:
     async def _refuse(self, call: Call, request: bytes, fault: Fault) -> bytes | None:
         refused = [entry for name, entry in call.entries if fault.topic in ("", name)]
         others = [entry for name, entry in call.entries if fault.topic not in ("", name)]
-        is_written, response = fault.error in AFTER_WRITE, None
+        is_written = fault.error in AFTER_WRITE
+        response = None
         if others and not is_written:
             setattr(call.body, TOPIC_FIELDS[call.api], others)
             if call.api == "Fetch":
@@ -180,7 +187,8 @@ class _Connection:
             self._proxy.topic_names |= {each.topic_id: each.name for each in response.topics if each.name}
         brokers = [e for e in (response, *getattr(response, _ADDRESS_FIELDS[call.api])) if getattr(e, "port", 0) > 0]
         for broker in brokers:
-            broker.host, broker.port = HOST, await self._proxy.port_for(broker.port)
+            broker.host = HOST
+            broker.port = await self._proxy.port_for(broker.port)
         return _encoded(call, response) if brokers else _sized(frame)
 
 

@@ -14,12 +14,15 @@ _FAULTS_MAX: Final = 1000
 
 
 class InvalidFault(ValueError):
-    """The message gives the cause and a fix."""
+    """The error for a fault that cannot be added or found. The message gives the cause and a fix."""
 
 
 @dataclass(slots=True)
 class Fault:
-    """An empty selector matches everything, and a `count` of 0 is no limit. Raises InvalidFault."""
+    """A rule that selects requests and delays, holds or refuses them, or loses their responses.
+
+    An empty selector matches everything, and a `count` of 0 is no limit. The constructor raises InvalidFault.
+    """
 
     action: str
     api: str
@@ -71,6 +74,8 @@ class Fault:
 
 
 class Faults:
+    """The active faults of a proxy, in the order in which they were added."""
+
     def __init__(self) -> None:
         self.by_id: dict[int, Fault] = {}
         self._last_id = 0

@@ -36,7 +36,8 @@ async def _add(faults: Faults, given: Arguments) -> Any:
 
 
 async def _wait(faults: Faults, given: Arguments) -> Any:
-    fault, count = faults.get(given.number("id")), given.number("count", 1, low=1)
+    fault = faults.get(given.number("id"))
+    count = given.number("count", 1, low=1)
     if 0 < fault.count < count:
         raise InvalidFault(f"fault {fault.id} has a count of {fault.count} -> wait for no more than that")
 

@@ -18,10 +18,12 @@ _WORD: Final = re.compile(rb"[^\s,;|:=@]+")
 
 
 class Undecided(Exception):
-    """There can be no verdict. The message gives the cause and a fix."""
+    """The error that ends a scenario without a verdict. The message gives the cause and a fix."""
 
 
 class Verdict(StrEnum):
+    """What a scenario has shown about the program's output."""
+
     RIGHT = "right"
     LOST = "lost"
     DOUBLED = "doubled"
@@ -39,6 +41,8 @@ class Output(NamedTuple):
 
 
 class Finding(NamedTuple):
+    """A verdict with its reason, and the records that show it."""
+
     verdict: Verdict
     reason: str = ""
     records: Sequence[Output] = ()
@@ -49,6 +53,8 @@ class Finding(NamedTuple):
 
 
 class Difference(NamedTuple):
+    """How a scenario's output differs from the reference."""
+
     missing: list[Output]
     doubled: list[Output]
     #: Records that the reference does not have.
@@ -57,6 +63,8 @@ class Difference(NamedTuple):
 
 @dataclass(frozen=True)
 class Reference:
+    """The output of the program without faults, with which the output of each scenario is compared."""
+
     records: Sequence[Output]
     #: For each topic, the fields by which its records are compared. Empty for totals.
     fields: Mapping[str, tuple[str, ...]]
@@ -67,7 +75,7 @@ class Reference:
 
     @property
     def is_distinct(self) -> bool:
-        """Otherwise a doubled record can stand in for a lost one."""
+        """Whether all records can be told apart. If not, a doubled record can stand in for a lost one."""
         return not self.is_totals and len({_identity(each, self.fields) for each in self.records}) == len(self.records)
 
 
@@ -173,7 +181,8 @@ def _difference(
     waiting = defaultdict(list)
     for record in expected:
         waiting[_identity(record, fields)].append(record)
-    doubled, unknown = [], []
+    doubled = []
+    unknown = []
     for record in found:
         if (same := waiting.get(_identity(record, fields))) is None:
             unknown.append(record)
@@ -201,7 +210,9 @@ def _totals(records: Sequence[Output]) -> dict[tuple[str, bytes | None, str], tu
 
 
 def _total_difference(expected: Sequence[Output], found: Sequence[Output]) -> Difference:
-    totals, low, high = _totals(found), dict[Output, None](), dict[Output, None]()
+    totals = _totals(found)
+    low: dict[Output, None] = {}
+    high: dict[Output, None] = {}
     for name, (number, record) in _totals(expected).items():
         reached = totals.pop(name, (0, record))[0]
         # The sum of floats depends on their order.
@@ -214,7 +225,8 @@ def _total_difference(expected: Sequence[Output], found: Sequence[Output]) -> Di
 
 def compare(reference: Reference, found: Sequence[Output]) -> Finding:
     """Judge the records alone. LOST holds only if the program will write no more: see `conclude`."""
-    expected, topics = reference.records, {each.topic for each in reference.records}
+    expected = reference.records
+    topics = {each.topic for each in reference.records}
     missing, doubled, unknown = (
         _total_difference(expected, found) if reference.is_totals else _difference(expected, found, reference.fields)
     )
@@ -237,9 +249,8 @@ def compare(reference: Reference, found: Sequence[Output]) -> Finding:
         if len(missing) > len(unknown) and 2 * len(expected) > reference.input_count and not reference.is_totals:
             return Finding(Verdict.LOST, f"at least {len(missing) - len(unknown)} of {len(expected)} missing", missing)
         narrow = _unique_fields(reference)
-        missing, doubled, unknown = (
-            (missing, doubled, unknown) if reference.is_totals else _difference(expected, found, narrow)
-        )
+        if not reference.is_totals:
+            missing, doubled, unknown = _difference(expected, found, narrow)
         if not all(_is_mentioned(each, narrow, unknown) for each in missing):
             reason = f"{len(missing)} missing, but {count(len(unknown), 'other record')} may replace them"
             return Finding(Verdict.UNDECIDED, f"{reason} -> use --id-field, --totals or --check", unknown)

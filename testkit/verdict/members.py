@@ -22,7 +22,10 @@ _HEARTBEAT_S: Final = 0.2
 
 
 class GroupAdmin(TopicAdmin):
-    """Its methods raise KafkaError."""
+    """An admin client that also evicts the members of a group, and joins one as a second member.
+
+    Its methods raise KafkaError.
+    """
 
     async def evict_all(self, groups: Collection[str]) -> int:
         """Remove every member, as the end of its session would. Return their number."""
@@ -48,7 +51,8 @@ class GroupAdmin(TopicAdmin):
         )
 
     async def _visit_classic(self, join: JoinGroupRequest) -> bool:
-        join.member_id, join.group_instance_id = "", None
+        join.member_id = ""
+        join.group_instance_id = None
         join.protocols = [_without_partitions(each) for each in join.protocols]
         response = await self._ask(join)
         member_id = join.member_id = response.member_id
@@ -59,7 +63,8 @@ class GroupAdmin(TopicAdmin):
             if response.error_code or response.leader == member_id:
                 return False
             sync = SyncGroupRequest(group_id=join.group_id, generation_id=response.generation_id, member_id=member_id)
-            sync.protocol_type, sync.protocol_name = response.protocol_type, response.protocol_name
+            sync.protocol_type = response.protocol_type
+            sync.protocol_name = response.protocol_name
             # A cooperative member may have begun its second round already.
             return (await self._ask(sync)).error_code in (ErrorCode.NONE, ErrorCode.REBALANCE_IN_PROGRESS)
         finally:
@@ -68,7 +73,8 @@ class GroupAdmin(TopicAdmin):
                 await self.remove_members(join.group_id, [member_id], timeout_ms=_LEAVE_TIMEOUT_MS)
 
     async def _visit_with_heartbeats(self, join: Any) -> bool:
-        join.member_id, join.instance_id = str(uuid.uuid4()), None
+        join.member_id = str(uuid.uuid4())
+        join.instance_id = None
         is_streams = isinstance(join, StreamsGroupHeartbeatRequest)
         if is_streams:
             join.process_id = str(uuid.uuid4())

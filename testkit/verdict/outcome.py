@@ -37,10 +37,15 @@ _BUSY_TIMEOUTS_MAX: Final = 3
 
 
 class Outcome:
-    """What a trial has written and committed. Its methods raise KafkaError, TimeoutError and Undecided."""
+    """A reader of what the program has written and committed in one trial.
+
+    Its methods raise KafkaError, TimeoutError and Undecided.
+    """
 
     def __init__(self, trial: Trial) -> None:
-        self._trial, self._stage, self._profile = trial, trial.stage, trial.profile
+        self._trial = trial
+        self._stage = trial.stage
+        self._profile = trial.profile
         self._records: list[ConsumerRecord] = []
         self._rows: list[Output] = []
         self._writes_read = 0
@@ -61,7 +66,7 @@ class Outcome:
             self.check_code, printed = await self._stage.run(["sh", "-c", self._stage.plan.check])
             self._rows = [Output(_CHECK, None, line) for line in sorted(printed.splitlines()) if line.strip()]
 
-    async def _read_news(self) -> None:
+    async def _read_new_records(self) -> None:
         traffic = self._trial.traffic
         # A write is seen before the broker has it, so read again for a moment.
         if self._writes_read != traffic.writes or self._trial.idle_s < _QUIET_S:
@@ -84,7 +89,7 @@ class Outcome:
         """Return whether the groups have committed the input, and the records that the program wrote for itself."""
         ends = {key: end for key, end in self._trial.ends.items() if end and with_input}
         subscriptions = self._profile.subscriptions.union(
-            next((life.subscriptions for life in reversed(self._trial.traffic.lives) if life.subscriptions), ())
+            next((start.subscriptions for start in reversed(self._trial.traffic.starts) if start.subscriptions), ())
         )
         offered = self._trial.traffic.offered
         if any(offered.get(key, 0) < end for key, end in ends.items()):
@@ -101,7 +106,7 @@ class Outcome:
         trial = self._trial
         deadline = time.monotonic() + _BUSY_TIMEOUTS_MAX * trial.timeout_s
         while time.monotonic() < deadline:
-            await self._read_news()
+            await self._read_new_records()
             if (enough and self.finding(enough).is_whole) or await self.is_committed():
                 return True
             if trial.is_running:
@@ -115,15 +120,17 @@ class Outcome:
 
     async def linger(self, quiet_s: Callable[[], float]) -> float:
         """Wait until the output has not grown for `quiet_s()`, as work may follow a commit. Return the longest gap."""
-        trial, started = self._trial, time.monotonic()
-        changed, gap_s = started, 0.0
+        trial = self._trial
+        started = time.monotonic()
+        changed = started
+        gap_s = 0.0
         await self.check()
         while trial.is_running and time.monotonic() < changed + quiet_s():
             if changed > started + gap_s + trial.timeout_s:
                 raise Undecided("the program keeps writing after its input -> name the topics that count with --output")
             before = self._writes_read, len(self._rows)
             await asyncio.sleep(min(quiet_s(), _QUIET_S) / 2)
-            await self._read_news()
+            await self._read_new_records()
             await self.check()
             if before != (self._writes_read, len(self._rows)):
                 changed, gap_s = time.monotonic(), max(gap_s, time.monotonic() - changed)
@@ -132,15 +139,17 @@ class Outcome:
     @property
     def patience_s(self) -> float:
         """How long to wait for a missing record. Only a program with state, such as an outbox, can still have it."""
-        traffic, stage = self._trial.traffic, self._stage
-        has_state = stage.has_state or any(key.topic in traffic.written for key in traffic.life.last_fetch)
+        traffic = self._trial.traffic
+        stage = self._stage
+        has_state = stage.has_state or any(key.topic in traffic.written for key in traffic.current_start.last_fetch)
         settle_s = stage.plan.settle_ms / 1000
         return settle_s if has_state else min(settle_s, _USUAL_PAUSE_S)
 
 
 async def take_reference(stage: Stage) -> tuple[Reference, Profile]:
     """Run the program twice without faults."""
-    profile, plan = Profile(), stage.plan
+    profile = Profile()
+    plan = stage.plan
     first, subscriptions, is_committed = await _undisturbed(stage, profile, _USUAL_PAUSE_S)
     if not is_committed:
         # SIGTERM does not make the program commit, or has interrupted it.
@@ -155,9 +164,9 @@ async def take_reference(stage: Stage) -> tuple[Reference, Profile]:
     if plan.check:
         await stage.reset()
         code, printed = await stage.run(["sh", "-c", plan.check])
-        if code == 0 and len([line for line in printed.splitlines() if line.strip()]) >= sum(
-            each.topic == _CHECK for each in first
-        ):
+        lines_after_reset = sum(bool(line.strip()) for line in printed.splitlines())
+        lines_after_run = sum(each.topic == _CHECK for each in first)
+        if code == 0 and lines_after_reset >= lines_after_run:
             raise Undecided(
                 "the check command finds as much after a reset as after a run -> let --check print a line for each "
                 "stored record, and let --reset delete them"
@@ -170,7 +179,9 @@ async def _undisturbed(
 ) -> tuple[list[Output], set[tuple[str, str]], bool]:
     """Update `profile`. Return the output, the groups with their topics, and whether they have committed all."""
     async with new_trial(stage, profile) as trial:
-        outcome, traffic, named = Outcome(trial), trial.traffic, set(stage.plan.outputs)
+        outcome = Outcome(trial)
+        traffic = trial.traffic
+        named = set(stage.plan.outputs)
         await trial.start()
         # What is written before any input, such as an announcement of the start, is not an output.
         profile.ignored |= traffic.written - named
@@ -199,20 +210,25 @@ async def _undisturbed(
             raise Undecided(f"the check command ended with {outcome.check_code} after a run without faults")
         profile.apis |= traffic.apis
         profile.ignored |= traffic.written - named if named else set()
-        subscriptions = {each for life in traffic.lives for each in life.subscriptions}
+        subscriptions = {each for start in traffic.starts for each in start.subscriptions}
         return outcome.outputs, subscriptions, await outcome.is_committed()
 
 
 async def finish(trial: Trial, reference: Reference) -> Finding:
     """Feed the rest of the input, and judge. A record is lost only if a further start does not ask for it again."""
-    outcome, profile, plan = Outcome(trial), trial.profile, trial.stage.plan
+    outcome = Outcome(trial)
+    profile = trial.profile
+    plan = trial.stage.plan
     # Where doubles are allowed, a whole output ends the scenario: the last input follows all that is read again.
     enough = reference if trial.unfed and reference.is_distinct and not (plan.exactly_once or plan.check) else None
 
     def quiet_s() -> float:
         if outcome.finding(reference).is_whole:
             return 2 * profile.linger_s if plan.exactly_once or not reference.is_distinct else 0
-        return max(2 * profile.linger_s, 0 if not number else _QUIET_S if profile.has_lost else outcome.patience_s)
+        if number == 0:
+            # The next start can still write the missing records.
+            return 2 * profile.linger_s
+        return max(2 * profile.linger_s, _QUIET_S if profile.has_lost else outcome.patience_s)
 
     await trial.start()
     await trial.feed()
@@ -220,9 +236,14 @@ async def finish(trial: Trial, reference: Reference) -> Finding:
         earlier_count = len(outcome.outputs)
         idle_limit_s = profile.pause_s + (_QUIET_S if profile.needs_stop else _USUAL_PAUSE_S) * 2**number
         if not await outcome.run(idle_limit_s, enough) and trial.is_running and not profile.needs_stop:
-            trial.doubt = "the program stalled, and its new start can hide a loss -> let it exit on such an error"
+            trial.retry_reason = (
+                "the program stalled, and its new start can hide a loss -> let it exit on such an error"
+            )
         await outcome.linger(quiet_s)
-        await (trial.kill() if enough and outcome.finding(reference).is_whole else trial.stop())
+        if enough and outcome.finding(reference).is_whole:
+            await trial.kill()
+        else:
+            await trial.stop()
         await outcome.collect()
         finding = outcome.finding(reference)
         is_over = (

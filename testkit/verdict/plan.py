@@ -6,7 +6,7 @@ from pathlib import Path
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:
-    """The fields are the command's options."""
+    """The options of one `blumfeld run --chaos`, with one field for each."""
 
     command: tuple[str, ...]
     inputs: dict[str, Path]

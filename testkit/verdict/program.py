@@ -43,7 +43,8 @@ class Program:
 
     def _groups(self) -> set[int]:
         """Return the session's process groups. `timeout`, for example, makes one of its own."""
-        session, groups = self._process.pid, set()
+        session = self._process.pid
+        groups = set()
         if not Path("/proc/self/stat").exists():
             return {session} if _signal_group(session, 0) else set()
         for entry in Path("/proc").iterdir():

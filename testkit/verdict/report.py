@@ -18,6 +18,8 @@ _COLOR: Final = re.compile(r"\x1b\[[0-9;]*m")
 
 @dataclass(frozen=True)
 class Result:
+    """The finding of one scenario, with the details that the report prints for it."""
+
     name: str
     finding: Finding
     is_failure: bool = False
@@ -88,7 +90,8 @@ def junit(results: Sequence[Result]) -> bytes:
         case = ElementTree.SubElement(
             suite, "testcase", classname="chaos", name=result.name, time=f"{result.seconds:.1f}"
         )
-        verdict, message = result.finding.verdict, " ".join(verdict_text(result).split())
+        verdict = result.finding.verdict
+        message = " ".join(verdict_text(result).split())
         if result.needs_attention:
             tag = "failure" if result.is_failure else "error"
             ElementTree.SubElement(case, tag, type=verdict.value, message=message).text = details(result)

@@ -70,7 +70,8 @@ async def _run(plan: Plan, cluster: ClusterHandle, log: IO[bytes], repeat: Calla
     target = Target(bootstrap_servers=cluster.local.bootstrap_servers, timeout_ms=plan.timeout_ms, settings={})
     async with aclosing(Proxy()) as proxy, GroupAdmin(target.config()) as admin:
         servers = ",".join([f"{HOST}:{await proxy.port_for(node.port)}" for node in cluster.local.nodes])
-        series, results = _Series(Stage(plan, cluster, target, admin, proxy, servers, log)), []
+        series = _Series(Stage(plan, cluster, target, admin, proxy, servers, log))
+        results = []
         for name in (REFERENCE, *plan.scenarios):
             result = await series.run(name)
             results.append(result if name == REFERENCE else replace(result, repeat=repeat(name)))
@@ -85,10 +86,13 @@ async def _run(plan: Plan, cluster: ClusterHandle, log: IO[bytes], repeat: Calla
 
 
 class _Series:
+    """The runs of one command: first the reference, then each scenario."""
+
     def __init__(self, stage: Stage) -> None:
         self.reference: Reference | None = None
         self.notes: set[str] = set()
-        self._stage, self._profile = stage, Profile()
+        self._stage = stage
+        self._profile = Profile()
 
     async def run(self, name: str) -> Result:
         started = time.monotonic()
@@ -125,7 +129,8 @@ class _Series:
         return Result(REFERENCE, Finding(Verdict.RIGHT, reason))
 
     async def _try(self, name: str, reference: Reference) -> Result:
-        scenario, stage = SCENARIOS[name], self._stage
+        scenario = SCENARIOS[name]
+        stage = self._stage
         if not used_features(self._profile, len(stage.cluster.local.nodes))[scenario.needs]:
             return Result(name, Finding(Verdict.SKIPPED, f"needs {scenario.needs}"))
         for _ in range(_ATTEMPTS_MAX):
@@ -135,10 +140,10 @@ class _Series:
                 trial.clear_faults()
                 finding = await finish(trial, reference)
             is_accepted = finding.verdict is Verdict.RIGHT or (finding.is_whole and not stage.plan.exactly_once)
-            if not (trial.doubt and is_accepted):
+            if not (trial.retry_reason and is_accepted):
                 break
         else:
-            self.notes.add(f"{name}: {trial.doubt}")
+            self.notes.add(f"{name}: {trial.retry_reason}")
         self.notes |= trial.traffic.warnings()
         habit = ""
         if finding.verdict is Verdict.LOST:

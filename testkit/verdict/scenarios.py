@@ -29,7 +29,7 @@ _SINK_CRASHES: Final = 4
 _HEARTBEATS: Final = ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat")
 
 
-async def _provoke(trial: Trial, has_fired: Callable[[], object], missing: str, share: float = _PART) -> None:
+async def _feed_until_fired(trial: Trial, has_fired: Callable[[], object], missing: str, share: float = _PART) -> None:
     """Feed input until the fault fires. A program with large batches needs all of it, or even SIGTERM."""
     profile = trial.profile
     for part in (share, 1):
@@ -80,7 +80,7 @@ async def _crash(trial: Trial) -> None:
 async def _writes_held(trial: Trial) -> None:
     await trial.start()
     held = _on_writes(trial, "hold")
-    await _provoke(trial, lambda: _fired(held), "write")
+    await _feed_until_fired(trial, lambda: _fired(held), "write")
     # The first commit may cover only records that the program filters out.
     await trial.until(lambda: trial.has_offered(_PART / 2), trial.stage.plan.hold_ms / 1000)
     await _crash(trial)
@@ -89,7 +89,7 @@ async def _writes_held(trial: Trial) -> None:
 async def _one_write_held(trial: Trial) -> None:
     await trial.start()
     held = _on_writes(trial, "hold", count=1)
-    await _provoke(trial, lambda: _fired(held), "write")
+    await _feed_until_fired(trial, lambda: _fired(held), "write")
     # A few records at a time, so that their outputs reach other brokers and overtake the held write.
     for _ in range(_FEW):
         await trial.feed(_PART / _FEW)
@@ -102,14 +102,14 @@ async def _writes_refused(trial: Trial) -> None:
     await trial.start()
     # Libraries do not retry this error, and it is no reason to skip a record.
     refused = _on_writes(trial, "refuse", error="TOPIC_AUTHORIZATION_FAILED")
-    await _provoke(trial, lambda: _fired(refused), "write")
+    await _feed_until_fired(trial, lambda: _fired(refused), "write")
     await trial.until(lambda: trial.traffic.commits, _PATIENCE_S)
 
 
 async def _ack_lost(trial: Trial) -> None:
     await trial.start()
     lost = _on_writes(trial, "lose-response", count=1)
-    await _provoke(trial, lambda: _fired(lost) or trial.traffic.acks == 0, "write")
+    await _feed_until_fired(trial, lambda: _fired(lost) or trial.traffic.acks == 0, "write")
     if trial.traffic.acks == 0 and not _fired(lost):
         trial.unfired = "with acks=0 there is no response to lose"
 
@@ -118,7 +118,7 @@ async def _commits_held(trial: Trial) -> None:
     await trial.start()
     api = "OffsetCommit" if "OffsetCommit" in trial.profile.apis else "TxnOffsetCommit"
     held = trial.add_fault("hold", api)
-    await _provoke(trial, lambda: held.fired, api)
+    await _feed_until_fired(trial, lambda: held.fired, api)
     await _crash(trial)
 
 
@@ -126,12 +126,18 @@ async def _crash_at_commit(trial: Trial) -> None:
     # Held writes expose an early commit for certain. With a database, a crash has to hit work in progress.
     is_sink = bool(trial.stage.plan.check) and not trial.profile.needs_stop
     is_periodic = is_sink and trial.profile.pause_s > _PATIENCE_S
-    for share in (2 * _PART,) if is_periodic else (_PART / 2,) * _SINK_CRASHES if is_sink else (_PART,):
+    if is_periodic:
+        shares = [2 * _PART]
+    elif is_sink:
+        shares = [_PART / 2] * _SINK_CRASHES
+    else:
+        shares = [_PART]
+    for share in shares:
         await trial.start()
         if is_periodic:
             await _await_periodic_commit(trial)
         trial.kills_at_commit = True
-        await _provoke(trial, lambda: not trial.kills_at_commit, "commit", share)
+        await _feed_until_fired(trial, lambda: not trial.kills_at_commit, "commit", share)
         trial.kills_at_commit = False
         await trial.kill()
         if not trial.unfed:
@@ -147,21 +153,22 @@ async def _await_periodic_commit(trial: Trial) -> None:
         await trial.until(lambda: trial.traffic.commits > commits, 2 * trial.profile.pause_s + _PATIENCE_S)
         return time.monotonic()
 
-    first, second = await next_commit(), await next_commit()
+    first = await next_commit()
+    second = await next_commit()
     await asyncio.sleep(second - first - _LEAD_S)
 
 
 async def _transaction_held(trial: Trial) -> None:
     await trial.start()
     held = trial.add_fault("hold", "EndTxn")
-    await _provoke(trial, lambda: held.fired, "EndTxn")
+    await _feed_until_fired(trial, lambda: held.fired, "EndTxn")
     await _crash(trial)
 
 
 async def _transaction_ack_lost(trial: Trial) -> None:
     await trial.start()
     lost = trial.add_fault("lose-response", "EndTxn", count=1)
-    await _provoke(trial, lambda: lost.fired, "EndTxn")
+    await _feed_until_fired(trial, lambda: lost.fired, "EndTxn")
 
 
 async def _sigterm(trial: Trial) -> None:
@@ -199,7 +206,7 @@ async def _rebalance(trial: Trial) -> None:
 
 @asynccontextmanager
 async def _second_member(trial: Trial) -> AsyncIterator[asyncio.Task[bool]]:
-    if (join := trial.traffic.life.join) is None:
+    if (join := trial.traffic.current_start.join) is None:
         raise Undecided("the program reads its input without joining its group -> pass --skip rebalance")
     # A JoinGroup blocks its connection, so the member has connections of its own.
     async with GroupAdmin(trial.stage.target.config()) as admin:
@@ -223,12 +230,12 @@ async def _evicted(trial: Trial) -> None:
     await trial.start()
     await _with_work_in_hand(trial)
     await trial.start()
-    join = trial.traffic.life.join
+    join = trial.traffic.current_start.join
     if not await trial.stage.admin.evict_all(trial.traffic.groups):
         trial.unfired = "the group had no member"
     trial.traffic.lines.append("-- evicted from the group")
     trial.clear_faults()
-    await trial.until(lambda: trial.traffic.life.join is not join, 5 * _PATIENCE_S)
+    await trial.until(lambda: trial.traffic.current_start.join is not join, 5 * _PATIENCE_S)
 
 
 async def _backlog(trial: Trial) -> None:
@@ -267,7 +274,7 @@ async def _leader_killed(trial: Trial) -> None:
         node_faults.rejoin(node)
     trial.traffic.lines.append(f"-- the leader of {topic}/{partition} is cut off and killed")
     if trial.traffic.acks != -1:
-        trial.doubt = "the leader may have acknowledged no write while it was cut off -> set acks=all"
+        trial.retry_reason = "the leader may have acknowledged no write while it was cut off -> set acks=all"
     # A topic with one replica has to wait for the same leader.
     with suppress(TimeoutError):
         await wait_until(obstacle, stage.plan.timeout_ms // 4)
@@ -275,6 +282,8 @@ async def _leader_killed(trial: Trial) -> None:
 
 
 class Scenario(NamedTuple):
+    """A fault to inject, with what it needs of the program and the likely cause of each failure."""
+
     inject: Callable[[Trial], Awaitable[None]]
     what: str
     #: A key of `used_features`, if the scenario needs one.

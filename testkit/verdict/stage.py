@@ -35,12 +35,15 @@ _TAIL_LINES: Final = 8
 
 
 class BadInput(Exception):
-    """The message gives the cause and a fix."""
+    """The error for an input file that cannot be used. The message gives the cause and a fix."""
 
 
 @dataclass
 class Stage:
-    """Its methods raise KafkaError, TimeoutError and Undecided."""
+    """The cluster, the proxy and the input on which all trials of one command run.
+
+    Its methods raise KafkaError, TimeoutError and Undecided.
+    """
 
     plan: Plan
     cluster: ClusterHandle

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from client.wording import count
 from cluster.errors import KafkaError
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 from cluster.records.batch import parse_header
 from testkit.proxy.calls import Call
@@ -23,8 +24,8 @@ def commits_nothing(call: Call) -> bool:
 
 
 @dataclass
-class Life:
-    """What one start of the program has done."""
+class ProgramStart:
+    """The fetches, groups and transactional ids of one process of the program, from its start to its end."""
 
     lowest_fetch: dict[TopicPartition, int] = field(default_factory=dict)
     last_fetch: dict[TopicPartition, int] = field(default_factory=dict)
@@ -36,12 +37,12 @@ class Life:
 
 
 class Traffic:
-    """The requests of one scenario."""
+    """A summary of the program's requests in one trial, as the proxy has seen them."""
 
     def __init__(self, is_ignored: Callable[[str], bool]) -> None:
         """Writes to an ignored topic, such as periodic metrics, do not count as work."""
         self._is_ignored = is_ignored
-        self.lives = [Life()]
+        self.starts = [ProgramStart()]
         self.apis: set[str] = set()
         self.groups: set[str] = set()
         #: The partitions in which a start began after records, although nothing was committed.
@@ -60,8 +61,8 @@ class Traffic:
         self.acks = -1
 
     @property
-    def life(self) -> Life:
-        return self.lives[-1]
+    def current_start(self) -> ProgramStart:
+        return self.starts[-1]
 
     def observe(self, call: Call, fault: Fault | None) -> None:
         self.apis.add(call.api)
@@ -83,24 +84,26 @@ class Traffic:
                 self.commits += body.committed and bool(self.writes or self.offered)
                 return "commit" if body.committed else "abort"
             case "InitProducerId" if body.transactional_id:
-                self.life.transactional_ids.add(body.transactional_id)
+                self.current_start.transactional_ids.add(body.transactional_id)
                 return str(body.transactional_id)
             case "JoinGroup" | "ConsumerGroupHeartbeat" | "StreamsGroupHeartbeat" if not getattr(
                 body, "member_epoch", 0
             ):
-                self.life.join = body
+                self.current_start.join = body
                 return f"joins {body.group_id}"
         return ""
 
     def _read_fetch(self, call: Call) -> None:
         for topic, entry in call.entries:
             for each in entry.partitions:
-                key, offset, life = TopicPartition(topic, each.partition), each.fetch_offset, self.life
-                if offset and key not in life.last_fetch and key not in self.offered:
+                key = TopicPartition(topic, each.partition)
+                offset = each.fetch_offset
+                start = self.current_start
+                if offset and key not in start.last_fetch and key not in self.offered:
                     self.skipped.add(key)
-                self.progress += life.last_fetch.get(key) != offset
-                life.last_fetch[key] = offset
-                life.lowest_fetch[key] = min(offset, life.lowest_fetch.get(key, offset))
+                self.progress += start.last_fetch.get(key) != offset
+                start.last_fetch[key] = offset
+                start.lowest_fetch[key] = min(offset, start.lowest_fetch.get(key, offset))
 
     def _read_produce(self, call: Call, fault: Fault | None) -> str:
         self.written |= call.topics
@@ -122,7 +125,7 @@ class Traffic:
         return ", ".join(parts)
 
     def _read_commit(self, call: Call) -> str:
-        self.life.subscriptions |= {(call.body.group_id, topic) for topic in call.topics}
+        self.current_start.subscriptions |= {(call.body.group_id, topic) for topic in call.topics}
         raised = {
             key: each.committed_offset
             for topic, entry in call.entries
@@ -145,10 +148,13 @@ class Traffic:
         found = set()
         if self.acks != -1:
             found.add(f"the producer has acks={self.acks}, so a failover can lose its records -> set acks=all")
-        used = [life.transactional_ids for life in self.lives if life.transactional_ids]
+        used = [start.transactional_ids for start in self.starts if start.transactional_ids]
         if len(used) > 1 and used[-1].isdisjoint(set().union(*used[:-1])):
             found.add(
                 "the transactional.id changes with each start, so after a crash the open transaction blocks readers "
                 "until transaction.timeout.ms -> keep the id across restarts"
             )
         return found
+
+
+add_former_names(__name__)

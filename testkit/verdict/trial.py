@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from client import ConsumerRecord, Producer
+from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 from node.runtime.processes import describe_exit
 from testkit.proxy.calls import Call
@@ -16,7 +17,7 @@ from testkit.proxy.rules import Fault
 from testkit.verdict.judge import Undecided
 from testkit.verdict.program import Program
 from testkit.verdict.stage import INTERNAL_TOPIC, POLL_S, Stage
-from testkit.verdict.traffic import Life, Traffic, commits_nothing
+from testkit.verdict.traffic import ProgramStart, Traffic, commits_nothing
 from tools.test_support.topics import checked
 
 #: A program that exits this often in a row, without committing or writing anything, is not started again.
@@ -27,7 +28,10 @@ _GRACE_S: Final = 30.0
 
 @dataclass
 class Profile:
-    """How the program behaves without faults. The times decide when to act, and never the verdict."""
+    """A description of how the program behaves without faults.
+
+    Its times decide when a scenario acts, and never the verdict.
+    """
 
     apis: set[str] = field(default_factory=set)
     #: The topics whose records are compared, and those that are not even dead letters.
@@ -45,10 +49,16 @@ class Profile:
 
 
 class Trial:
-    """Its methods raise KafkaError, TimeoutError and Undecided."""
+    """One run of the program from an empty cluster, with the steps that a scenario can take.
+
+    A trial starts and kills the program, feeds its input and injects faults. Its methods raise KafkaError, TimeoutError
+    and Undecided.
+    """
 
     def __init__(self, stage: Stage, profile: Profile, producer: Producer) -> None:
-        self.stage, self.profile, self.traffic = stage, profile, Traffic(self._is_ignored)
+        self.stage = stage
+        self.profile = profile
+        self.traffic = Traffic(self._is_ignored)
         self.timeout_s = stage.plan.timeout_ms / 1000
         #: For each input partition, the offset after the last record that was fed.
         self.ends: dict[TopicPartition, int] = {}
@@ -56,7 +66,7 @@ class Trial:
         #: Which fault did not happen, if any.
         self.unfired = ""
         #: Why a pass may be chance, if it may. The scenario is then tried again.
-        self.doubt = ""
+        self.retry_reason = ""
         self.kills_at_commit = False
         self.longest_pause_s = 0.0
         self._producer = producer
@@ -66,7 +76,8 @@ class Trial:
         self._work_at_start = 0
 
     def on_request(self, call: Call, fault: Fault | None) -> None:
-        progress, commits = self.traffic.progress, self.traffic.commits
+        progress = self.traffic.progress
+        commits = self.traffic.commits
         was_reading = self.is_reading
         self.traffic.observe(call, fault)
         if self.kills_at_commit and self.traffic.commits > commits:
@@ -101,16 +112,16 @@ class Trial:
 
     @property
     def is_reading(self) -> bool:
-        return self.ends.keys() <= self.traffic.life.last_fetch.keys()
+        return self.ends.keys() <= self.traffic.current_start.last_fetch.keys()
 
     @property
     def has_fetched_all(self) -> bool:
-        return all(self.traffic.life.last_fetch.get(key, 0) >= end for key, end in self.ends.items())
+        return all(self.traffic.current_start.last_fetch.get(key, 0) >= end for key, end in self.ends.items())
 
     @property
     def reread_count(self) -> int:
         """How much of the input this start of the program has asked for."""
-        return sum(max(0, end - self.traffic.life.lowest_fetch.get(key, 0)) for key, end in self.ends.items())
+        return sum(max(0, end - self.traffic.current_start.lowest_fetch.get(key, 0)) for key, end in self.ends.items())
 
     async def until(self, condition: Callable[[], object], limit_s: float, *, restarts: bool = False) -> bool:
         """Wait for `condition`. If the program exits first, start it again or give up."""
@@ -137,8 +148,9 @@ class Trial:
             await self.kill()
             if self._futile_starts >= _FUTILE_STARTS_MAX:
                 raise Undecided(f"the program ended {_FUTILE_STARTS_MAX} times in a row without progress ({ending})")
-        self._work_at_start, self._active_at = work, time.monotonic()
-        self.traffic.lives.append(Life())
+        self._work_at_start = work
+        self._active_at = time.monotonic()
+        self.traffic.starts.append(ProgramStart())
         stage = self.stage
         self._program = Program(stage.plan.command, stage.variables(stage.proxy_servers), stage.log, stage.log)
 
@@ -147,7 +159,7 @@ class Trial:
         await self.keep_running()
         apis = self.traffic.apis
         if not await self.until(lambda: self.is_reading or "ShareFetch" in apis, self.timeout_s, restarts=True):
-            unread = min(self.ends.keys() - self.traffic.life.last_fetch.keys())
+            unread = min(self.ends.keys() - self.traffic.current_start.last_fetch.keys())
             problem = (
                 f"read {unread.topic}/{unread.partition} -> check --input, create other topics with --output"
                 if apis
@@ -185,7 +197,9 @@ class Trial:
             await asyncio.sleep(POLL_S)
         self._program = None
         await self.stage.admin.evict_all(self.traffic.groups)
-        for result in (await self.stage.admin.fence_producers(list(self.traffic.life.transactional_ids))).values():
+        for result in (
+            await self.stage.admin.fence_producers(list(self.traffic.current_start.transactional_ids))
+        ).values():
             checked(result)
 
     # Input and faults.
@@ -234,7 +248,8 @@ async def new_trial(stage: Stage, profile: Profile) -> AsyncIterator[Trial]:
         trial = Trial(stage, profile, producer)
         for topic in stage.plan.inputs:
             trial.ends |= await stage.admin.end_offsets(topic)
-        stage.proxy.on_request, stage.proxy.is_exempt = trial.on_request, commits_nothing
+        stage.proxy.on_request = trial.on_request
+        stage.proxy.is_exempt = commits_nothing
         try:
             yield trial
         finally:
@@ -242,3 +257,6 @@ async def new_trial(stage: Stage, profile: Profile) -> AsyncIterator[Trial]:
                 await trial.kill()
             finally:
                 trial.clear_faults()
+
+
+add_former_names(__name__)

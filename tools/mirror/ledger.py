@@ -1,8 +1,8 @@
 """Remembers what mirrors have written at the destination, so that they overwrite nothing else.
 
-An *item* is an ACL, a quota, a config of a copy or a group's offset in a copy. The ledger has the values that an item
-may have from a mirror: one, or several while a write is under way. Each record of its topic adds and drops values, so
-that the records of mirrors that run at once merge. See docs/adr/0008-mirror.md.
+An *item* is an ACL, a quota, a config of a mirrored topic, or a group's offset in such a topic. The ledger has the
+values that an item may have from a mirror: one, or several while a write is under way. Each record of the ledger's
+topic adds and drops values, so that the records of mirrors that run at once merge. See docs/adr/0008-mirror.md.
 """
 
 import json
@@ -35,30 +35,38 @@ _VALUES_MAX: Final = 8
 
 
 class Kind(StrEnum):
+    """The kind of an item: something that a mirror writes at the destination, or a fact that it notes there."""
+
     ACL = "acl"
     QUOTA = "quota"
     CONFIG = "config"
     OFFSET = "offset"
-    #: A mark on a copy whose items have been in the ledger since its creation. The copies of 0.5 lack it.
+    #: The ledger has had this mirrored topic's items since the topic was created. Topics mirrored by 0.5 lack this.
     TRACKED = "tracked"
-    #: A mark on a copy that has all records that the source had when the copied offsets of groups were read.
+    #: This mirrored topic has all records that its source had when the mirror read the groups' offsets.
     REACHED = "reached"
-    #: A mark on a topic that was switched by force, as for a rehearsal.
+    #: This topic was switched by force, as for a rehearsal.
     FORCED = "forced"
-    #: The offset below which a partition was copied across gaps, and below which its keys were compared since.
+    #: Below this offset, the source had compacted records of the partition before the mirror read them.
     GAP = "gap"
+    #: Below this offset, the mirror has since compared the partition's keys with those of the source.
     COMPARED = "compared"
 
 
 class Item(NamedTuple):
+    """The key of one entry of the ledger."""
+
     kind: Kind
-    #: The source's cluster id for an ACL or a quota, and otherwise the topic id of the copy in hexadecimal.
+    #: The source's cluster id for an ACL or a quota, and otherwise the id of the mirrored topic in hexadecimal.
     owner: str
     name: tuple[str | int | None, ...] = ()
 
 
 class Change(NamedTuple):
-    """None is the value of an item that does not exist."""
+    """A write that a mirror makes to an item: the value that the item has, and the value that it is to get.
+
+    None is the value of an item that does not exist.
+    """
 
     present: str | None
     wanted: str | None
@@ -74,7 +82,10 @@ def is_ours(written: Written, item: Item, value: str | None) -> bool:
 
 
 class Ledger:
-    """All methods raise BackupError and KafkaError. The first call creates the topic."""
+    """A reader and writer of the topic in which mirrors record the values that they have written.
+
+    All methods raise BackupError and KafkaError. The first call creates the topic.
+    """
 
     def __init__(self, destination: BackupAdmin) -> None:
         self._destination = destination
@@ -83,7 +94,7 @@ class Ledger:
         self._missing_copies: set[str] = set()
 
     async def read(self) -> dict[Item, _Values]:
-        """Calls must not overlap."""
+        """Return the values that each item may have from a mirror. Calls must not overlap."""
         try:
             async for record in (await self._open()).read():
                 # Other clients may have written to the topic.
@@ -105,26 +116,36 @@ class Ledger:
         return present, written
 
     async def intend(self, changes: Mapping[Item, Change]) -> None:
-        """Call this before the writes, so that the next run recognizes both values if this one is killed."""
+        """Record both values of each change before its write, so that the next run recognizes either after a kill."""
         await self._append((item, change, ()) for item, change in changes.items())
 
     async def conclude(self, changes: Mapping[Item, Change], refused: Collection[Item] = ()) -> None:
-        """Call this after the writes whose outcome is known."""
+        """Record the outcome of writes: each item has its wanted value, or its former value if it is in `refused`."""
         await self._append(
             (item, (present,), (wanted,)) if item in refused else (item, (wanted,), (present,))
             for item, (present, wanted) in changes.items()
         )
 
     async def adopt(self, values: Mapping[Item, str | None], written: Written) -> None:
-        """Record values as a mirror's: marks, and those on which both sides agree. None forgets an item."""
-        await self._append(
-            (item, (value,), (None,) if is_ours(written, item, value) else written.get(item, ()))
-            for item, value in values.items()
-            if not is_ours(written, item, value) or (value is not None and is_ours(written, item, None))
-        )
+        """Record values as written by a mirror, without a write to the item itself.
+
+        The callers pass facts such as `Kind.TRACKED`, and values in which the source and the destination already agree.
+        The value None removes an item from the ledger.
+        """
+        entries: list[tuple[Item, _Values, _Values]] = []
+        for item, value in values.items():
+            if not is_ours(written, item, value):
+                entries.append((item, (value,), written.get(item, ())))
+            elif value is not None and is_ours(written, item, None):
+                # The value is known, but the ledger still allows for an item that does not exist.
+                entries.append((item, (value,), (None,)))
+        await self._append(entries)
 
     async def forget_deleted_copies(self, topic_ids: Iterable[Uuid], written: Written) -> None:
-        """A copy counts as deleted if two calls in a row lack it, as another mirror may just have created it."""
+        """Remove the items of mirrored topics that no longer exist. `topic_ids` are the topics that do.
+
+        A topic counts as deleted only if two calls in a row lack it, as another mirror may just have created it.
+        """
         owners = {topic_id.hex() for topic_id in topic_ids}
         items = [item for item in written if item.kind not in (Kind.ACL, Kind.QUOTA) and item.owner not in owners]
         await self._append((item, (None,), ()) for item in items if item.owner in self._missing_copies)
@@ -141,13 +162,15 @@ class Ledger:
             self._written[item] = (*kept, *added)[-_VALUES_MAX:]
 
     async def _append(self, entries: Iterable[tuple[Item, _Values, _Values]]) -> None:
-        """Each entry has the values to add, and those to drop."""
-        batches, size_bytes = list[list[NewRecord]](), _BATCH_BYTES
+        """Write one record for each entry, which consists of an item, the values to add and the values to drop."""
+        batches: list[list[NewRecord]] = []
+        size_bytes = 0
         for item, added, dropped in entries:
-            if size_bytes >= _BATCH_BYTES:
+            if not batches or size_bytes >= _BATCH_BYTES:
                 batches.append([])
                 size_bytes = 0
-            key, value = json.dumps(item).encode(), json.dumps([added, dropped]).encode()
+            key = json.dumps(item).encode()
+            value = json.dumps([added, dropped]).encode()
             batches[-1].append(NewRecord(key, None if added == (None,) else value, timestamp=-1))
             size_bytes += len(key) + len(value)
         for records in batches:
@@ -165,5 +188,6 @@ class Ledger:
                     raise
             topic_id = (await admin.wait_for_topic(LEDGER_TOPIC)).topic_id
             if self._reader is None:
-                self._reader, self._written = RecordReader(admin, _KEY, topic_id), {}
+                self._reader = RecordReader(admin, _KEY, topic_id)
+                self._written = {}
         return self._reader

@@ -30,6 +30,12 @@ Call = Callable[[int, bytes, int], Awaitable[bytes]]
 
 
 class Attempt:
+    """One attempt at a restore point, run by the broker that takes the points.
+
+    `cut` reads the groups' offsets and the ends of the logs. `save` then waits until the store has all records below
+    those ends. Both raise PointFailed.
+    """
+
     def __init__(self, name: str, patterns: tuple[str, ...], call: Call, images: Images, clock: Clock) -> None:
         self._name = name
         self._patterns = patterns
@@ -43,7 +49,8 @@ class Attempt:
     async def cut(self) -> Point:
         """Return the point without its logs."""
         image = self._images.image
-        topics, coordinators = self._topics(image), self._by_leader(image, INTERNAL_TOPICS)
+        topics = self._topics(image)
+        coordinators = self._by_leader(image, INTERNAL_TOPICS)
         # Commits are not held if a leader is missing, a coordinator is loading, or the groups would take too long.
         self._by_leader(image, topics)
         began_ms = self._clock.now_ms()

@@ -21,7 +21,10 @@ from cluster.seams import ObjectMissing
 
 
 class LogCopy:
-    """No compaction may have begun since the cut. `check` raises if the log must no longer be read."""
+    """The upload that brings one partition's part of a topic snapshot up to a restore point.
+
+    No compaction may have begun since the cut. `check` raises if the log must no longer be read.
+    """
 
     def __init__(
         self, log: PartitionLog, directory: str, number: int, check: Callable[[], None], services: TieringServices
@@ -43,7 +46,8 @@ class LogCopy:
         return await self._extend([], cut.start_offset, cut)
 
     async def _continues(self, earlier: PointLog, cut: PointLog) -> bool:
-        log, end_offset = self._log, earlier.end_offset
+        log = self._log
+        end_offset = earlier.end_offset
         if not (earlier.is_copy and cut.start_offset < end_offset <= cut.end_offset):
             return False
         epoch, crc = await self._last_batch(end_offset)
@@ -52,8 +56,10 @@ class LogCopy:
         return is_same and log.purge.offset <= end_offset
 
     async def _extend(self, pieces: list[Piece], first_offset: int, cut: PointLog) -> PointLog:
-        purge, pacer = self._log.purge, Pacer(self._services.clock)
-        offset, content = first_offset, bytearray()
+        purge = self._log.purge
+        pacer = Pacer(self._services.clock)
+        offset = first_offset
+        content = bytearray()
         while offset < cut.end_offset:
             found = await self._read(offset, upload.READ_BYTES, cut.end_offset)
             offset = found.next_offset if found.data else cut.end_offset

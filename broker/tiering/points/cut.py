@@ -22,10 +22,12 @@ _POLL_MS: Final = 100
 
 
 class PointFailed(Exception):
-    """This attempt cannot be completed, for the reason given."""
+    """The error that ends an attempt at a restore point. The message gives the reason."""
 
 
 class _Led(NamedTuple):
+    """A partition that this broker leads, as it was when its end offset was read."""
+
     partition: Partition
     role: object
     generation: int
@@ -35,6 +37,8 @@ class _Led(NamedTuple):
 
 
 class Cut:
+    """The end offsets of the partitions that this broker leads in one attempt, and the uploads up to them."""
+
     def __init__(self, attempt: str, services: TieringServices) -> None:
         self.attempt = attempt
         self._services = services
@@ -49,7 +53,9 @@ class Cut:
 
     def add(self, partition: Partition, leader: TieredLeader | None) -> None:
         """Note the end of a log. Raises PointFailed."""
-        log, key, start_offset = partition.log, key_text(partition.key), partition.tiers.start_offset
+        log = partition.log
+        key = key_text(partition.key)
+        start_offset = partition.tiers.start_offset
         if leader is not None and log.config.remote_copy_disable:
             end_offset = max(start_offset, leader.led.remote.end_offset)
             self.saved[key] = PointLog(start_offset, end_offset, end_offset)
@@ -84,7 +90,9 @@ class Cut:
         self, remaining: Iterator[tuple[str, _Led]], directory: str, number: int, earlier: Mapping[str, PointLog]
     ) -> None:
         for key, led in remaining:
-            log, check, failure = led.partition.log, partial(self._check, key, led), ""
+            log = led.partition.log
+            check = partial(self._check, key, led)
+            failure = ""
             try:
                 await self._wait(led, check)
                 copy = LogCopy(log, f"{directory}{key}/", number, check, self._services)
@@ -100,7 +108,8 @@ class Cut:
                 failure = f"the local log cannot be read: {error}"
                 if not log.closed:
                     self._services.on_storage_error(error)
-            self.failure = self.failure or (failure and f"{log.partition}: {failure}")
+            if failure and not self.failure:
+                self.failure = f"{log.partition}: {failure}"
             self._release(key)
 
     def _check(self, key: str, led: _Led) -> None:
@@ -111,7 +120,8 @@ class Cut:
 
     async def _wait(self, led: _Led, check: Callable[[], None]) -> None:
         """Wait until the records below the end are uploaded, or for a copy, until they are replicated."""
-        partition, end_offset = led.partition, led.cut.end_offset
+        partition = led.partition
+        end_offset = led.cut.end_offset
         while True:
             check()
             if led.leader is None:
@@ -119,8 +129,12 @@ class Cut:
                     return
                 if self._clock.now_ms() > self._began_ms + REPLICATION_MS:
                     raise PointFailed("its newest records are not replicated")
-            elif max(led.leader.led.committed.manifest.end_offset, led.cut.start_offset) >= end_offset:
+            elif max(_uploaded_end_offset(led.leader), led.cut.start_offset) >= end_offset:
                 return
             elif partition.log.config.remote_copy_disable or partition.tiers.start_offset >= end_offset or self.failure:
                 raise LogChanged
             await self._clock.sleep_ms(_POLL_MS)
+
+
+def _uploaded_end_offset(leader: TieredLeader) -> int:
+    return leader.led.committed.manifest.end_offset

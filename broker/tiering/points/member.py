@@ -28,7 +28,10 @@ WAIT_MS: Final = 2000
 
 
 class PointMember:
-    """`apis` returns all APIs of this broker, and `coordinator_apis` are the coordinators' without their guards."""
+    """The service with which each broker answers the steps of an `Attempt`.
+
+    `apis` returns all APIs of this broker, and `coordinator_apis` are the coordinators' APIs without their guards.
+    """
 
     def __init__(
         self,
@@ -102,7 +105,8 @@ class PointMember:
             cut.add(partition, None if partition.tiers.remote is None else self._leader_of(partition))
 
     async def _save(self, attempt: str, number: int, earlier: dict[str, Any]) -> None:
-        cut, directory = self._cut_of(attempt), names.cluster_directory(self._replicas.image) + names.COPIES
+        cut = self._cut_of(attempt)
+        directory = names.cluster_directory(self._replicas.image) + names.COPIES
         if not cut.is_started:
             cut.is_started = True
             self._spawner.spawn(cut.save(directory, number, logs_from(earlier)), "restore-point-copies")

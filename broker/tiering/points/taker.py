@@ -32,7 +32,10 @@ WAITING_MS: Final = 1_200_000
 
 
 class PointTaker:
-    """`save_metadata` returns once the store has the present topics."""
+    """The task that takes restore points when they are due, on the first broker only.
+
+    `save_metadata` returns once the store has the present topics.
+    """
 
     def __init__(
         self,
@@ -74,15 +77,20 @@ class PointTaker:
         return f"the next restore point is late, so a restore would bring older offsets and copies: {why}"
 
     async def run(self, interval_ms: int) -> None:
-        backoff_ms, is_logged = 0, False
+        backoff_ms = 0
+        is_logged = False
         while True:
             await self._clock.sleep_ms(max(interval_ms, backoff_ms))
             try:
                 await self._work()
-                backoff_ms, is_logged, self._failure, self._due_since_ms = 0, False, "", None
+                backoff_ms = 0
+                is_logged = False
+                self._failure = ""
+                self._due_since_ms = None
             except (PointFailed, StoreError) as error:
                 backoff_ms = min(max(2 * backoff_ms, BACKOFF_MS[0]), BACKOFF_MS[1], max(self._period_ms, HOLD_MS_MAX))
-                self._failure, self._due_since_ms = str(error), self._due_since_ms or self._clock.now_ms()
+                self._failure = str(error)
+                self._due_since_ms = self._due_since_ms or self._clock.now_ms()
                 if self.problem and not is_logged:
                     is_logged = True
                     log.warning("%s", self.problem)
@@ -120,7 +128,9 @@ class PointTaker:
                 log.warning("old restore points and copies stay until the next point: %s", error)
 
     def _is_due(self) -> bool:
-        image, point, now_ms = self._images.image, self._point, self._clock.now_ms()
+        image = self._images.image
+        point = self._point
+        now_ms = self._clock.now_ms()
         topics = list(filter(None, map(image.topic, points.stored_topics(image, self._patterns))))
         has_new = any(map(self._is_new, topics))
         self._new_since_ms = (self._new_since_ms or now_ms) if has_new else None
@@ -145,12 +155,15 @@ class PointTaker:
         if newest != self._newest:
             self._point = (await points.read_point(self._bucket, newest[1]) if newest[0] else None) or Point()
             # After the loss of points, their numbers are used again, and new points would count as superseded.
-            self._newest, self._logs, self._garbage = newest, dict(self._point.logs), None
+            self._newest = newest
+            self._logs = dict(self._point.logs)
+            self._garbage = None
         self._refusals = refusals
         return newest[0]
 
     async def _take(self) -> None:
-        number, unique = await self._read_newest() + 1, self._services.rng.uuid()
+        number = await self._read_newest() + 1
+        unique = self._services.rng.uuid()
         attempt = Attempt(unique.hex(), self._patterns, self._call, self._images, self._clock)
         point = await attempt.cut()
         point = point._replace(logs=await attempt.save(number, self._logs))
@@ -167,13 +180,17 @@ class PointTaker:
             raise PointFailed("the store lacks objects of the copies")
         name = names.point_name(self._cluster, number, unique)
         await self._bucket.write(name, points.render_point(point))
-        self._newest, self._point, self._logs, self._has_copies = (number, name), point, dict(point.logs), bool(sizes)
+        self._newest = (number, name)
+        self._point = point
+        self._logs = dict(point.logs)
+        self._has_copies = bool(sizes)
         if self._garbage is None:
             await self._find_garbage(number, name, list(sizes))
 
     async def _find_garbage(self, number: int, name: str, objects: list[str]) -> None:
         """See `InNoPoint`. A restore beside the running cluster gets log.segment.delete.delay.ms to finish."""
-        listed, referenced = await points.list_points(self._bucket, self._cluster), set[str]()
+        listed = await points.list_points(self._bucket, self._cluster)
+        referenced = set[str]()
         if listed[-1:] != [(number, name)]:
             return
         for each in (each for at, each in listed if at >= number - 1):

@@ -18,7 +18,7 @@ from testkit.verdict.trial import Trial
 def test_a_pass_after_a_stall_is_not_taken_at_once(monkeypatch, has_stalled, verdicts):
     def new_trial(stage, profile):
         trial = Trial(stage, profile, None)
-        trial.doubt = "it stalled" if has_stalled else ""
+        trial.retry_reason = "it stalled" if has_stalled else ""
         return nullcontext(trial)
 
     finish = AsyncMock(side_effect=[Finding(Verdict(each)) for each in verdicts])
