@@ -16,8 +16,9 @@ def examples(language):
     return re.findall(rf"```{language}\n(.*?)```", PAGE, re.DOTALL)
 
 
-def without_numbers(text):
-    return re.sub(r" *\d+", "0", text)
+def without_timing(text):
+    """Remove the durations, and how many records were on their way at a crash."""
+    return re.sub(r" +\d+ s  |[1-9]\d* (?=of \d+ missing)", " ", text)
 
 
 #: The habits of a program, with its options, verdicts and exit code.
@@ -54,7 +55,7 @@ def test_the_page_shows_what_is_printed(tmp_path_factory):
         runs = [pool.submit(run_page, tmp_path_factory.mktemp("page"), *each) for each in enumerate((11, 0))]
     for shown, printed in zip(examples("console"), runs, strict=True):
         for piece in re.split(r"\n|\.\.\.", shown):
-            assert without_numbers(piece.strip()) in without_numbers(printed.result())
+            assert without_timing(piece.strip()) in without_timing(printed.result())
 
 
 def test_the_page_lists_the_scenarios():

@@ -124,9 +124,19 @@ def test_files_are_synced_on_macos_too(tmp_path: Path, monkeypatch: pytest.Monke
     monkeypatch.delattr(os, "posix_fadvise", raising=False)
     monkeypatch.setattr(fcntl, "F_FULLFSYNC", fcntl.F_GETFD, raising=False)
     file = HostDisk(str(tmp_path)).open("a", create=True)
-    file.sync()
-    file.sync_and_drop_cache()
-    asyncio.run(file.sync_async())
+    synced, real_fcntl = [], fcntl.fcntl
+
+    def recording_fcntl(descriptor, command, *arguments):
+        if command == fcntl.F_FULLFSYNC:
+            synced.append(os.fstat(descriptor).st_ino)
+        return real_fcntl(descriptor, command, *arguments)
+
+    monkeypatch.setattr(fcntl, "fcntl", recording_fcntl)
+    for sync in (file.sync, file.sync_and_drop_cache, lambda: asyncio.run(file.sync_async())):
+        synced.clear()
+        file.pwrite([b"x"], 0)
+        sync()
+        assert (tmp_path / "a").stat().st_ino in synced
 
 
 def test_a_file_may_be_closed_during_a_sync(disk: Disk) -> None:

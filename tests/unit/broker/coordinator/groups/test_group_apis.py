@@ -60,11 +60,12 @@ async def test_the_coordinator_is_the_leader_of_the_groups_partition(tmp_path: P
 
 
 @on_loop
-async def test_share_groups_have_no_coordinator(tmp_path: Path) -> None:
+async def test_a_share_key_is_refused_while_share_groups_are_off(tmp_path: Path) -> None:
     found = (await single_replica_rig(tmp_path)).ask(
         FindCoordinatorRequest(coordinator_keys=["g:topic:0"], key_type=2), 6
     )
     assert [each.error_code for each in found.coordinators] == [ErrorCode.INVALID_REQUEST]
+    assert "Unknown key type" in found.coordinators[0].error_message
 
 
 @on_loop

@@ -263,13 +263,11 @@ def test_a_tombstone_is_dropped_delete_retention_ms_after_its_first_cleaning(bro
     assert tombstone.has_delete_horizon
     assert tombstone.base_timestamp == NOW + 1000
     assert [(r.offset, r.value, r.timestamp) for r in records_of(read_bytes(broker.log))][1] == (2, None, NOW)
-    for now_ms, expected in ((NOW + 999, [1, 2, 3, 4]), (NOW + 1000, [1, 3, 4, 5])):
+    for now_ms, expected in ((NOW + 999, [1, 2, 3, 4]), (NOW + 1000, [1, 3, 5])):
         write(broker, (b"d", b"%d" % now_ms))
         broker.log.roll()
         clean(broker.log, now_ms)
-        kept = offsets(broker)
-        assert kept == [each for each in expected if each in kept]
-        assert (2 in kept) == (now_ms < NOW + 1000)
+        assert offsets(broker) == expected
     assert final_state(broker.log) == {b"b": b"2", b"c": b"3", b"d": b"%d" % (NOW + 1000)}
 
 
