@@ -10,7 +10,7 @@ from cluster.metadata.topic_names import INTERNAL_TOPICS
 
 
 def has_mirrors(image: MetadataImage) -> bool:
-    """Return whether any topic is a copy, switched or not."""
+    """Return whether any topic is a mirrored topic, switched or not."""
     return any(MIRROR_SOURCE in state for state in image.mirrors.values())
 
 
@@ -25,12 +25,13 @@ def check_new_mirror(image: MetadataImage, name: str, config: Mapping[str, str])
 
 
 def check_partition_count(image: MetadataImage, name: str, count: int) -> None:
-    """Partitions cannot be removed, so a copy with too many would have to be copied again. Raises KafkaError."""
+    """Partitions cannot be removed, so a topic with too many would have to be mirrored again. Raises KafkaError."""
     state = image.mirror_state(name)
     if is_read_only(state) and count > int(state.get(MIRROR_PARTITIONS, count)):
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION,
-            f"{name} is a read-only copy: add the partitions at its source, or after `blumfeld mirror --switch`",
+            f"{name} is a read-only mirrored topic: add the partitions at its source, or after "
+            "`blumfeld mirror --switch`",
         )
 
 
@@ -44,7 +45,7 @@ def check_mirror_change(topic: TopicImage, old: Mapping[str, str], new: Mapping[
     if not is_read_only(old) or before[0] != after[0] or switch is None:
         raise KafkaError(
             ErrorCode.INVALID_CONFIG,
-            f"{MIRROR_SOURCE} and {MIRROR_SWITCH} cannot be changed; `blumfeld mirror --switch` makes a copy writable",
+            f"{MIRROR_SOURCE} and {MIRROR_SWITCH} cannot be changed; `blumfeld mirror --switch` makes a topic writable",
         )
     if len(switch.end_offsets) != len(topic.partitions):
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"{MIRROR_SWITCH} needs one end offset for each partition")

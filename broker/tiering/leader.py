@@ -1,7 +1,8 @@
 """The work of one leader on its tiered partition.
 
-`upload → read back → write the manifest → commit → write its copy → verify the objects → evict`. Objects are deleted
-only after a committed manifest has ceased to list them, and the log start offset has moved before that.
+`upload → read back → write the manifest → commit → write its duplicate → verify the objects → evict`.
+Objects are deleted only after a committed manifest has ceased to list them, and the log start offset has moved before
+that.
 """
 
 import logging
@@ -225,7 +226,7 @@ class TieredLeader:
     # The committed manifest.
 
     async def _load(self) -> None:
-        """Read the committed manifest, and write its copy, which tells a restore that it is committed."""
+        """Read the committed manifest, and write its duplicate, which tells a restore that it is committed."""
         remote, bucket = self._remote, self._services.bucket
         if remote.sequence == self._committed.sequence:
             return

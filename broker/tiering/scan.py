@@ -120,7 +120,7 @@ class Scan:
         self.count += 1
 
     async def _repair_pages(self, page_objects: set[str]) -> None:
-        """Replace a copy that is missing or cut short. One with other bytes stays, as it may be the intact one."""
+        """Replace a duplicate that is missing or cut short. One with other bytes stays, as it may be the intact one."""
         bucket, sizes = self._bucket, dict[str, int]()
         async for listed in bucket.walk(self._led.directory + names.PAGES):
             sizes |= listed

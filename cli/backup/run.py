@@ -150,7 +150,7 @@ async def check_store(url: str, cluster_name: str | None, *, lists_needed: bool)
     echo(f"no segment of cluster {own} is missing or truncated, in {count(len(contents.logs), 'partition')}")
     if contents.point is not None and contents.point.taken_ms:
         point = point_text(contents.point, time.time_ns() // 10**6)
-        echo(f"the store has {point}, with copies of {count(len(contents.copies), 'partition')}")
+        echo(f"the store has {point}, with snapshots of {count(len(contents.copies), 'partition')}")
     else:
         echo("the store has no restore point yet")
     if contents.omitted:
@@ -193,7 +193,7 @@ async def restore_from_store(
         echo("consumers wait at missing segments, until you give them up with `blumfeld topic delete-records`")
     if contents.omitted:
         omitted = some_of(contents.omitted)
-        echo(f"left out, because they were not tiered and have no copy: {omitted} -> blumfeld restore FOLDER --add")
+        echo(f"left out, because they were not tiered and have no snapshot: {omitted} -> blumfeld restore FOLDER --add")
     for note in work.notes:
         echo(note)
     for owner in sorted({name for each in entries for name in each.owners}):

@@ -66,7 +66,7 @@ def _read_source_settings(ctx: click.Context, param: click.Parameter, path: Path
     "-r",
     "--replicas",
     type=click.IntRange(1, 2**15 - 1),
-    help="Replicas of every new copy.  [default: as at the source, but at most one for each broker]",
+    help="Replicas of every new mirrored topic.  [default: as at the source, but at most one for each broker]",
 )
 @click.option(
     "--throttle", type=click.FloatRange(0, 1e6), default=0, metavar="MIB", help="MiB per second.  [default: no limit]"
@@ -100,7 +100,7 @@ def mirror(
 ) -> None:
     """Copy a running Kafka or Blumfeld into this cluster with every offset kept, and follow it until stopped.
 
-    Topics, records, configs, group offsets, ACLs and quotas are copied; the source is only read. The copies are
+    Topics, records, configs, group offsets, ACLs and quotas are copied; the source is only read. The topics are
     read-only until --switch. Another run goes on where the last one ended. Patterns have * and ?, and may be repeated.
 
     \b

@@ -35,7 +35,7 @@ async def follow(source: Target, target: Target, options: MirrorOptions, metrics
             except OSError as error:
                 raise CommandFailed(f"--metrics {metrics[0]}:{metrics[1]}: {describe_os_error(error)}") from None
         if not mirror.is_switched:
-            echo(f"following cluster {mirror.image.cluster_id}; the copies are read-only until --switch")
+            echo(f"following cluster {mirror.image.cluster_id}; the mirrored topics are read-only until --switch")
             _echo_omitted(mirror)
             _echo_switched_earlier(mirror)
         await mirror.follow()

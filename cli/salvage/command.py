@@ -52,7 +52,7 @@ def salvage() -> None:
       blumfeld salvage aside data
       blumfeld salvage records data
     \b
-    An unclean election or topic give-up has removed records: print the copies that the broker has kept.
+    An unclean election or topic give-up has removed records: print those that the broker has set aside.
       blumfeld salvage read data/deleted-records/orders-0.*
 
     Only the records on this disk are salvaged. For those of tiered topics in the object store: blumfeld restore --help

@@ -432,7 +432,7 @@ def _deletion_failure(number: int, subject: str) -> ClientError:
         return failure(number, subject)
     return ClientError(
         ErrorCode.POLICY_VIOLATION,
-        "the topic has cleanup.policy=compact, or is a mirror's read-only copy",
+        "the topic has cleanup.policy=compact, or is a read-only mirrored topic",
         subject=subject,
         advice="`blumfeld topic clear` deletes all records of a compacted topic",
     )

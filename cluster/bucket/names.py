@@ -3,12 +3,12 @@
     CLUSTER/topics/TOPIC_ID/PARTITION/segments/STEM/N.log      parts of a segment: whole batches, as in a log file
     CLUSTER/topics/TOPIC_ID/PARTITION/segments/STEM/index      its blocks and aborted transactions
     CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.manifest  the list of segments, written before the commit
-    CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.committed its copy, written after the commit
+    CLUSTER/topics/TOPIC_ID/PARTITION/manifests/STEM.committed its duplicate, written after the commit
     CLUSTER/topics/TOPIC_ID/PARTITION/pages/STEM.a, STEM.b     two copies of the pages that a commit has added
     CLUSTER/topics/TOPIC_ID/PARTITION/restored                 a manifest of the segments of earlier clusters
     CLUSTER/state/metadata/VERSION, schemas/VERSION, groups/PARTITION/VERSION
     CLUSTER/state/points/STEM.point                            a restore point
-    CLUSTER/copies/TOPIC_ID/PARTITION/STEM.log                 a piece of the copy of a topic that is not tiered
+    CLUSTER/copies/TOPIC_ID/PARTITION/STEM.log                 a piece of the snapshot of a topic that is not tiered
     CLUSTER/brokers/ID-EPOCH                                   shows that a broker uses this store
     CLUSTER/marks/MARK                                         identifies the store
 

@@ -1,7 +1,7 @@
 """A restore point: the groups' offsets and the ends of all stored partitions at one moment.
 
 At that moment each transaction was committed in all its partitions or in none. A point is written only after the
-store has every record below its ends, in segments of a tiered topic or in the pieces of a copy.
+store has every record below its ends, in segments of a tiered topic or in the pieces of a topic snapshot.
 """
 
 import json
@@ -35,7 +35,7 @@ class PointLog(NamedTuple):
     end_offset: int = 0
     #: False for a tiered partition, which has none of the fields below.
     is_copy: bool = False
-    #: The leader epoch and the checksum of the last batch, which show whether a log still continues the copy.
+    #: The leader epoch and the checksum of the last batch, which show whether a log still continues the topic snapshot.
     last_epoch: int = -1
     last_crc: int = 0
     pieces: tuple[Piece, ...] = ()
@@ -63,7 +63,7 @@ def key_of(text: str) -> TopicIdPartition:
 
 
 def stored_topics(image: MetadataImage, patterns: tuple[str, ...]) -> set[str]:
-    """Return the topics that are tiered or copied. `_schemas` has a copy of its own, which follows each change.
+    """Return the topics that are tiered or copied. `_schemas` has an object of its own, which follows each change.
 
     A new topic may get output before its tiering has begun, and is copied until then.
     """

@@ -11,14 +11,14 @@ from typing import Final, NamedTuple
 MIRROR_KEY_PREFIX: Final = "blumfeld.mirror."
 MIRROR_SOURCE: Final = "blumfeld.mirror.source"
 MIRROR_SWITCH: Final = "blumfeld.mirror.switch"
-#: The number of the source's partitions, which a read-only copy must not exceed.
+#: The number of the source's partitions, which a read-only mirrored topic must not exceed.
 MIRROR_PARTITIONS: Final = "blumfeld.mirror.partitions"
 SOURCE_FORMAT: Final = re.compile(r"([^@]+)/([^/@]+)@(.+)")
 SWITCH_FORMAT: Final = re.compile(r"[0-9]{1,19}:[0-9]{1,19}(,[0-9]{1,19})*")
 
 
 class MirrorSource(NamedTuple):
-    """The topic that a copy follows. The ids identify it; `servers` are its bootstrap servers when the copy began."""
+    """The source of a mirrored topic. The ids identify it; `servers` are its addresses when mirroring began."""
 
     cluster_id: str
     topic_id: str

@@ -50,7 +50,7 @@ def test_a_topic_is_created_configured_and_listed_with_its_size(lab):
 def test_a_mirrored_topic_is_shown_with_its_source(lab):
     _, console = lab
     console.post("topic/create", name="copy", partitions=1, replicas=3, configs={"blumfeld.mirror.source": "c/t@old:1"})
-    expected = "a read-only copy from old:1 (cluster c); the lag is unknown"
+    expected = "a read-only mirrored topic from old:1 (cluster c); the lag is unknown"
     assert console.get("topic", name="copy")["mirror"] == [expected]
 
 

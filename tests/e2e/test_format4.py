@@ -42,7 +42,7 @@ def test_every_record_is_there_and_no_deleted_one_also_after_new_writes_and_a_ki
 
 def test_the_copy_is_read_only_until_its_mirror_has_gone_on_and_switched(stored, tmp_path):
     assert append(stored, "moving", "early") == "POLICY_VIOLATION"
-    assert "a read-only copy from 127.0.0.1:26094" in run_command(stored, "topic", "describe", "moving")
+    assert "a read-only mirrored topic from 127.0.0.1:26094" in run_command(stored, "topic", "describe", "moving")
     with stored_cluster("format4/source", tmp_path / "source") as source:
         run_command(source, "consume", "moving", "--group", "movers", "--from", "beginning", "-e")
         assert "switched 1 topic" in run_command(stored, "mirror", "--from", source.bootstrap, "--switch")

@@ -142,7 +142,7 @@ def test_the_commands_of_the_manual_move_a_cluster_and_promote_a_standby(tmp_pat
             following(*arguments(follow, second)) as follower,
             following(*arguments(follow, standby)) as standby_follower,
         ):
-            wait_for(lambda: "a read-only copy" in lag(second) or None, "a copy", 120)
+            wait_for(lambda: "a read-only mirrored topic" in lag(second) or None, "a copy", 120)
             output = blumfeld(*arguments(switch, second)).stdout
             assert "the end offsets of 1 partition, and the last batch of 1 of them" in output
             assert follower.wait(120) == 0

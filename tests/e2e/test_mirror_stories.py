@@ -168,7 +168,7 @@ class Story:
 
     def add_partitions_to_copies(self):
         for topic in set(self.present(self.new)) - self.switched - self.spoiled:
-            with pytest.raises(KafkaError, match="read-only copy"):
+            with pytest.raises(KafkaError, match="read-only mirrored topic"):
                 self.new.admin.create_partitions(topic, 2)
 
     # The operator's steps.

@@ -49,7 +49,7 @@ def test_an_upgraded_cluster_copies_a_compacted_topic_and_is_restored_to_its_poi
         settings = ("--set=blumfeld.remote.copied.topics=use*,other", "--set=blumfeld.remote.upload.max.lag.ms=1000")
         run_command(old, "cluster", "config", *settings)
         wait_for(
-            lambda: "copies of 1 partition" in blumfeld("store", store.as_uri(), check=False).stdout or None,
+            lambda: "snapshots of 1 partition" in blumfeld("store", store.as_uri(), check=False).stdout or None,
             "a copy",
             90,
         )

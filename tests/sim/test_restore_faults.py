@@ -116,7 +116,7 @@ def test_an_unfinished_restore_does_not_pass_for_a_whole_cluster(monkeypatch):
 @pytest.mark.parametrize("properties", [{}, COPYING])
 def test_a_restore_names_the_topics_that_are_no_longer_copied(properties):
     async def story(lab):
-        assert any("keeps no copies of t " in each for each in (await prepared(lab)).notes) == (not properties)
+        assert any("keeps no snapshots of t " in each for each in (await prepared(lab)).notes) == (not properties)
 
     TieredCluster(properties, seed=3, objects=dict(lost_application())).run(story)
 
@@ -134,7 +134,7 @@ def test_clusters_with_only_copies_can_be_told_apart():
         with pytest.raises(BackupError, match="has 2 clusters") as raised:
             await restore(lab)
         for line in str(raised.value).splitlines()[1:]:
-            assert "copies of" in line
+            assert "snapshots of" in line
             assert ("began as a restore" in line) == (names.cluster_directory(lab.image)[:-1] in line)
 
     objects = lost_after(original, COPYING | {"log.cleaner.min.compaction.lag.ms": "5000"})

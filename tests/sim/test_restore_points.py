@@ -255,7 +255,7 @@ def test_a_lost_piece_is_named_and_copied_again():
         await lab.write(range(7))
         await next_point(lab)
         lab.store.objects[lab.objects(names.COPIES)[0]] = b""
-        assert "lacks its whole copy" in (await losses())[T0]
+        assert "lacks its whole snapshot" in (await losses())[T0]
         await next_point(lab)
         assert not await losses()
 

@@ -44,7 +44,7 @@ async def find_losses(
         directory = names.partition_directory(f"{contents.manifest.fingerprint}/", key)
         if key in contents.copies:
             lost = missing_pieces(contents.copies[key], sizes)
-            loss = f"lacks its whole copy, because {lost[0].name} is missing or truncated" if lost else ""
+            loss = f"lacks its whole snapshot, because {lost[0].name} is missing or truncated" if lost else ""
         elif key in contents.logs:
             loss = await _describe_loss(bucket, contents.logs[key], is_thorough=is_thorough)
         elif contents.mode is RestoreMode.CONSISTENT:

@@ -64,12 +64,12 @@ class BucketContents(NamedTuple):
     logs: dict[TopicIdPartition, StoredLog]
     #: The batches of `_schemas`, unless that topic is tiered itself.
     schemas: bytes
-    #: The topics that are not tiered, and of which the point has no copy.
+    #: The topics that are not tiered, and of which the point has no topic snapshot.
     omitted: set[str]
     mode: RestoreMode
     #: The newest one. None for a cluster that was too old to take any.
     point: Point | None
-    #: The partitions that come from their copies.
+    #: The partitions that come from their topic snapshots.
     copies: dict[TopicIdPartition, PointLog]
     #: The groups that stand before their latest saved offsets.
     moved_back: set[str]
@@ -111,7 +111,7 @@ async def _describe(bucket: Bucket, cluster: str) -> str:
     if own_uploads_ms := [each.uploaded_ms for each in segments if each.directory.startswith(cluster)]:
         facts.append(f"still uploading at {utc_text(max(own_uploads_ms))}")
     if copied := _copied_topics(metadata, point):
-        facts.append(f"copies of {utc_text(point.taken_ms)}: {some_of(copied)}")
+        facts.append(f"topic snapshots of {utc_text(point.taken_ms)}: {some_of(copied)}")
     origins = sorted({each.directory.partition("/")[0] for each in segments} - {cluster[:-1]})
     if metadata.cluster_value(UNFINISHED_RESTORE):
         facts.append("an unfinished restore")
@@ -154,7 +154,9 @@ async def read_contents(
     if metadata.cluster_value(UNFINISHED_RESTORE):
         damage.append(f"the restore into {cluster[:-1]} had not finished: prefer the source of that restore")
     if metadata.cluster_value(COPIES_MARK) and not (point and point.taken_ms):
-        damage.append(f"the copies need a restore point, but those in {cluster}{names.POINTS} are missing or corrupt")
+        damage.append(
+            f"the topic snapshots need a restore point, but those in {cluster}{names.POINTS} are missing or corrupt"
+        )
         point = Point()
     latest = await _read_groups(bucket, cluster, damage)
     ranges = dict.fromkeys(partitions, PartitionCopy())

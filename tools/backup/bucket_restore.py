@@ -1,4 +1,4 @@
-"""Restores from the object store. The new cluster reads the segments where they are, and is sent the copies."""
+"""Restores from the object store. The new cluster reads segments where they are, and is sent topic snapshots."""
 
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -63,7 +63,7 @@ class BucketRestore(ClusterRestore):
                 self._leave_out_downloads(key, partitions[key], str(error))
             self._progress.advance(1, 0)
 
-        self._progress.begin("checking the copies", len(surveys))
+        self._progress.begin("checking the topic snapshots", len(surveys))
         await work_through(surveys, survey)
         self._refuse_losses()
         await self._note_uncopied_topics()
@@ -75,11 +75,11 @@ class BucketRestore(ClusterRestore):
         return LogSurvey(log.manifest.end_offset, max(each.max_timestamp for each in log.manifest.entries))
 
     def _leave_out_downloads(self, key: TopicIdPartition, name: TopicPartition, reason: str) -> None:
-        """A part of a copy would bring back deleted keys, and a part of any log could lack a transaction's marker."""
+        """A partial topic snapshot would bring back deleted keys, and any partial log could lack a marker."""
         self._unreadable.add(key)
         copy, label = self._manifest.partitions[key], f"{name.topic}/{name.partition}"
         if (log := self._contents.logs.get(key)) is None:
-            self.losses[name] = f"{label} lacks its whole copy, because {reason}"
+            self.losses[name] = f"{label} lacks its whole snapshot, because {reason}"
             emptied = replace(copy, start_offset=copy.end_offset)
             self._manifest = replace(self._manifest, partitions={**self._manifest.partitions, key: emptied})
         else:
@@ -104,7 +104,9 @@ class BucketRestore(ClusterRestore):
                 raise entries
             patterns = ",".join(each.value or "" for each in entries)
         if uncopied := copied - stored_topics(self._source, tuple(map(str.strip, patterns.split(",")))):
-            self.notes.append(f"the new cluster keeps no copies of {some_of(uncopied)} -> list them in {COPIED_TOPICS}")
+            self.notes.append(
+                f"the new cluster keeps no snapshots of {some_of(uncopied)} -> list them in {COPIED_TOPICS}"
+            )
 
     async def _check_store(self, manifest: str) -> None:
         for broker in (await self._admin.describe_cluster()).brokers:

@@ -46,7 +46,7 @@ class AccessCopy:
                 raise
             raise MirrorError(
                 f"the source has {count(len(source.acls), 'ACL')}, but the destination has no authorizer, so "
-                "everyone could read the copies -> set authorizer.class.name, or accept that with --skip-acls"
+                "everyone could read the mirrored topics -> set authorizer.class.name, or accept that with --skip-acls"
             ) from None
 
     async def update(self, source: MetadataImage, omitted: Collection[str]) -> None:
@@ -116,7 +116,7 @@ class AccessCopy:
 
 
 class _Topics:
-    """The destination's topics: the copies from one source, and all that applications can write to."""
+    """The destination's topics: the mirrored topics from one source, and all that applications can write to."""
 
     def __init__(self, destination: MetadataImage, cluster_id: str) -> None:
         states = {topic.name: destination.mirror_state(topic.name) for topic in user_topics(destination)}

@@ -1,6 +1,6 @@
 """What a mirror last knew about the source of each partition, kept as the offsets of a group at the destination.
 
-The position of a copy is its own end offset, so a missing or old checkpoint never causes a wrong copy.
+The position of a mirrored partition is its own end offset, so a missing or old checkpoint never causes wrong records.
 """
 
 import json
@@ -18,7 +18,7 @@ _PARTITIONS_PER_REQUEST: Final = 500
 
 
 class Checkpoint(NamedTuple):
-    #: The end offset of the copy, and the source's leader epoch of the batch before it or -1.
+    #: The end offset of the mirrored partition, and the source's leader epoch of the batch before it or -1.
     offset: int
     source_epoch: int
     source_end_offset: int

@@ -1,4 +1,4 @@
-"""Decides the configs of a copy: those of its source, unless somebody has set others at the destination. No I/O."""
+"""Decides the configs of a mirrored topic: those of its source, unless others were set at the destination. No I/O."""
 
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
@@ -16,11 +16,11 @@ class SourceConfig(NamedTuple):
 
     @property
     def wanted(self) -> dict[str, str]:
-        """The keys that the copy sets."""
+        """The keys that the mirrored topic sets."""
         return {**configs_to_set(self.inherited, self.defaults), **self.own}
 
     def describe_other_defaults(self) -> Iterator[str]:
-        """Yield a sentence for each inherited value that the copy does not get."""
+        """Yield a sentence for each inherited value that the mirrored topic does not get."""
         wanted = self.wanted
         for key, value in self.inherited.items():
             if key not in wanted and self.defaults[key] != value and not TOPIC_KEYS[key].inert:
@@ -28,7 +28,7 @@ class SourceConfig(NamedTuple):
                 yield f"topics that inherit {key}={value} at the source inherit {default} at the destination"
 
     def weakened(self, changed: Mapping[str, str | None]) -> dict[str, str]:
-        """Return the source's value of each key that these changes of the copy have made less safe."""
+        """Return the source's value of each key that these changes of the mirrored topic have made less safe."""
         original = {**self.inherited, **self.own}
         return {
             key: original[key]

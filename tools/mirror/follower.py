@@ -90,8 +90,8 @@ class Mirror:
         problems = []
         if taken := self.plan.taken - {SCHEMAS_TOPIC}:
             problems.append(
-                f"the destination has topics that are not copies from this source: {some_of(taken)} -> leave them out "
-                "with --exclude-topic, or delete them at the destination"
+                f"the destination has topics that are not mirrored from this source: {some_of(taken)} -> leave them "
+                "out with --exclude-topic, or delete them at the destination"
             )
         if SCHEMAS_TOPIC in self.plan.taken:
             problems.append(

@@ -88,7 +88,7 @@ class GroupCopy:
             return await with_share_starts(self._source, groups, self._note)
 
     async def follow(self, partitions: _Partitions, switched_ends: Mapping[TopicPartition, int]) -> None:
-        """Copy the newest offsets whose records the copies have."""
+        """Copy the newest offsets whose records the mirrored topics have."""
         healthy = {key: each for key, each in partitions.items() if not each.problem}
         newest = await self._take_cut(healthy)
         behind = await self._topics_behind(newest, healthy, switched_ends)
@@ -224,7 +224,7 @@ class GroupCopy:
 
 
 def _may_replace(written: Written, item: Item, before: OffsetAndMetadata, wanted: OffsetAndMetadata) -> bool:
-    """An offset of unknown origin, in a copy that is older than the ledger, may only be raised."""
+    """An offset of unknown origin, in a mirrored topic that is older than the ledger, may only be raised."""
     if item in written or Item(Kind.TRACKED, item.owner) in written:
         return is_ours(written, item, _text(before))
     return before.offset <= wanted.offset

@@ -33,9 +33,9 @@ def uncompared_below(written: Written, copy_id: Uuid, partition: int) -> int:
 async def count_differing_keys(
     source: BackupAdmin, destination: BackupAdmin, key: TopicPartition, *, source_id: Uuid, copy_id: Uuid, below: int
 ) -> int:
-    """Count the keys that have another value in the copy, and no record from the offset `below` on.
+    """Count the keys that have another value in the mirrored partition, and no record from the offset `below` on.
 
-    `below` must be stable in the copy. Raises BackupError and KafkaError.
+    `below` must be stable in the mirrored partition. Raises BackupError and KafkaError.
     """
     differing, shares = 0, [(1, 0)]
     while shares:

@@ -1,4 +1,4 @@
-"""Keeps the copy of one partition a prefix of its source, or stops and says why it cannot."""
+"""Keeps one mirrored partition a prefix of its source, or stops and says why it cannot."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, NamedTuple
@@ -58,20 +58,20 @@ class PartitionMirror:
         self.source_id = source_id
         self.copy_id = copy_id
         self.is_located = False
-        #: The copy's log start and end offsets, and the source's leader epoch of the last copied batch or -1.
+        #: The destination's log start and end offsets, and the source's leader epoch of the last batch or -1.
         self.start_offset, self.position, self.epoch = 0, 0, -1
         self.source_end_offset = 0
-        #: Whether `locate` found the copy's last batch at the source. Compaction or retention may have removed it.
+        #: Whether `locate` found the last mirrored batch at the source. Compaction or retention may have removed it.
         self.is_last_batch_compared = False
         #: Why the partition has stopped for good, and why the last attempt failed; else "".
         self.problem, self.error = "", ""
         #: How long the source keeps tombstones and markers, or None if it does not compact.
         self._delete_retention_ms: int | None = None
-        #: When the source was last read, and when the copy was last empty or complete. 0 is unknown.
+        #: When the source was last read, and when the mirrored partition was last empty or complete. 0 is unknown.
         self._read_ms, self._current_ms = 0, 0
         #: Whether a pause may have outlasted a tombstone or a marker. `_read_ms` stands still meanwhile.
         self._was_paused = False
-        #: Gaps below this offset were recorded, or lie in records that are older than the copy.
+        #: Gaps below this offset were recorded, or lie in records that are older than the mirrored partition.
         self._gaps_known_below = 0
         self._has_recorded_gap = False
         self._found_checkpoint: Checkpoint | None = None
@@ -91,7 +91,7 @@ class PartitionMirror:
         self._delete_retention_ms = int(config["delete.retention.ms"]) if is_compacted(config) else None
 
     async def locate(self, copy: Bounds, source: Bounds, checkpoint: Checkpoint | None) -> None:
-        """Go on at the end of the copy, if the source still has that log. `copy` must be older than `source`."""
+        """Go on after the last mirrored batch, if the source still has that log. `copy` must be older than `source`."""
         self.start_offset, self.position = copy
         self.source_end_offset, self.epoch = source.end_offset, -1
         self._found_checkpoint, self.is_last_batch_compared = checkpoint, False
@@ -130,24 +130,24 @@ class PartitionMirror:
             raise KafkaError(error.code, f"{self.name} has changed while it was copied") from None
 
     async def compare_keys(self, offset: int) -> bool:
-        """Check that the gaps below `offset` hid nothing. Return False if the copy is not stable that far yet."""
+        """Check that the gaps below `offset` hid nothing. Return False if the destination is not yet stable there."""
         stable = (await self._destination.offsets_at([self.key], LATEST, READ_COMMITTED))[self.key].offset
         if stable < offset:
             return False
-        self._note(f"the source has compacted {self.key.topic} ahead of the copy, so the keys are compared")
+        self._note(f"the source has compacted {self.key.topic} ahead of the mirror, so the keys are compared")
         differing = await count_differing_keys(
             self._source, self._destination, self.key, source_id=self.source_id, copy_id=self.copy_id, below=stable
         )
         if differing:
             raise MirrorError(
-                f"the copy of {self.name} has missed tombstones or transaction markers, and differs from its source "
-                f"in {count(differing, 'key')} -> {_COPY_AGAIN}"
+                f"the mirrored partition {self.name} has missed tombstones or transaction markers, and differs from "
+                f"its source in {count(differing, 'key')} -> {_COPY_AGAIN}"
             )
         return True
 
     async def _on_fetched(self, data: PartitionData, is_response_empty: bool) -> int:
         if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-            # `locate` tells whether retention has overtaken the copy or the source has lost records.
+            # `locate` tells whether retention has overtaken the mirrored partition or the source has lost records.
             self.is_located = False
             return 0
         if data.error_code:
@@ -201,7 +201,7 @@ class PartitionMirror:
             if self.position:
                 self._note(
                     f"the source deleted offsets {self.position} to {offset - 1} of {self.name} before they were "
-                    f"copied; the copy now starts at {offset}, like the source"
+                    f"copied; the mirrored partition now starts at {offset}, like the source"
                 )
             self.position, self.epoch = offset, -1
         self.start_offset = offset
@@ -244,7 +244,7 @@ class PartitionMirror:
 
     def _diverged(self) -> MirrorError:
         return MirrorError(
-            f"the source has lost records of {self.name} below offset {self.position}, which the copy has -> save "
+            f"the source has lost records of {self.name} below offset {self.position}, which were mirrored -> save "
             f"the records that you need; then {_COPY_AGAIN}"
         )
 
@@ -267,11 +267,11 @@ class PartitionMirror:
             self._read_ms = now_ms
 
     async def _on_gap(self, end_offset: int) -> None:
-        """Compaction has removed records. A tombstone or a marker among them may apply to records of the copy."""
+        """Compaction has removed records. A tombstone or a marker among them may apply to mirrored records."""
         retention_ms = self._delete_retention_ms
         if self._was_paused:
             raise MirrorError(
-                f"the copy of {self.name} paused for longer than delete.retention.ms={retention_ms}, and may have "
+                f"mirroring {self.name} paused for longer than delete.retention.ms={retention_ms}, and may have "
                 f"missed tombstones or transaction markers -> {_COPY_AGAIN}"
             )
         has_lagged = retention_ms is not None and self._wall_ms() - self._current_ms > retention_ms

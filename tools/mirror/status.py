@@ -1,4 +1,4 @@
-"""Describes read-only copies from what the destination knows, whether or not a mirror is running."""
+"""Describes read-only mirrored topics from what the destination knows, whether or not a mirror is running."""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -17,21 +17,21 @@ from tools.reports.topics import OPTIONAL_TIMEOUT_MS, TopicView
 class MirrorView(NamedTuple):
     servers: str
     cluster_id: str
-    #: The offsets that the copy lacked when the source was last read, and how long ago that was. None if unknown.
+    #: The offsets that the topic lacked when the source was last read, and how long ago that was. None if unknown.
     lag: int | None
     age_s: int | None
     problems: tuple[str, ...]
 
     def describe(self) -> list[str]:
         """Return a sentence about the source and the lag, and one for each problem."""
-        origin = f"a read-only copy from {self.servers} (cluster {self.cluster_id})"
+        origin = f"a read-only mirrored topic from {self.servers} (cluster {self.cluster_id})"
         if self.lag is None or self.age_s is None:
             return [f"{origin}; the lag is unknown", *self.problems]
         return [f"{origin}; lag {count(self.lag, 'offset')} as of {count(self.age_s, 'second')} ago", *self.problems]
 
 
 async def describe_mirrors(admin: Admin, topics: Sequence[TopicView]) -> dict[str, MirrorView]:
-    """Return a view of each topic that is a read-only copy. Raises KafkaError."""
+    """Return a view of each topic that is a read-only mirrored topic. Raises KafkaError."""
     resources = {ConfigResource(ResourceType.TOPIC, view.topic.name): view for view in topics}
     copies = []
     described = await admin.describe_configs(list(resources), names=(MIRROR_SOURCE, MIRROR_SWITCH))

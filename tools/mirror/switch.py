@@ -61,7 +61,7 @@ async def switch(mirror: Mirror) -> SwitchResult:
         raise MirrorError(f"the topics are switched, but the source may have later records: {error}") from None
     if late:
         raise MirrorError(
-            f"the topics are switched, but the source was written to meanwhile: the copies of {_names(late)} lack "
+            f"the topics are switched, but the source was written to meanwhile: the topics {_names(late)} lack "
             "those records -> stop that producer, and send its last records again"
         )
     if any(topic.name == SCHEMAS_TOPIC for topic in topics):
@@ -73,7 +73,7 @@ async def switch(mirror: Mirror) -> SwitchResult:
 async def force_switch(
     destination: BackupAdmin, options: MirrorOptions, report: Callable[[str], None]
 ) -> list[TopicImage]:
-    """Switch the copies that began with one of `options.servers`. Raises MirrorError and KafkaError."""
+    """Switch the mirrored topics that began with one of `options.servers`. Raises MirrorError and KafkaError."""
     topics, is_partly_moved = await _copies_of(destination, options)
     ids = {
         TopicPartition(each.name, number): each.topic_id for each in topics for number in range(len(each.partitions))
@@ -82,7 +82,7 @@ async def force_switch(
     ends = await _end_offsets(destination, ids)
     producers = await _producers(destination, ends)
     if any(map(_open_transactions, producers.values())):
-        # An abort marker makes a copy differ from its source for good, so first rule out a mirror that still copies.
+        # An abort marker makes a topic differ from its source for good, so first rule out a mirror that still runs.
         await sleep(_QUIET_S)
         await _check_not_copied(destination, ends)
     for problem in dict.fromkeys(checkpoints[key].problem for key in ids if key in checkpoints):
@@ -136,7 +136,7 @@ async def _report_unverified(
 
 
 async def _copies_of(destination: BackupAdmin, options: MirrorOptions) -> tuple[list[TopicImage], bool]:
-    """Return the selected read-only copies, and whether other topics of their source were switched before."""
+    """Return the selected read-only mirrored topics, and whether other topics of their source were switched before."""
     _, image = await destination.export_metadata()
     origins = {each.name: origin for each in user_topics(image) if (origin := source_of(image.mirror_state(each.name)))}
     servers = set(options.servers.split(","))
@@ -144,7 +144,9 @@ async def _copies_of(destination: BackupAdmin, options: MirrorOptions) -> tuple[
     names = {name for name, origin in origins.items() if origin.cluster_id in clusters and options.topics.matches(name)}
     if not names:
         known = some_of({origin.servers for origin in origins.values()}) or "none"
-        raise MirrorError(f"no selected topic is a copy from {options.servers}; the sources of copies are: {known}")
+        raise MirrorError(
+            f"no selected topic is mirrored from {options.servers}; the sources of mirrored topics are: {known}"
+        )
     switched = {
         name for name in origins if origins[name].cluster_id in clusters and not is_read_only(image.mirror_state(name))
     }
@@ -174,8 +176,8 @@ async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
     producers = await _producers(mirror.destination, ends)
     if unended := {key for key, each in producers.items() if _open_transactions(each)}:
         raise MirrorError(
-            f"the copies of {_names(unended)} have open transactions that the source has ended -> delete those topics "
-            "at the destination, so that the mirror copies them again"
+            f"the mirrored topics {_names(unended)} have open transactions that the source has ended -> delete "
+            "those topics at the destination, so that the mirror copies them again"
         )
     if uncompared:
         raise MirrorError(

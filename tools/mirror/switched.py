@@ -20,7 +20,7 @@ class SwitchedTopics:
         self._ledger = ledger
         #: The partitions of the last plan that were switched by force.
         self.forced: set[TopicPartition] = set()
-        #: The source's end offset of each partition of a copy when the last batches were found equal.
+        #: The source's end offset of each partition of a mirrored topic when the last batches were found equal.
         self._compared: dict[tuple[Uuid, int], int] = {}
 
     async def find_problems(self, plan: TopicPlan, destination: MetadataImage) -> dict[str, str]:

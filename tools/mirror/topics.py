@@ -1,4 +1,4 @@
-"""Gives each selected topic of the source a read-only copy with the same partitions and config."""
+"""Gives each selected topic of the source a read-only mirrored topic with the same partitions and config."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -51,12 +51,12 @@ class Switched(NamedTuple):
 class TopicPlan:
     """The selected topics, by their state at the destination."""
 
-    #: The source's topics that have no copy yet.
+    #: The source's topics that have no mirrored topic yet.
     missing: list[TopicImage] = field(default_factory=list)
-    #: Each topic of the source with its read-only copy.
+    #: Each topic of the source with its read-only mirrored topic.
     mirrored: list[tuple[TopicImage, TopicImage]] = field(default_factory=list)
     switched: dict[str, Switched] = field(default_factory=dict)
-    #: The read-only copies that cannot follow their source.
+    #: The read-only mirrored topics that cannot follow their source.
     stopped: list[TopicImage] = field(default_factory=list)
     #: The names that other topics have at the destination.
     taken: set[str] = field(default_factory=set)
@@ -115,10 +115,12 @@ def plan_topics(source: MetadataImage, destination: MetadataImage, options: Mirr
             )
         elif origin.topic_id != format_uuid(topic.topic_id):
             plan.stopped.append(copy)
-            plan.problems[name] = f"the source has deleted and recreated the topic {name} -> delete the copy"
+            plan.problems[name] = f"the source has deleted and recreated the topic {name} -> delete the mirrored topic"
         elif len(copy.partitions) > len(topic.partitions):
             plan.stopped.append(copy)
-            plan.problems[name] = f"the copy of {name} has more partitions than its source -> delete the copy"
+            plan.problems[name] = (
+                f"the mirrored topic {name} has more partitions than its source -> delete the mirrored topic"
+            )
         else:
             plan.mirrored.append((topic, copy))
     for copy in user_topics(destination):
@@ -128,8 +130,8 @@ def plan_topics(source: MetadataImage, destination: MetadataImage, options: Mirr
         if is_ours and is_read_only(state) and source.topic(name) is None:
             plan.stopped.append(copy)
             plan.problems[name] = (
-                f"the source has deleted the topic {name}, or this user may not describe it -> delete the copy, or "
-                f"keep it with --switch --force --topic {name}"
+                f"the source has deleted the topic {name}, or this user may not describe it -> delete the mirrored "
+                f"topic, or keep it with --switch --force --topic {name}"
             )
     return plan
 
@@ -207,7 +209,7 @@ class TopicCopies:
         for sentence in self._config(source, topic.name).describe_other_defaults():
             self._note(sentence)
         if replicas < (original := _replicas(topic)):
-            self._note(f"copies of topics with {original} replicas have only {count(replicas, 'replica')}")
+            self._note(f"the mirrors of topics with {original} replicas have only {count(replicas, 'replica')}")
 
     async def _create(
         self, source: MetadataImage, topics: list[TopicImage], *, validate_only: bool = False
@@ -280,11 +282,11 @@ class TopicCopies:
             if weakened := config.weakened(kept):
                 cure = " ".join(f"--set {key}={value}" for key, value in weakened.items())
                 problems[name] = (
-                    f"a change of configs at the destination has made the copy of {name} less safe than its source -> "
-                    f"run `blumfeld topic alter {name} {cure}`, and make that change after the switch"
+                    f"a change of configs at the destination has made the mirrored topic {name} less safe than its "
+                    f"source -> run `blumfeld topic alter {name} {cure}`, and make that change after the switch"
                 )
             elif kept:
-                self._note(f"the copy of {name} keeps what was changed at the destination: {', '.join(kept)}")
+                self._note(f"the mirrored topic {name} keeps what was changed at the destination: {', '.join(kept)}")
             if changes:
                 await self._ledger.intend(changes)
                 try:

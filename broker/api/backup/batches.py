@@ -50,7 +50,7 @@ class RestoreBatchesApi:
             if not request.is_mirror:
                 partition.check_writable()
             elif not partition.config.is_read_only:
-                raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.topic} is not a read-only copy")
+                raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.topic} is not a read-only mirrored topic")
             elif not records:
                 self._replicas.follow_log_start(partition, start_offset)
                 due_offset = min(start_offset, partition.high_watermark)

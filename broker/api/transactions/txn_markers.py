@@ -72,7 +72,7 @@ class TxnMarkersApi:
             except KafkaError as error:
                 _set_error((result for _, result in items), error.code)
             else:
-                # A read-only copy has no transaction of this cluster to end. A coordinator would retry an error.
+                # A mirrored topic has no transaction of this cluster to end. A coordinator would retry an error.
                 if not partition.config.is_read_only:
                     self._write(partition, items, pending_markers, context.api_version)
         pending_markers.on_written()

@@ -1,1 +1,1 @@
-"""Takes restore points, and copies the topics that are not tiered. See `cluster/bucket/points.py`."""
+"""Takes restore points, and the snapshots of topics that are not tiered. See `cluster/bucket/points.py`."""

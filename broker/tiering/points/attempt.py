@@ -84,7 +84,7 @@ class Attempt:
         raise PointFailed("topics or leaders have changed while the offsets were read")
 
     async def save(self, number: int, logs: dict[str, PointLog]) -> dict[str, PointLog]:
-        """Return the logs of the point. `logs` are the copies to continue, and get those that this attempt makes."""
+        """Return the logs of the point. `logs` has the topic snapshots to continue, and gets the new ones."""
 
         async def save_on(broker: int) -> None:
             await self._ask(broker, "save", number, {key: logs[key] for key in self._led[broker] if key in logs})
@@ -133,7 +133,7 @@ class Attempt:
 
 
 async def _all(calls: Iterable[Awaitable[Any]]) -> list[Any]:
-    """A failure lets the other calls end, so that no hold arrives after its release and no finished copy is lost."""
+    """A failure lets the other calls end, so that no hold arrives after its release and no finished upload is lost."""
 
     async def outcome(call: Awaitable[Any]) -> Any:
         try:

@@ -1,6 +1,7 @@
-"""Brings the copy of a partition up to a restore point. Only the batches since the previous point are uploaded.
+"""Brings the snapshot of a partition up to a restore point. Only the batches since the previous point are uploaded.
 
-The whole log is copied anew if it does not continue the copy, or if compaction has made it less than half as large.
+The whole log is uploaded anew if it does not continue the snapshot, or if compaction has made it less than half as
+large.
 """
 
 from collections.abc import Callable
@@ -52,7 +53,7 @@ class LogCopy:
             return False
         epoch, crc = await self._last_batch(end_offset)
         is_same = epoch == earlier.last_epoch and (crc == earlier.last_crc or end_offset <= log.clean_end_offset)
-        # A tombstone or a marker that is gone from the log would never reach the copy.
+        # A tombstone or a marker that is gone from the log would never reach the topic snapshot.
         return is_same and log.purge.offset <= end_offset
 
     async def _extend(self, pieces: list[Piece], first_offset: int, cut: PointLog) -> PointLog:
@@ -74,7 +75,7 @@ class LogCopy:
         return cut._replace(last_epoch=epoch, last_crc=crc, pieces=tuple(pieces))
 
     async def _add_piece(self, pieces: list[Piece], content: bytearray, next_offset: int) -> None:
-        """Small pieces of a similar size are joined, so that their number does not grow with the age of the copy."""
+        """Small pieces of a similar size are joined, so that their number does not grow with time."""
         while pieces and pieces[-1].size < min(2 * len(content), upload.PART_BYTES // 4):
             content[:0] = await self._services.bucket.read(pieces.pop().name)
         name = self._directory + names.new_stem(self._number, self._services.rng.uuid()) + names.PART_SUFFIX

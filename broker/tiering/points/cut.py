@@ -15,7 +15,7 @@ from cluster.seams import StoreError
 
 #: A cut is given up if nobody has asked about it for this long.
 LEASE_MS: Final = 15_000
-#: How long the records below the end of a copy may take to be replicated.
+#: How long the records below the end of a topic snapshot may take to be replicated.
 REPLICATION_MS: Final = 10_000
 _COPIES_AT_ONCE: Final = 2
 _POLL_MS: Final = 100
@@ -31,7 +31,7 @@ class _Led(NamedTuple):
     partition: Partition
     role: object
     generation: int
-    #: None for a copy.
+    #: None for a topic snapshot.
     leader: TieredLeader | None
     cut: PointLog
 
@@ -77,7 +77,7 @@ class Cut:
                 led.leader.wanted = None
 
     async def save(self, directory: str, number: int, earlier: Mapping[str, PointLog]) -> None:
-        """`directory` is that of the cluster's copies, and `number` that of the point."""
+        """`directory` is that of the cluster's topic snapshots, and `number` that of the point."""
         cut_ms = self._clock.wall_ms() - (self._clock.now_ms() - self._began_ms)
         for led in self._pending.values():
             if led.leader is not None:
@@ -119,7 +119,7 @@ class Cut:
             raise LogChanged
 
     async def _wait(self, led: _Led, check: Callable[[], None]) -> None:
-        """Wait until the records below the end are uploaded, or for a copy, until they are replicated."""
+        """Wait until the records below the end are uploaded, or for a topic snapshot, until they are replicated."""
         partition = led.partition
         end_offset = led.cut.end_offset
         while True:

@@ -22,7 +22,7 @@ from cluster.wire.messages.backup import HOLD_MS_MAX
 
 log = logging.getLogger(__name__)
 
-#: The first point of a cluster with groups, and the first copy of a topic, wait no longer than this.
+#: The first point of a cluster with groups, and the first snapshot of a topic, wait no longer than this.
 FIRST_MS = 60_000
 #: The pause after a failed attempt doubles up to the second value.
 BACKOFF_MS: Final = (500, 30_000)
@@ -74,7 +74,7 @@ class PointTaker:
         if late_ms < (FAILING_MS if self._failure else WAITING_MS):
             return ""
         why = self._failure or "it waits for uploads, or for an open transaction"
-        return f"the next restore point is late, so a restore would bring older offsets and copies: {why}"
+        return f"the next restore point is late, so a restore would bring older offsets and topic snapshots: {why}"
 
     async def run(self, interval_ms: int) -> None:
         backoff_ms = 0
@@ -125,7 +125,7 @@ class PointTaker:
                 await sweep(self._bucket, Superseded(self._cluster + names.POINTS, reason.number - 1))
                 await delete_objects(self._bucket, listed, reason)
             except StoreError as error:
-                log.warning("old restore points and copies stay until the next point: %s", error)
+                log.warning("old restore points and topic snapshots stay until the next point: %s", error)
 
     def _is_due(self) -> bool:
         image = self._images.image
@@ -134,7 +134,7 @@ class PointTaker:
         topics = list(filter(None, map(image.topic, points.stored_topics(image, self._patterns))))
         has_new = any(map(self._is_new, topics))
         self._new_since_ms = (self._new_since_ms or now_ms) if has_new else None
-        # A point uploads segments that are not full, which is worth doing early only for groups and copies.
+        # A point uploads segments that are not full, which is worth doing early only for groups and topic snapshots.
         is_urgent = CONSUMER_OFFSETS in image.topic_ids or not all(each.partitions[0].is_tiered for each in topics)
         wait_ms = min(FIRST_MS, self._period_ms) if is_urgent else self._period_ms
         if self._new_since_ms is not None and now_ms - self._new_since_ms >= wait_ms:
@@ -142,7 +142,7 @@ class PointTaker:
         return (bool(point.logs) or self._has_copies) and abs(self._clock.wall_ms() - point.taken_ms) >= self._period_ms
 
     def _is_new(self, topic: TopicImage) -> bool:
-        """Return whether the topic waits for the cluster's first point, or for the first copy of a partition."""
+        """Return whether the topic waits for the cluster's first point, or for the first snapshot of a partition."""
         if topic.partitions[0].is_tiered:
             return not self._point.logs
         last = TopicIdPartition(topic.topic_id, len(topic.partitions) - 1)
@@ -177,7 +177,7 @@ class PointTaker:
             log.warning("the object %s is missing or truncated, and its partition is copied anew", piece.name)
             del self._logs[key]
         if lost:
-            raise PointFailed("the store lacks objects of the copies")
+            raise PointFailed("the store lacks objects of the topic snapshots")
         name = names.point_name(self._cluster, number, unique)
         await self._bucket.write(name, points.render_point(point))
         self._newest = (number, name)

@@ -67,7 +67,7 @@ class RestoreBatchesRequest(Request["RestoreBatchesResponse"], api=RESTORE_BATCH
     # The offset after the last batch of the previous request, or 0 in the first request.
     previous_end_offset: int64 = field("0+")
     records: Records = field("0+", default=b"")
-    # Whether the topic must be a read-only copy. Without records, such a request only moves the log start offset.
+    # Whether the topic must be a mirrored one. Without records, such a request only moves the log start offset.
     is_mirror: bool = field("0+", tag=0)
 
 

@@ -16,12 +16,14 @@ class ClusterWithCopy:
         return self
 
     async def call(self, request, timeout_ms):
-        result = SimpleNamespace(error_code=ErrorCode.POLICY_VIOLATION, error_message="_schemas is a read-only copy")
+        result = SimpleNamespace(
+            error_code=ErrorCode.POLICY_VIOLATION, error_message="_schemas is a read-only mirrored topic"
+        )
         return SimpleNamespace(responses=[SimpleNamespace(partition_responses=[result])])
 
 
 def test_a_change_of_a_read_only_copy_is_refused_with_cause_and_cure():
     topic = Topic(ClusterWithCopy(), "_schemas")
-    with pytest.raises(RegistryError, match=r"read-only copy.*source cluster's registry") as refusal:
+    with pytest.raises(RegistryError, match=r"read-only mirrored topic.*source cluster's registry") as refusal:
         asyncio.run(topic.append(End(bytes(16), 1, 0, 0), [Record(b"key", None)], 0))
     assert refusal.value.status == 422

@@ -46,7 +46,7 @@ def test_only_a_mirror_changes_a_copy_and_only_until_the_switch(tmp_path):
     assert broker.ask(restore, 0).error_code == ErrorCode.POLICY_VIOLATION
     restore.is_mirror = True
     assert broker.ask(restore, 0).error_code == ErrorCode.NONE
-    with pytest.raises(KafkaError, match="read-only copy"):
+    with pytest.raises(KafkaError, match="read-only mirrored topic"):
         partition.append(bytearray(batch_at(0, "b")), 1, 1000)
     delete = DeleteRecordsRequest(topics=[DeleteRecordsTopic(name="t", partitions=[DeleteRecordsPartition(offset=1)])])
     assert broker.ask(delete, 2).topics[0].partitions[0].error_code == ErrorCode.POLICY_VIOLATION
