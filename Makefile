@@ -112,7 +112,7 @@ check: $(VENV)/development     ## lint, type checks, structure checks and the qu
 	$(BIN)/mypy
 	$(BIN)/pytest -n auto --dist worksteal -m 'not ($(LONG))' tests/test_tidy.py tests/unit
 
-test: check                    ## check, and an end-to-end test of each promise; needs only Python
+test: check                    ## check, and end-to-end tests of the main promises; needs only Python
 	$(E2E) -m promise
 
 .PHONY: test-long-timed test-long-untimed

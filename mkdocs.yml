@@ -34,6 +34,7 @@ nav:
       - docs/operations.md
       - docs/backup.md
       - docs/tiered-storage.md
+      - docs/disaster-recovery.md
       - docs/migrating.md
       - docs/upgrading.md
       - docs/performance.md

@@ -1,4 +1,4 @@
-"""The commands of docs/tiered-storage.md run as they stand there, but for their ports."""
+"""The commands of docs/tiered-storage.md and docs/disaster-recovery.md run as they stand there, but for their ports."""
 
 import asyncio
 import json
@@ -15,7 +15,12 @@ from tools.backup.bucket_contents import find_cluster, read_contents
 from tools.backup.manifest import BackupError
 from tools.backup.progress import Progress
 
-PAGE = (Path(__file__).parents[2] / "docs" / "tiered-storage.md").read_text()
+DOCS = Path(__file__).parents[2] / "docs"
+
+
+def commands_of(page, heading):
+    section = (DOCS / page).read_text().partition(f"\n## {heading}\n")[2].partition("\n##")[0]
+    return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 
 
 def has_left_the_disk(lab):
@@ -33,9 +38,9 @@ async def has_schema_and_offsets(store):
     return (bool(contents.schemas) and offsets == [998]) or None
 
 
-def test_the_page_goes_from_nothing_to_a_restore(tmp_path):
-    section = PAGE.partition("\n## From nothing to a restore\n")[2].partition("\n##")[0]
-    write, read, restore = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+def test_the_pages_go_from_nothing_to_a_restore(tmp_path):
+    write, read = commands_of("tiered-storage.md", "A first tiered topic")
+    (restore,) = commands_of("disaster-recovery.md", "A first restore")
 
     def run_block(commands):
         output = run(tmp_path, "sh", "-ec", commands.replace("--detach", f"--detach --port {free_ports(3)}"))
