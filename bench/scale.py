@@ -31,7 +31,7 @@ from broker.api.discovery.metadata import _ResponseBuilder
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
-from broker.log.retention import NO_TIME
+from broker.log.retention import AgreedTime
 from client.admin.admin import Admin, NewTopic
 from client.consumer.consumer import Consumer
 from client.network.metadata import TopicMetadata
@@ -418,8 +418,8 @@ def measure_segments(directory: str, count: int, segment_mb: int) -> None:
         clocked("  read a batch in the middle of it", lambda of=log: of.read(of.log_end_offset // 2, 1))
         for what in ("  find the offset of a time", "  the same again"):
             clocked(what, lambda of=log: of.offset_for_timestamp(header.base_timestamp + 1))
-        clocked("  look for segments to remove", lambda of=log: of.retention_start_offset(NO_TIME, 0))
-        clocked("  the same again", lambda of=log: of.retention_start_offset(NO_TIME, 0))
+        clocked("  look for segments to remove", lambda of=log: of.retention_start_offset(AgreedTime(0, 0), 0))
+        clocked("  the same again", lambda of=log: of.retention_start_offset(AgreedTime(0, 0), 0))
         clocked("  stop", lambda opened=logs, of=log: opened.close(2))
 
 

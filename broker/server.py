@@ -10,6 +10,8 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 
+from broker.agreement.clock import AgreedClock
+from broker.agreement.witnesses import SAME_VALUE_CURE, Witnesses
 from broker.api.admin.store_renewals import StoreReader
 from broker.api.assembly import build_apis
 from broker.api.coordinator_setup import BrokerCoordinators
@@ -22,7 +24,7 @@ from broker.maintenance.deleted_records import DeletedRecords
 from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.maintenance.log_maintenance import LogMaintenance
 from broker.maintenance.moved_logs import retire_moved_logs
-from broker.maintenance.peer_clocks import PeerClocks
+from broker.maintenance.overdue import Notice, find_overdue
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.metadata.controller_link import ControllerLink
@@ -66,6 +68,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
 from cluster.net.identity import CertificateExpiry
 from cluster.seams import Clock, Disk, Net, Rng, Spawner, Unreadable
+from cluster.tasks.steps import Steps
 
 log = logging.getLogger(__name__)
 
@@ -119,6 +122,7 @@ class BrokerServer:
         latencies: RequestLatencies | None = None,
         bucket: Bucket | None = None,
     ) -> None:
+        clock = self._clock = AgreedClock(clock)
         self._bucket = bucket
         self._objects = None if bucket is None else ObjectCache(bucket, clock, spawner)
         self._latencies = latencies
@@ -128,7 +132,6 @@ class BrokerServer:
         self._properties = config.properties
         self._net = net
         self._disk = disk
-        self._clock = clock
         self._rng = rng
         self._spawner = spawner
         self._fail_stop = fail_stop
@@ -141,7 +144,7 @@ class BrokerServer:
             heartbeat_interval_ms=self._properties.integer("broker.heartbeat.interval.ms")
         )
         self._live = LiveProperties(config.properties, self._dynamic_configs)
-        self._configs = TopicConfigs(self._live, config.node_id)
+        self._configs = TopicConfigs(config.properties, config.node_id)
         self._throttles = Throttles(config.node_id)
         self._move_throttles = MoveThrottles(config.properties)
         self._client_quotas = ClientQuotas()
@@ -165,7 +168,7 @@ class BrokerServer:
             limits=connection_limits,
             images=self._images,
             fetch=fetch,
-            clock=clock,
+            clock=clock.host,
             rng=rng,
         )
         self._listeners = [
@@ -358,6 +361,14 @@ class BrokerServer:
             on_storage_error=self._on_storage_error,
             backpressure=self._backpressure,
         )
+        witnesses = Witnesses(
+            broker_id=config.node_id,
+            net=self._net,
+            clock=clock,
+            settings=self._configs.agreed,
+            image=lambda: replicas.image,
+            on_settings=lambda: apply_image(replicas.image),
+        )
         self._replicas = replicas = ReplicaManager(
             broker_id=config.node_id,
             logs=logs,
@@ -370,6 +381,7 @@ class BrokerServer:
             on_damage=self._on_damage,
             exit_disk_full=self._exit_disk_full,
             objects=self._objects,
+            witnesses=witnesses,
         )
         logs.catalog.on_failure = self._on_storage_error
         self._repair = repair = LogRepair(
@@ -387,6 +399,11 @@ class BrokerServer:
             flusher=flusher,
             on_storage_error=self._on_storage_error,
         )
+
+        def apply_image(image: MetadataImage) -> None:
+            self._on_image(image, logs, replicas, coordinators, failover, identity)
+            witnesses.on_image(replicas.image)
+
         self._link = link = ControllerLink(
             net=self._net,
             clock=clock,
@@ -395,7 +412,7 @@ class BrokerServer:
             controllers=self._controllers,
             identity=identity,
             settings=self._link_settings,
-            on_image=lambda new, old: self._on_image(new, logs, replicas, coordinators, failover, identity),
+            on_image=lambda new, old: apply_image(new),
             logs=replicas.leaderless,
             is_short_of_space=lambda: maintenance.is_short_of_space,
         )
@@ -413,6 +430,7 @@ class BrokerServer:
             table=self._table,
             access=self._access,
             unsent_bytes=lambda: self._connections.unsent_bytes,
+            expiry_wall_ms=witnesses.expiry_wall_ms,
         )
         replicas.on_replica_opened.append(coordinators.find_leaderships)
         LeaderStreams(
@@ -429,14 +447,13 @@ class BrokerServer:
             followers_serve_reads=self._properties.string("replica.selector.class") == RACK_AWARE,
         ).watch(failover)
         coordinator_apis = ApiTable(coordinators.handlers)
-        clocks = PeerClocks(broker_id=config.node_id, net=self._net, clock=clock, image=lambda: replicas.image)
-        self._tiering = self._build_tiering(replicas, link, repair, clocks, coordinator_apis)
         redirects = Redirects(
             isolation=Isolation(replicas.leaders),
             replicas=replicas,
             heartbeat_overdue_ms=link.heartbeat_overdue_ms,
             clock=clock,
         )
+        self._tiering = self._build_tiering(replicas, link, repair, witnesses, coordinator_apis)
         self._apis = build_apis(
             broker_id=config.node_id,
             replicas=replicas,
@@ -461,6 +478,8 @@ class BrokerServer:
             compact=lambda partition, offset: maintenance.compactor.request(partition, offset),
             tiering=self._tiering,
             store_wait_ms=lambda: self._live.integer("remote.fetch.max.wait.ms"),
+            host_clock=clock.host,
+            notices=lambda: self._notices(replicas, witnesses),
         )
         self._offset_reports = OffsetReports(
             net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=coordinator_apis
@@ -472,13 +491,14 @@ class BrokerServer:
             flusher=flusher,
             backpressure=self._backpressure,
             reserve=self._reserve,
-            peer_clocks=clocks,
+            witnesses=witnesses,
             clock=clock,
             properties=self._live,
         )
         for name, task in (
             ("group-commit", group_commit.run()),
             ("sync-states", replicas.sync_states.run(flusher)),
+            ("witnesses", witnesses.run()),
             ("isr", isr_updater.run()),
             ("deadlines", isr_updater.run_timers()),
             ("redirects", redirects.run()),
@@ -498,7 +518,7 @@ class BrokerServer:
         replicas: ReplicaManager,
         link: ControllerLink,
         repair: LogRepair,
-        clocks: PeerClocks,
+        witnesses: Witnesses,
         coordinator_apis: ApiTable,
     ) -> Tiering | None:
         if self._bucket is None or self._objects is None:
@@ -510,7 +530,7 @@ class BrokerServer:
             replicas=replicas,
             controller=link,
             damaged_ranges=repair.damaged_ranges,
-            peer_clocks=clocks,
+            witnesses=witnesses,
             clock=self._clock,
             rng=self._rng,
             spawner=self._spawner,
@@ -520,6 +540,11 @@ class BrokerServer:
             apis=self._table,
             coordinator_apis=coordinator_apis,
         )
+
+    def _notices(self, replicas: ReplicaManager, witnesses: Witnesses) -> Steps[list[Notice]]:
+        broker_id, wall_ms = self._config.node_id, self._clock.wall_ms()
+        overdue = yield from find_overdue(broker_id, replicas.partitions(), witnesses, self._live, wall_ms)
+        return [*(Notice(text, SAME_VALUE_CURE) for text in witnesses.differences()), *overdue]
 
     def _dynamic_configs(self) -> Mapping[str, str]:
         """Return the dynamic configs of this broker."""

@@ -3,7 +3,7 @@
 This is only the wiring: their internal topics, their request handlers, and the connections to other brokers.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -66,6 +66,7 @@ class BrokerCoordinators:
         table: Callable[[], ApiTable],
         access: AccessControl | None,
         unsent_bytes: Callable[[], int],
+        expiry_wall_ms: Callable[[int], int],
     ) -> None:
         properties = config.properties
         peers = Peers(net=net, broker_id=config.node_id, images=controller, table=table)
@@ -73,10 +74,13 @@ class BrokerCoordinators:
         #: Used by partition leaders and groups to verify that a partition belongs to a transaction.
         self.txn_verifier = CoordinatorTxnVerifier(peers=peers, images=controller, clock=clock, spawner=spawner)
         self._topic_configs = topic_configs
+        self._properties = properties
+        agreed = topic_configs.agreed.own_file
         self._group_context = GroupContext(
-            _group_config(properties),
+            _group_config(properties, agreed),
             rng,
             may_describe_topic=None if access is None else access.may_describe_topic,
+            expiry_wall_ms=expiry_wall_ms,
             consumer=consumer_config(properties),
             share=share_config(properties),
             streams=streams_config(properties),
@@ -90,11 +94,14 @@ class BrokerCoordinators:
             commit_timeout_ms=properties.integer("offsets.commit.timeout.ms"),
         )
         markers = MarkerSender(broker_id=config.node_id, peers=peers, images=controller, clock=clock, spawner=spawner)
+        self._transaction_context = TransactionContext(
+            _transaction_config(properties, agreed), producer_ids.fresh, markers, expiry_wall_ms=expiry_wall_ms
+        )
         self._transactions = markers.coordinator = transaction_coordinator(
             replicas=replicas,
             clock=clock,
             spawner=spawner,
-            context=TransactionContext(_transaction_config(properties), producer_ids.fresh, markers),
+            context=self._transaction_context,
         )
 
         def internal_topic(spec: NewTopic) -> InternalTopic:
@@ -163,7 +170,9 @@ class BrokerCoordinators:
     def on_image(self, image: MetadataImage) -> None:
         """Apply `image`. The replicas must have applied it already."""
         log_config, context = self._topic_configs.log_config(image, CONSUMER_OFFSETS), self._group_context
-        context.config = replace(context.config, batch_bytes_max=log_config.max_message_bytes)
+        agreed, properties = self._topic_configs.agreed.values(image), self._properties
+        context.config = replace(_group_config(properties, agreed), batch_bytes_max=log_config.max_message_bytes)
+        self._transaction_context.config = _transaction_config(properties, agreed)
         self._groups.on_image(image)
         self._transactions.on_image(image)
         self._share_groups.on_image(image)
@@ -175,21 +184,21 @@ class BrokerCoordinators:
         self._share_groups.find_leaderships()
 
 
-def _transaction_config(properties: BrokerProperties) -> TransactionConfig:
+def _transaction_config(properties: BrokerProperties, agreed: Mapping[str, str]) -> TransactionConfig:
     return TransactionConfig(
-        timeout_ms_max=properties.integer("transaction.max.timeout.ms"),
-        expiration_ms=properties.integer("transactional.id.expiration.ms"),
+        timeout_ms_max=int(agreed["transaction.max.timeout.ms"]),
+        expiration_ms=int(agreed["transactional.id.expiration.ms"]),
         expiration_check_interval_ms=properties.integer("transaction.remove.expired.transaction.cleanup.interval.ms"),
     )
 
 
-def _group_config(properties: BrokerProperties) -> GroupConfig:
+def _group_config(properties: BrokerProperties, agreed: Mapping[str, str]) -> GroupConfig:
     return GroupConfig(
-        session_timeout_ms_min=properties.integer("group.min.session.timeout.ms"),
-        session_timeout_ms_max=properties.integer("group.max.session.timeout.ms"),
+        session_timeout_ms_min=int(agreed["group.min.session.timeout.ms"]),
+        session_timeout_ms_max=int(agreed["group.max.session.timeout.ms"]),
         initial_rebalance_delay_ms=properties.integer("group.initial.rebalance.delay.ms"),
-        size_max=properties.integer("group.max.size"),
-        offset_metadata_bytes_max=properties.integer("offset.metadata.max.bytes"),
-        offsets_retention_ms=properties.integer("offsets.retention.minutes") * 60_000,
+        size_max=int(agreed["group.max.size"]),
+        offset_metadata_bytes_max=int(agreed["offset.metadata.max.bytes"]),
+        offsets_retention_ms=int(agreed["offsets.retention.minutes"]) * 60_000,
         offsets_retention_check_interval_ms=properties.integer("offsets.retention.check.interval.ms"),
     )

@@ -118,6 +118,14 @@ class LeaderEpochs:
         self._starts[0] = start_offset
         self.version += 1
 
+    def prepend(self, spans: Iterable[Span]) -> None:
+        """Add the epochs of offsets that lie before all known ones."""
+        known = self.entries
+        self.clear()
+        for epoch, start_offset in (*((each.leader_epoch, each.first_offset) for each in spans), *known):
+            if epoch >= 0:
+                self.assign(epoch, start_offset)
+
     def clear(self) -> None:
         if self._epochs:
             self._epochs.clear()

@@ -10,15 +10,17 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
+from broker.agreement.witnesses import Witnesses
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner.policy import DirtyPart
+from broker.log.config import LONG_MAX
 from broker.log.integrity import lacks_derived_state
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.retention import AgreedTime
+from broker.maintenance import ageing
 from broker.maintenance.pacing import Pacer, SharedPacer
-from broker.maintenance.peer_clocks import PeerClocks
 from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
 from broker.replication.manager import ReplicaManager
@@ -54,14 +56,14 @@ class Compactor:
         logs: LogDir,
         replicas: ReplicaManager,
         flusher: Flusher,
-        peer_clocks: PeerClocks,
+        witnesses: Witnesses,
         clock: Clock,
         properties: BrokerProperties,
     ) -> None:
         self._logs = logs
         self._replicas = replicas
         self._flusher = flusher
-        self._peer_clocks = peer_clocks
+        self._witnesses = witnesses
         self._clock = clock
         self._properties = properties
         #: The logs whose compaction has failed unexpectedly, each with the time of its next attempt.
@@ -106,7 +108,7 @@ class Compactor:
         pacer, now_ms = Pacer(self._clock), self._clock.now_ms()
         self._failed = {each: retry_ms for each, retry_ms in self._failed.items() if retry_ms > now_ms}
         for partition in self._replicas.partitions():
-            if partition.log.config.compacted and len(partition.log.segments) > 1 and partition.log not in self._failed:
+            if _may_be_due(partition.log) and partition.log not in self._failed:
                 found = await self._due_part(partition)
                 due += [] if found is None else [found]
                 await pacer.step()
@@ -121,7 +123,7 @@ class Compactor:
         return due is not None and await self._compact(*due, map_bytes)
 
     async def _due_part(self, partition: Partition, requested: int = 0) -> _Due | None:
-        if (time := await self._peer_clocks.agreed_time(partition)) is None:
+        if (time := self._witnesses.time_for(partition.image)) is None:
             return None
         try:
             each = partition.log
@@ -131,6 +133,9 @@ class Compactor:
                 and each.segments.active.base_offset < requested <= each.log_end_offset
             ):
                 each.roll()
+            elif _has_deadline(each) and _may_compact(partition):
+                ageing.note_arrivals(each, time)
+                ageing.roll_if_old(each, time)
             return await when_cached(self._logs.files, partial(_due_part, partition, time, requested))
         except OSError as error:
             self._replicas.on_storage_error(error)
@@ -192,6 +197,15 @@ class Compactor:
 def _is_short(dirty: DirtyPart, map_bytes: int) -> bool:
     keys_max = dirty.end_offset - dirty.start_offset
     return keys_max * ENTRY_BYTES <= map_bytes and dirty.clean_bytes + dirty.dirty_bytes <= SHORT_PASS_BYTES
+
+
+def _may_be_due(each: PartitionLog) -> bool:
+    return each.config.compacted and (len(each.segments) > 1 or _has_deadline(each))
+
+
+def _has_deadline(each: PartitionLog) -> bool:
+    """Return whether the active segment has records that max.compaction.lag.ms applies to."""
+    return each.config.max_compaction_lag_ms != LONG_MAX and each.segments.active.size > 0
 
 
 def _may_compact(partition: Partition) -> bool:

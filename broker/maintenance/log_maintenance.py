@@ -4,22 +4,22 @@ It also starts the tasks that compact logs, write them back and unlink their fil
 """
 
 import logging
-from collections.abc import Awaitable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from broker.agreement.witnesses import INTERVAL_MS, Witnesses
 from broker.log import names
-from broker.log.deletion import delete
 from broker.log.log_dir import VANISHED, LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
-from broker.log.retention import NO_TIME
+from broker.log.retention import AgreedTime
+from broker.maintenance import ageing
 from broker.maintenance.catalog_writer import CatalogWriter
 from broker.maintenance.compactor import Compactor
 from broker.maintenance.file_remover import FileRemover
 from broker.maintenance.pacing import PAUSE_MS, Pacer
-from broker.maintenance.peer_clocks import PeerClocks
 from broker.maintenance.space_reclaimer import reclaim_space
 from broker.maintenance.write_behind import WriteBehind
 from broker.quotas.backpressure import Backpressure
@@ -45,6 +45,8 @@ QUIET_FLUSH_BATCH = 50
 SHUTDOWN_SYNC_BATCH = 256
 #: How often to check for changes of replicas that were deferred.
 DEFERRED_INTERVAL_MS = 50
+#: How soon retention and the expiry of producers are tried again without an agreed time.
+RECHECK_MS = 5 * INTERVAL_MS
 
 
 class LogMaintenance:
@@ -58,7 +60,7 @@ class LogMaintenance:
         flusher: Flusher,
         backpressure: Backpressure,
         reserve: DiskReserve,
-        peer_clocks: PeerClocks,
+        witnesses: Witnesses,
         clock: Clock,
         properties: BrokerProperties,
     ) -> None:
@@ -69,7 +71,7 @@ class LogMaintenance:
         self.is_short_of_space = False
         self._flusher = flusher
         self._catalog = CatalogWriter(logs, clock)
-        self._peer_clocks = peer_clocks
+        self._witnesses = witnesses
         self._clock = clock
         self._properties = properties
         #: When each log was first seen with unsynced records.
@@ -77,7 +79,7 @@ class LogMaintenance:
         #: The end offset, at the last tick, of each log that has an open file.
         self._last_end_offsets: dict[PartitionLog, int] = {}
         self.compactor = Compactor(
-            logs=logs, replicas=replicas, flusher=flusher, peer_clocks=peer_clocks, clock=clock, properties=properties
+            logs=logs, replicas=replicas, flusher=flusher, witnesses=witnesses, clock=clock, properties=properties
         )
         self._write_behind = WriteBehind(
             logs=logs,
@@ -171,22 +173,34 @@ class LogMaintenance:
 
     async def apply_retention(self) -> None:
         """Drop old segments."""
-        interval_ms = self._properties.integer("log.retention.check.interval.ms")
-        while True:
-            await self._clock.sleep_ms(interval_ms)
-            pacer = Pacer(self._clock)
-            for partition in self._replicas.partitions():
-                await self._reporting_errors(self._apply_retention_to(partition))
-                await pacer.step()
+        await self._check_logs("log.retention.check.interval.ms", _apply_retention)
 
     async def expire_producers(self) -> None:
-        interval_ms = self._properties.integer("producer.id.expiration.check.interval.ms")
+        await self._check_logs("producer.id.expiration.check.interval.ms", _expire_producers)
+
+    async def _check_logs(self, interval_key: str, check: Callable[[Partition, AgreedTime | None], None]) -> None:
+        """Check all logs in each interval, and sooner again while a log has no agreed time."""
+        interval_ms = pause_ms = self._properties.integer(interval_key)
         while True:
-            await self._clock.sleep_ms(interval_ms)
-            pacer = Pacer(self._clock)
+            await self._clock.sleep_ms(pause_ms)
+            pacer, pause_ms = Pacer(self._clock), interval_ms
             for partition in self._replicas.partitions():
-                partition.log.expire_producers(self._clock.wall_ms())
+                try:
+                    time = await when_cached(partition.log.files, partial(self._read_ages, partition))
+                    if not partition.log.closed:
+                        pause_ms = pause_ms if time is not None else min(pause_ms, RECHECK_MS)
+                        check(partition, time)
+                except OSError as error:
+                    self._replicas.on_storage_error(error)
                 await pacer.step()
+
+    def _read_ages(self, partition: Partition) -> AgreedTime | None:
+        """Return the agreed time, once the arrivals and the timestamps that retention needs are in memory."""
+        each, time = partition.log, self._witnesses.time_for(partition.image)
+        if time is not None and not each.closed:
+            ageing.note_arrivals(each, time)
+            each.retention_start_offset(time, each.high_watermark)
+        return time
 
     async def tick(self) -> None:
         """Flush the logs that are due, and close the files of idle logs."""
@@ -209,7 +223,7 @@ class LogMaintenance:
                 self._replicas.on_storage_error(error)
             pacer = Pacer(self._clock)
             for partition in self._replicas.partitions() if self.is_short_of_space else ():
-                time = await self._peer_clocks.agreed_time(partition) or NO_TIME
+                time = self._witnesses.time_for(partition.image)
                 if not partition.log.closed:
                     reclaim = reclaim_space(self._logs, partition, time, self._reserve, self._flusher, self._clock)
                     await self._reporting_errors(reclaim)
@@ -229,20 +243,6 @@ class LogMaintenance:
             if job is not None:
                 await wait_ignoring_failure(job)
             await self._clock.sleep_ms(PAUSE_MS if self._replicas.apply_deferred() else DEFERRED_INTERVAL_MS)
-
-    async def _apply_retention_to(self, partition: Partition) -> None:
-        time = await self._peer_clocks.agreed_time(partition) or NO_TIME
-        each = partition.log
-        # This reads the timestamps that retention needs.
-        await when_cached(each.files, lambda: each.closed or each.retention_start_offset(time, each.high_watermark))
-        if each.closed:
-            return
-        if partition.tiers.remote is not None:
-            # The leader decides what leaves the disks.
-            each.delete_all_below_start()
-        elif not partition.is_being_copied:
-            delete.expired_segments(each, time)
-        each.expire_producers(time.earliest_ms)
 
     def _overdue(self) -> list[PartitionLog]:
         """Return the logs whose flush.ms has passed."""
@@ -277,3 +277,17 @@ class LogMaintenance:
             await work
         except OSError as error:
             self._replicas.on_storage_error(error)
+
+
+def _apply_retention(partition: Partition, time: AgreedTime | None) -> None:
+    if partition.is_being_copied and partition.tiers.remote is None:
+        return
+    if time is not None:
+        partition.apply_retention(time)
+        ageing.roll_if_old(partition.log, time)
+    partition.log.delete_all_below_start()
+
+
+def _expire_producers(partition: Partition, time: AgreedTime | None) -> None:
+    if time is not None:
+        partition.log.expire_producers(time)

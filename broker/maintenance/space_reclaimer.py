@@ -27,13 +27,12 @@ TRIM_BYTES_MIN = 64 * 1024
 
 
 async def reclaim_space(
-    logs: LogDir, partition: Partition, time: AgreedTime, reserve: DiskReserve, flusher: Flusher, clock: Clock
+    logs: LogDir, partition: Partition, time: AgreedTime | None, reserve: DiskReserve, flusher: Flusher, clock: Clock
 ) -> None:
-    """Apply retention to one log unless it is tiered, and remove its deleted records from the disk. Raises OSError."""
+    """Apply retention to one log if there is a `time`, and remove its deleted records from the disk. Raises OSError."""
     log = partition.log
-    if partition.tiers.remote is None:
-        start_offset = min(log.retention_start_offset(time, log.log_end_offset), log.high_watermark)
-        partition.raise_log_start(start_offset, reasons.Expired(time))
+    if time is not None:
+        partition.apply_retention(time, within_segments=True)
     log.delete_all_below_start()
     first = log.segments.first
     found = first.locate(log.log_start_offset) if first.base_offset < log.log_start_offset and first.size else None

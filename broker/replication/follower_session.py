@@ -22,7 +22,7 @@ from broker.replication.frames import (
 )
 from broker.replication.partition import Partition
 from broker.replication.refusals import ask_for_epoch_end, cause_of
-from broker.replication.removals import purge_in, removals_of, spans_in
+from broker.replication.removals import purge_in, removals_of, spans_in, spans_of
 from broker.replication.roles import FollowerRole
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
@@ -122,6 +122,7 @@ class FollowerSession:
             acked_offset=partition.acknowledgeable_end_offset,
             removals=removals_of(log),
             claimed_start_offset=max(log.log_start_offset, log.unconfirmed_start_offset),
+            start_offset=log.log_start_offset,
         )
         if partition.acknowledgeable_end_offset < log.log_end_offset:
             self._unsynced[subscription.handle] = subscription
@@ -268,6 +269,19 @@ class FollowerSession:
             self._start_anew(
                 partition, refusal.log_start_offset, reasons.MissedPurge(purge_in(refusal.removals)), refusal
             )
+        elif cause == Refusal.ABOVE_LOG_START:
+            self._restore_start(partition, refusal)
+        else:
+            self._retry_later(partition.key)
+
+    def _restore_start(self, partition: Partition, refusal: Refusal) -> None:
+        log, epochs = partition.log, spans_of(refusal.epochs)
+        if log.log_start_offset == log.log_end_offset < refusal.high_watermark:
+            # No election can choose a replica below the high watermark, and its log may start within a batch.
+            self._start_anew(partition, refusal.log_start_offset, reasons.Empty(), refusal)
+        elif epochs and 0 <= epochs[0].first_offset < epochs[-1].next_offset == log.log_start_offset:
+            partition.restore_start(refusal.segment_base_offsets, epochs)
+            self.follow(partition)
         else:
             self._retry_later(partition.key)
 

@@ -5,7 +5,7 @@ follower confirm it, or at once if it is the only replica. Call these functions 
 """
 
 from broker.log.deletion import delete
-from broker.log.deletion.reasons import DeletedByReplica, ImportedStart
+from broker.log.deletion.reasons import ConfirmedByFollower, ImportedStart
 from broker.log.partition_log import PartitionLog
 from broker.replication.roles import LeaderRole
 from cluster.metadata.image import PartitionImage
@@ -34,7 +34,7 @@ def trust(log: PartitionLog) -> None:
 def compare(log: PartitionLog, role: LeaderRole, follower: int, claimed_start_offset: int) -> bool:
     """Apply a leader's claim as far as a follower's agrees with it. Return whether the log start offset has moved."""
     offset = min(log.unconfirmed_start_offset, claimed_start_offset, log.log_end_offset)
-    has_moved = delete.before(log, offset, DeletedByReplica(claimed_start_offset))
+    has_moved = delete.before(log, offset, ConfirmedByFollower(claimed_start_offset))
     role.start_compared_with |= {follower}
     if offset == log.unconfirmed_start_offset or role.followers.keys() <= role.start_compared_with:
         forget(log)

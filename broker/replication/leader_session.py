@@ -28,7 +28,7 @@ from broker.replication.frames import (
     is_short,
 )
 from broker.replication.partition import Partition
-from broker.replication.refusals import log_refusal, metadata_refusal
+from broker.replication.refusals import log_refusal, metadata_refusal, start_refusal
 from broker.replication.removals import purge_in, spans_in
 from broker.replication.send_window import SendWindow
 from cluster.errors import ErrorCode, KafkaError
@@ -287,7 +287,8 @@ class LeaderSession:
             raise FrameError(
                 f"handle {request.handle} is in use, or the limit of {SUBSCRIPTIONS_MAX} subscriptions is reached"
             )
-        if len(request.topic_id) != 16 or not 0 <= request.acked_offset <= request.end_offset:
+        offsets = (request.start_offset, request.acked_offset)
+        if len(request.topic_id) != 16 or not all(0 <= each <= request.end_offset for each in offsets):
             raise FrameError("a subscription has an invalid topic id or offset")
         partition = self._find(TopicIdPartition(Uuid(request.topic_id), request.partition))
         if partition is None:
@@ -313,6 +314,9 @@ class LeaderSession:
             if len(partition.log.given_up) > len(request.removals.given_up):
                 self._refuse(log_refusal(request.handle, Refusal.MISSED_GIVE_UP, partition))
                 return
+        if (refusal := start_refusal(request, partition)) is not None:
+            self._refuse(refusal)
+            return
         subscription = Subscription(self, request.handle, partition, request.end_offset, purge)
         self._subscriptions[request.handle] = subscription
         partition.watchers[subscription] = None

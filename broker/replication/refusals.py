@@ -18,6 +18,7 @@ _ERROR_CODES: Final = {
     Refusal.MISSED_PURGE: ErrorCode.OFFSET_OUT_OF_RANGE,
     Refusal.MISSED_GIVE_UP: ErrorCode.KAFKA_STORAGE_ERROR,
     Refusal.LEADER_DAMAGED: ErrorCode.KAFKA_STORAGE_ERROR,
+    Refusal.ABOVE_LOG_START: ErrorCode.KAFKA_STORAGE_ERROR,
 }
 
 
@@ -34,11 +35,31 @@ def log_refusal(handle: int, cause: "Refusal.Cause", partition: Partition) -> Re
         error_code=_ERROR_CODES[cause],
         diverging=cause == Refusal.DIVERGED,
         log_start_offset=log.log_start_offset,
+        high_watermark=log.high_watermark,
         removals=removals_of(log),
     )
     if partition.tiers.remote is not None and log.knows_producers and cause != Refusal.LEADER_DAMAGED:
         # Evicted batches may be seconds old, so their producers may still retry them.
         refusal.producers = render_snapshot(log.producers.before(log.log_start_offset, WINDOWS_MAX))
+    return refusal
+
+
+def start_refusal(request: Subscribe, partition: Partition) -> Refusal | None:
+    """Refuse a follower that has deleted records which its leader has intact. Only the leader decides the log start.
+
+    Each replica of a tiered partition starts where it has evicted to.
+    """
+    log = partition.log
+    if request.start_offset <= log.log_start_offset or partition.tiers.remote is not None:
+        return None
+    if log.unconfirmed_start_offset or any(each.first_offset < request.start_offset for _, each in log.damage()):
+        return None
+    refusal = log_refusal(request.handle, Refusal.ABOVE_LOG_START, partition)
+    refusal.segment_base_offsets.extend(
+        each.base_offset for each in log.segments if each.base_offset < request.start_offset
+    )
+    for span in log.epochs.spans(log.log_start_offset, request.start_offset):
+        refusal.epochs.add(**span._asdict())
     return refusal
 
 

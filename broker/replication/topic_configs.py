@@ -1,4 +1,4 @@
-"""Resolves a topic's effective config on this broker: its own keys, then the broker's, then the defaults. No I/O.
+"""Resolves a topic's effective config on this broker: its own keys, then the brokers', then the defaults. No I/O.
 
 Differs from Kafka: the coordinators' topics are flushed before each acknowledgement while any other topic is. A power
 cut would otherwise keep the records of a transaction, and lose its outcome and its offsets.
@@ -6,6 +6,7 @@ cut would otherwise keep the records of a transaction, and lose its outcome and 
 
 from collections.abc import Mapping
 
+from broker.agreement.settings import AgreedSettings
 from broker.log.config import CleanupPolicy, LogConfig
 from broker.replication.partition import ReplicationConfig
 from cluster.config.keys import INTERNAL_SEGMENT_BYTES, TOPIC_KEYS
@@ -58,12 +59,14 @@ class TopicConfigs:
     def __init__(self, properties: BrokerProperties, broker_id: int) -> None:
         self._properties = properties
         self._broker_id = broker_id
+        self.agreed = AgreedSettings(broker_id, properties)
         #: A cache keyed by the topic's own overrides. It is valid until the broker's keys or the batch limit change.
         self._cache: dict[frozenset[tuple[str, str]], tuple[LogConfig, ReplicationConfig]] = {}
-        self._broker_keys: Mapping[str, str] = {}
+        self._shared: object = None
         self._batch_bytes_max = BATCH_BYTES_MAX
         self._seen_configs: object = None
         self._seen_brokers: object = None
+        self._seen_agreed: object = None
         self._has_flushed_topic = False
 
     def text(self, image: MetadataImage, topic: str, name: str) -> str:
@@ -85,8 +88,15 @@ class TopicConfigs:
     def default_text(self, image: MetadataImage, name: str) -> str:
         """Return the value for a topic that does not set the key."""
         key = TOPIC_KEYS[name]
+        if (agreed := self.agreed.values(image).get(key.broker_key)) is not None:
+            return agreed
         dynamic = image.broker_config(self._broker_id).get(key.broker_key) if key.broker_key else None
         return dynamic if dynamic is not None else self._properties.topic_default(key)
+
+    def shared_inputs(self, image: MetadataImage) -> object:
+        """Return what the configs of all topics depend on. The result is the same object until that changes."""
+        self._follow(image)
+        return self._shared
 
     def log_config(self, image: MetadataImage, topic: str) -> LogConfig:
         return self._resolve(image, topic)[0]
@@ -102,12 +112,15 @@ class TopicConfigs:
                 and _parse(_FLUSH_MESSAGES, values[_FLUSH_MESSAGES]) == 1
                 for (kind, _), values in image.configs.items()
             )
-        if self._seen_configs is not image.configs or self._seen_brokers is not image.brokers:
-            self._seen_configs, self._seen_brokers = image.configs, image.brokers
-            shared = (image.broker_config(self._broker_id), batch_bytes_max(image))
-            if shared != (self._broker_keys, self._batch_bytes_max):
-                self._broker_keys, self._batch_bytes_max = shared
-                self._cache.clear()
+        agreed = self.agreed.values(image)
+        if self._seen_configs is image.configs and self._seen_brokers is image.brokers and self._seen_agreed is agreed:
+            return
+        self._seen_configs, self._seen_brokers, self._seen_agreed = image.configs, image.brokers, agreed
+        self._batch_bytes_max = batch_bytes_max(image)
+        shared = (image.broker_config(self._broker_id), agreed, self._batch_bytes_max)
+        if shared != self._shared:
+            self._shared = shared
+            self._cache.clear()
 
     def _resolve(self, image: MetadataImage, topic: str) -> tuple[LogConfig, ReplicationConfig]:
         self._follow(image)
@@ -146,7 +159,7 @@ class TopicConfigs:
             max_compaction_lag_ms=values.integer("max.compaction.lag.ms"),
             min_cleanable_dirty_ratio=values.number("min.cleanable.dirty.ratio"),
             file_delete_delay_ms=values.integer("file.delete.delay.ms"),
-            producer_id_expiration_ms=self._properties.integer("producer.id.expiration.ms"),
+            producer_id_expiration_ms=int(self.agreed.values(image)["producer.id.expiration.ms"]),
             remote_storage_enable=values.get(ENABLE) is True,
             remote_copy_disable=values.get(COPY_DISABLE) is True,
             remote_copy_lag_ms=values.integer("remote.copy.lag.ms"),

@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
-from broker.log.retention import NO_TIME, SegmentInfo
-from broker.maintenance.peer_clocks import PeerClocks
+from broker.agreement.witnesses import Witnesses
+from broker.log.retention import SegmentInfo
 from broker.maintenance.repair.ranges import offsets_text
 from broker.maintenance.step_runner import LogChanged
 from broker.replication.cached_reads import when_cached
@@ -60,7 +60,7 @@ class TieringServices(NamedTuple):
     marks: StoreMarks
     watch: StoreWatch
     commits: Commits
-    peer_clocks: PeerClocks
+    witnesses: Witnesses
     clock: Clock
     rng: Rng
     properties: BrokerProperties
@@ -446,12 +446,15 @@ class TieredLeader:
     async def _apply_retention(self) -> None:
         if not self._remote.is_enabled or self._clock.now_ms() < self._retention_ms:
             return
-        time = await self._services.peer_clocks.agreed_time(self.partition) or NO_TIME
+        if (time := self._services.witnesses.time_for(self.partition.image)) is None:
+            return
         pending = await when_cached(self._log.files, self._pending_segments)
         start_offset = self.partition.tiers.start_offset
         uploaded, config = self._committed.manifest.entries, self._log.config
         due_offset = await self._pages.resolve(
-            partial(policy.retention_start, uploaded, start_offset, pending, config, time.earliest_ms)
+            partial(
+                policy.retention_start, uploaded, start_offset, pending, config, time.earliest_ms, self._log.arrivals
+            )
         )
         self._check()
         if start_offset < (due_offset := min(due_offset, self.partition.high_watermark)) and config is self._log.config:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from crc32c import crc32c
 
+from broker.log.arrivals import Arrivals, capped
 from broker.log.catalog.entry import Span
 from broker.log.config import LogConfig
 from broker.log.epochs import LeaderEpochs
@@ -57,6 +58,7 @@ def retention_start(
     pending: Sequence[SegmentInfo],
     config: LogConfig,
     now_ms: int,
+    arrivals: Arrivals,
     load: tree.Load,
 ) -> int:
     """Return the offset below which retention deletes both tiers, or 0.
@@ -67,7 +69,10 @@ def retention_start(
         return 0
     entries = tree.trimmed(uploaded, start_offset, load)
     while True:
-        infos = [*map(_info, entries), *pending]
+        infos = [
+            each._replace(max_timestamp=capped(arrivals, each.next_offset - 1, each.max_timestamp))
+            for each in (*map(_info, entries), *pending)
+        ]
         count = count_past_limits(infos, config.retention_ms, config.retention_bytes, now_ms)
         if count >= len(entries) or not isinstance(page := entries[count], Page):
             return infos[count - 1].next_offset if count else 0
@@ -75,7 +80,7 @@ def retention_start(
 
 
 def _info(entry: Entry) -> SegmentInfo:
-    """A page expires once all its segments have, which one without a timestamp never does."""
+    """A page expires once all its segments have, which one without a timestamp does only by its arrival."""
     timestamp = NO_TIMESTAMP if entry.min_timestamp == NO_TIMESTAMP else entry.max_timestamp
     return SegmentInfo(entry.base_offset, entry.next_offset, entry.size, timestamp)
 

@@ -5,9 +5,9 @@ from collections.abc import Callable, Coroutine, Iterator
 from dataclasses import replace
 from typing import Any, Final
 
+from broker.agreement.witnesses import Witnesses
 from broker.log.remote.reader import OffsetRange
 from broker.maintenance.pacing import Pacer
-from broker.maintenance.peer_clocks import PeerClocks
 from broker.maintenance.repair.ranges import DamagedRange
 from broker.metadata.commands import Controller
 from broker.replication.manager import ReplicaManager
@@ -62,7 +62,7 @@ class Tiering:
         replicas: ReplicaManager,
         controller: Controller,
         damaged_ranges: Callable[[], list[DamagedRange]],
-        peer_clocks: PeerClocks,
+        witnesses: Witnesses,
         clock: Clock,
         rng: Rng,
         spawner: Spawner,
@@ -87,7 +87,7 @@ class Tiering:
             marks=marks,
             watch=self.watch,
             commits=Commits(broker_id, controller),
-            peer_clocks=peer_clocks,
+            witnesses=witnesses,
             clock=clock,
             rng=rng,
             properties=properties,

@@ -22,6 +22,7 @@ def health_findings(health: Health) -> Iterator[Finding]:
         if problem not in of_tiers:
             yield Finding(Severity.PROBLEM, "cluster", problem, cure)
     yield from _tier_findings(health)
+    yield from (Finding(Severity.WARNING, "brokers", text, cure) for text, cure in health.notices.items())
     for subject in health.unchecked():
         yield Finding(Severity.SKIPPED, "cluster", f"not checked: {subject}")
     if health.has_no_controller:

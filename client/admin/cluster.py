@@ -125,6 +125,8 @@ class LogDir:
     certificate_expiry_ms: int | None = None
     #: From when that certificate is overdue for renewal. None before Blumfeld 0.8.0.
     certificate_warning_ms: int | None = None
+    #: Settings that differ between brokers, and overdue retention or compaction: each description with its cure.
+    notices: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -349,6 +351,7 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int, sent_ms: int, rec
             certificate_expiry_ms=result.certificate_expiry_ms if result.certificate else None,
             certificate_warning_ms=result.certificate_warning_ms or None,
             offline_problem=result.offline_problem,
+            notices={each.text: each.cure for each in result.notices},
             strays=tuple(result.strays),
             damage=tuple(
                 DamagedOffsets(

@@ -127,6 +127,12 @@ class Health:
     def tiers(self) -> TierReports:
         return TierReports(self.topics, self.log_dirs)
 
+    @cached_property
+    def notices(self) -> dict[str, str]:
+        """What the brokers warn of, each with its cure. Several brokers may give the same warning."""
+        reported = (each for dirs in self.log_dirs.values() if not isinstance(dirs, KafkaError) for each in dirs)
+        return {text: cure for each in reported for text, cure in each.notices.items()}
+
     @property
     def stops_writes(self) -> bool:
         """Whether some partition takes no write with acks=all."""
@@ -300,6 +306,7 @@ class Health:
         """Return one sentence for each thing that is not a problem yet, but will become one."""
         return (
             self.tiers.warnings()
+            + [f"{text} -> {cure}" for text, cure in self.notices.items()]
             + [
                 f"controller {each.node_id} is not a voter: stop it, or run `blumfeld quorum add {each.node_id}`"
                 for each, _ in self.observers()

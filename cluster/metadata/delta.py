@@ -55,10 +55,6 @@ class MetadataDelta:
     to_delete: tuple[RemovedReplica, ...] = ()
     #: Existing topics whose config overrides or mirror state changed.
     topic_configs: tuple[str, ...] = ()
-    #: Whether the dynamic config of this broker, or the cluster-wide default, changed.
-    broker_config: bool = False
-    #: Brokers that were registered, changed or unregistered.
-    brokers: tuple[int, ...] = ()
 
 
 def delta_of(broker_id: int, old: MetadataImage, new: MetadataImage) -> MetadataDelta:
@@ -97,8 +93,6 @@ def delta_of(broker_id: int, old: MetadataImage, new: MetadataImage) -> Metadata
         to_stop=tuple(to_stop),
         to_delete=tuple(to_delete),
         topic_configs=tuple(sorted(name for name in reconfigured if name in new.topic_ids)),
-        broker_config=_broker_config_changed(broker_id, old, new),
-        brokers=_changed_brokers(old, new),
     )
 
 
@@ -138,20 +132,3 @@ def _changed_mirrors(old: MetadataImage, new: MetadataImage) -> list[str]:
         return []
     changed = [name for name, state in new.mirrors.items() if old.mirrors.get(name) is not state]
     return [*changed, *(old.mirrors.keys() - new.mirrors.keys())]
-
-
-def _broker_config_changed(broker_id: int, old: MetadataImage, new: MetadataImage) -> bool:
-    keys = ((ResourceType.BROKER, ""), (ResourceType.BROKER, str(broker_id)))
-    return old.configs is not new.configs and any(old.configs.get(key) is not new.configs.get(key) for key in keys)
-
-
-def _changed_brokers(old: MetadataImage, new: MetadataImage) -> tuple[int, ...]:
-    if old.brokers is new.brokers:
-        return ()
-    return tuple(
-        sorted(
-            broker_id
-            for broker_id in {*old.brokers, *new.brokers}
-            if old.brokers.get(broker_id) is not new.brokers.get(broker_id)
-        )
-    )

@@ -35,7 +35,7 @@ class Hello(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., echoes: bool = ..., reads_short_frames: bool = ...) -> None: ...
 
 class Subscribe(_message.Message):
-    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "end_offset", "last_epoch", "acked_offset", "removals", "claimed_start_offset", "asks_for_epoch_end")
+    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "end_offset", "last_epoch", "acked_offset", "removals", "claimed_start_offset", "asks_for_epoch_end", "start_offset")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -46,6 +46,7 @@ class Subscribe(_message.Message):
     REMOVALS_FIELD_NUMBER: _ClassVar[int]
     CLAIMED_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     ASKS_FOR_EPOCH_END_FIELD_NUMBER: _ClassVar[int]
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     handle: int
     topic_id: bytes
     partition: int
@@ -56,7 +57,8 @@ class Subscribe(_message.Message):
     removals: Removals
     claimed_start_offset: int
     asks_for_epoch_end: bool
-    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., acked_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., claimed_start_offset: _Optional[int] = ..., asks_for_epoch_end: bool = ...) -> None: ...
+    start_offset: int
+    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., acked_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., claimed_start_offset: _Optional[int] = ..., asks_for_epoch_end: bool = ..., start_offset: _Optional[int] = ...) -> None: ...
 
 class Removals(_message.Message):
     __slots__ = ("purge_offset", "purge_stamp", "given_up")
@@ -95,7 +97,7 @@ class LeaderFrame(_message.Message):
     def __init__(self, handles: _Optional[_Iterable[int]] = ..., high_watermarks: _Optional[_Iterable[int]] = ..., log_start_offsets: _Optional[_Iterable[int]] = ..., lengths: _Optional[_Iterable[int]] = ..., refusals: _Optional[_Iterable[_Union[Refusal, _Mapping]]] = ..., echo: _Optional[int] = ...) -> None: ...
 
 class Refusal(_message.Message):
-    __slots__ = ("handle", "error_code", "diverging", "diverging_epoch", "diverging_end_offset", "log_start_offset", "removals", "producers", "cause")
+    __slots__ = ("handle", "error_code", "diverging", "diverging_epoch", "diverging_end_offset", "log_start_offset", "removals", "producers", "cause", "segment_base_offsets", "epochs", "high_watermark")
     class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         UNNAMED: _ClassVar[Refusal.Cause]
@@ -106,6 +108,7 @@ class Refusal(_message.Message):
         MISSED_PURGE: _ClassVar[Refusal.Cause]
         MISSED_GIVE_UP: _ClassVar[Refusal.Cause]
         LEADER_DAMAGED: _ClassVar[Refusal.Cause]
+        ABOVE_LOG_START: _ClassVar[Refusal.Cause]
     UNNAMED: Refusal.Cause
     METADATA_DIFFERS: Refusal.Cause
     DIVERGED: Refusal.Cause
@@ -114,6 +117,7 @@ class Refusal(_message.Message):
     MISSED_PURGE: Refusal.Cause
     MISSED_GIVE_UP: Refusal.Cause
     LEADER_DAMAGED: Refusal.Cause
+    ABOVE_LOG_START: Refusal.Cause
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     ERROR_CODE_FIELD_NUMBER: _ClassVar[int]
     DIVERGING_FIELD_NUMBER: _ClassVar[int]
@@ -123,6 +127,9 @@ class Refusal(_message.Message):
     REMOVALS_FIELD_NUMBER: _ClassVar[int]
     PRODUCERS_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
+    SEGMENT_BASE_OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    EPOCHS_FIELD_NUMBER: _ClassVar[int]
+    HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
     handle: int
     error_code: int
     diverging: bool
@@ -132,4 +139,26 @@ class Refusal(_message.Message):
     removals: Removals
     producers: bytes
     cause: Refusal.Cause
-    def __init__(self, handle: _Optional[int] = ..., error_code: _Optional[int] = ..., diverging: bool = ..., diverging_epoch: _Optional[int] = ..., diverging_end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., producers: _Optional[bytes] = ..., cause: _Optional[_Union[Refusal.Cause, str]] = ...) -> None: ...
+    segment_base_offsets: _containers.RepeatedScalarFieldContainer[int]
+    epochs: _containers.RepeatedCompositeFieldContainer[Span]
+    high_watermark: int
+    def __init__(self, handle: _Optional[int] = ..., error_code: _Optional[int] = ..., diverging: bool = ..., diverging_epoch: _Optional[int] = ..., diverging_end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., producers: _Optional[bytes] = ..., cause: _Optional[_Union[Refusal.Cause, str]] = ..., segment_base_offsets: _Optional[_Iterable[int]] = ..., epochs: _Optional[_Iterable[_Union[Span, _Mapping]]] = ..., high_watermark: _Optional[int] = ...) -> None: ...
+
+class BrokerView(_message.Message):
+    __slots__ = ("broker_id", "wall_ms", "metadata_offset", "settings")
+    class SettingsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    WALL_MS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    wall_ms: int
+    metadata_offset: int
+    settings: _containers.ScalarMap[str, str]
+    def __init__(self, broker_id: _Optional[int] = ..., wall_ms: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., settings: _Optional[_Mapping[str, str]] = ...) -> None: ...

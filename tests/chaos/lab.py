@@ -181,6 +181,11 @@ class Lab(Cluster):
 
         wait_for(gone, f"end of the processes of node {node_id}")
 
+    def edit_file(self, node_id: int, settings: Mapping[str, str]) -> None:
+        """Give one node further settings from its next start on."""
+        node = self.local.nodes[node_id - 1]
+        node.properties_file.write_text(render_properties(_properties(node) | self._settings | dict(settings)))
+
     def limit_files(self, node_id: int, count: int) -> None:
         """Limit the node's broker to `count` open files. Raises NotAllowed."""
         try:

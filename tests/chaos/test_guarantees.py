@@ -10,6 +10,7 @@ from tests.chaos.machine import run
 from tests.guarantees import rows
 
 SMOKE = (rows.all_nodes_lose_power_with_flushing, rows.two_nodes_lose_power)
+WRONG_CLOCKS = (rows.one_clock_is_days_ahead, rows.one_clock_is_days_behind)
 #: The lab shortens this for other tests.
 DEFAULTS = {"replica.lag.time.max.ms": BROKER_KEYS["replica.lag.time.max.ms"].default}
 
@@ -50,6 +51,9 @@ class Site:
     def shift_clock(self, node, skew_ms):
         self._lab.intercepts[node].jump_clock(skew_ms)
 
+    def edit_file(self, node, settings):
+        self._lab.edit_file(node, settings)
+
     def put_file(self, node, folder, name):
         (directory := self._lab.disks[node].folder / folder).mkdir()
         (directory / name).write_text("content")
@@ -65,6 +69,6 @@ class Site:
     "row", [pytest.param(row, marks=[pytest.mark.smoke] if row in SMOKE else []) for row in rows.ROWS]
 )
 def test_the_guarantee_holds(tmp_path, row):
-    with Lab(tmp_path, settings=DEFAULTS, intercepted=row is rows.one_clock_is_days_ahead) as lab:
+    with Lab(tmp_path, settings=DEFAULTS, intercepted=row in WRONG_CLOCKS) as lab:
         asyncio.run(row(Site(lab)))
         lab.check_logs()

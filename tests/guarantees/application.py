@@ -30,6 +30,8 @@ class Application:
         self._client = client
         self.admin = client(BackupAdmin)
         self.acknowledged, self.billed = [], set()
+        #: The errors that have ended a producer of orders.
+        self.refusals = []
         self._numbers = count()
         self._ordering = self._billing = None
         self._is_ordering = self._is_crashing = False
@@ -86,13 +88,15 @@ class Application:
 
     async def _order(self):
         while self._is_ordering:
-            with suppress(KafkaError):
+            try:
                 async with self._client(Producer) as producer:
                     while self._is_ordering:
                         number = next(self._numbers)
                         await producer.send_and_wait("orders", b"%d" % number, partition=number % PARTITIONS)
                         self.acknowledged.append(b"%d" % number)
                         await asyncio.sleep(0.1)
+            except KafkaError as error:
+                self.refusals.append(error)
 
     async def _bill_forever(self):
         group = {"group_id": "billing", "group_instance_id": "billing", "enable_auto_commit": "false"}

@@ -7,6 +7,8 @@ its way: "stop", "kill", "power", or "disk", which also loses the disk. `site.up
 import asyncio
 from contextlib import suppress
 
+from client.admin.cluster import ElectionType
+from client.admin.health import check_health
 from cluster.errors import KafkaError
 from tests.guarantees.application import Application, until
 
@@ -116,6 +118,29 @@ async def one_clock_is_days_ahead(site):
     await application.check()
 
 
+async def one_clock_is_days_behind(site):
+    application = await started(site)
+    site.shift_clock(1, -8 * 86_400_000)
+    await application.progress()
+    await application.check()
+    assert not application.refusals
+
+
+async def one_file_has_wrong_settings(site):
+    application = await started(site)
+    await site.down({1: "stop"})
+    site.edit_file(
+        1, {"log.retention.ms": "1", "log.retention.check.interval.ms": "500", "log.cleanup.policy": "compact,delete"}
+    )
+    site.up(1)
+    await in_sync(application)
+    await application.admin.elect_leaders(ElectionType.PREFERRED)
+    await asyncio.sleep(SLOW_START_S)
+    warnings = (await check_health(application.admin, 10_000)).warnings()
+    assert any("'1' in the file of broker 1" in each for each in warnings), warnings
+    await application.check()
+
+
 async def a_disk_has_a_foreign_folder(site):
     application = await started(site)
     await site.down({1: "stop"})
@@ -135,5 +160,7 @@ ROWS = (
     all_nodes_lose_power_with_flushing,
     all_nodes_lose_power,
     one_clock_is_days_ahead,
+    one_clock_is_days_behind,
+    one_file_has_wrong_settings,
     a_disk_has_a_foreign_folder,
 )

@@ -21,7 +21,7 @@ from typing import Final
 from tests.sim import coverage, ledger
 from tests.sim.loop import PROCESS
 from tests.sim.run import Result, run
-from tests.sim.scenario import Scenario, draw, draw_with_file_faults
+from tests.sim.scenario import Scenario, draw, draw_with_file_faults, with_differing_nodes
 from tests.sim.schedule import format_schedule, parse_schedule
 from tests.sim.shrink import shrink
 
@@ -114,6 +114,8 @@ def _seeds(options: argparse.Namespace) -> list[Result]:
 
 def _scenario(options: argparse.Namespace, seed: int) -> Scenario:
     scenario = (draw_with_file_faults if options.storage else draw)(seed, options.duration)
+    if options.differing:
+        scenario = with_differing_nodes(scenario)
     if options.schedule is None:
         return scenario
     return replace(scenario, faults=parse_schedule(options.schedule.read_text()))
@@ -126,6 +128,7 @@ def _explain(options: argparse.Namespace, result: Result) -> None:
         faults = shrink(_scenario(options, result.seed), result.violation)
         print(f"# needs, with DURATION={options.duration:g}:\n{format_schedule(faults)}", end="")
     settings = f"SEED={result.seed} DURATION={options.duration:g}{' STORAGE=1' * options.storage}"
+    settings += " DIFFERING=1" * options.differing
     print(f"replay it with: make sim {settings}, and SCHEDULE=file for other faults")
 
 
@@ -140,6 +143,7 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     either.add_argument("--schedule", type=Path, help="a file with faults, in place of those of the seed")
     parser.add_argument("--storage", action="store_true", help="harm files in every seed, under little other load")
+    parser.add_argument("--differing", action="store_true", help="nodes with wrong clocks and settings in every seed")
     parser.add_argument("--log", action="store_true", help="what the servers log, in virtual time")
     parser.add_argument("--verbose", action="store_true", help="the scenarios, and what the runs came by")
     parser.add_argument("--no-shrink", dest="shrink", action="store_false", help="leave a failing schedule as it is")
@@ -170,7 +174,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             f"as a clock, {sum(result.faults for result in results)} faults, {acknowledged} writes acknowledged"
         )
     unseen = []
-    if len(results) >= coverage.SEEDS_MIN and options.schedule is None and not options.storage:
+    if len(results) >= coverage.SEEDS_MIN and options.schedule is None and not (options.storage or options.differing):
         unseen = coverage.missing(results)
         for first, second in coverage.unmet_pairs(results):
             print(f"never met: {first} and {second}")

@@ -28,6 +28,7 @@ WORKLOADS: Final = {
     "committed offsets": "commit NONE",
     "consumer groups": "groups commit NONE",
     "copiers": "copier commits",
+    "differing nodes": "nodes with wrong settings",
     "share groups": "share dead letters",
     "tiered storage": "reads from the store",
     "unclean elections": "unclean elections among different logs",
@@ -78,6 +79,7 @@ REQUIRED: Final = (
     "groups commit STALE_MEMBER_EPOCH",
     "groups loaded with members",
     "leaderless",
+    "nodes with a wrong clock",
     "voters added",
     "produce KAFKA_STORAGE_ERROR",
     "produce NOT_ENOUGH_REPLICAS",
@@ -99,7 +101,8 @@ REQUIRED: Final = (
 def unmet_pairs(results: Sequence[Result]) -> list[tuple[str, str]]:
     """Return the pairs of workloads and faults that no run had both of."""
     runs = {name: {each.seed for each in results if counter in each.coverage} for name, counter in _COUNTERS.items()}
-    return [(first, second) for first, second in combinations(runs, 2) if runs[first].isdisjoint(runs[second])]
+    pairs = [pair for pair in combinations(runs, 2) if pair != ("differing nodes", FaultKind.CLOCK_JUMP)]
+    return [(first, second) for first, second in pairs if runs[first].isdisjoint(runs[second])]
 
 
 def missing(results: Sequence[Result]) -> list[str]:

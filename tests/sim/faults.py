@@ -7,6 +7,7 @@ loses unsynced data, so these are injected only while all replicas are in sync, 
 import asyncio
 from typing import assert_never
 
+from tests.sim.differing_inputs import set_clock
 from tests.sim.file_faults import FileFaults
 from tests.sim.invariants import Observer
 from tests.sim.rot import Rot
@@ -293,9 +294,7 @@ class Injector:
 
     def _jump(self, machine: Machine, fault: Fault) -> None:
         self._count(fault)
-        machine.wall_skew_ms = fault.number
-        for running in machine.running.values():
-            running.clock.wall_skew_ms = machine.wall_skew_ms
+        set_clock(machine, fault.number)
 
 
 def _role_of(fault: Fault) -> str:

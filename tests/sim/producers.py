@@ -52,6 +52,15 @@ _REFUSED: Final = (
     ErrorCode.RECORD_LIST_TOO_LARGE,
     ErrorCode.INVALID_TIMESTAMP,
 )
+#: Errors that no client retries. The batches are valid, so only a node's wrong clock or setting can cause them.
+_FINAL: Final = (
+    ErrorCode.MESSAGE_TOO_LARGE,
+    ErrorCode.RECORD_LIST_TOO_LARGE,
+    ErrorCode.INVALID_TIMESTAMP,
+    ErrorCode.INVALID_RECORD,
+)
+#: The age of an idempotent producer's timestamps while nodes differ: more than the expiration of producers.
+BACKFILL_MS: Final = 2 * 86_400_000
 #: Errors that the current leader must never return to a producer that keeps its sequence order.
 _SEQUENCE_LOST: Final = (
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -126,6 +135,8 @@ class Producer:
         self._observer.count(f"produce {code.name}")
         if code is ErrorCode.DUPLICATE_SEQUENCE_NUMBER:
             return Kind.OK, None
+        if code in _FINAL and self._client.world.scenario.nodes_differ:
+            raise Violation(f"D1: {self._client.name} got the final error {code.name} from {partition}")
         if code in _SEQUENCE_LOST:
             self._on_lost_sequence(partition, code)
         self._client.forget_leader(partition)
@@ -292,7 +303,7 @@ class IdempotentProducer(Producer):
         return _request(
             batch.write,
             batch.write.values[0] % VALUE_PADDING_MAX,
-            WALL_START_MS + int(batch.write.invoked_s * 1000),
+            WALL_START_MS + int(batch.write.invoked_s * 1000) - BACKFILL_MS * self._client.world.scenario.nodes_differ,
             producer_id=self._producer_id,
             producer_epoch=self._producer_epoch,
             base_sequence=batch.base_sequence,

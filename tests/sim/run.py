@@ -22,6 +22,7 @@ from cluster.ids import TopicIdPartition
 from tests.sim.balancing import Balancing
 from tests.sim.bounds import idle_tasks_max, running_tasks
 from tests.sim.counters import leaks
+from tests.sim.differing_inputs import DifferingNodes
 from tests.sim.faults import Injector
 from tests.sim.groups import REST_S
 from tests.sim.loop import Violation
@@ -156,7 +157,13 @@ async def _story(world: World, workload: Workload, tiering: Tiering) -> None:
     workload.start()
     workload.groups.start(injector)
     workload.copying.start(injector)
-    scripts = (Balancing(world, workload), UncleanElections(world, workload), stored_topics, tiering)
+    scripts = (
+        Balancing(world, workload),
+        UncleanElections(world, workload),
+        stored_topics,
+        tiering,
+        DifferingNodes(world),
+    )
     for script in scripts:
         script.start(injector)
     await injector.run()

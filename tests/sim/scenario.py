@@ -55,6 +55,17 @@ _REMOVING_PROPERTIES: Final = {
     "offsets.topic.segment.bytes": "2048",
     "transaction.state.log.segment.bytes": "2048",
 }
+#: Kafka's default limits, within which nothing expires in a run unless a node acts on a wrong value; frequent checks.
+_EXPIRING_PROPERTIES: Final = {
+    "log.retention.ms": "604800000",
+    "producer.id.expiration.ms": "86400000",
+    "offsets.retention.minutes": "10080",
+    "log.cleaner.backoff.ms": "500",
+    "log.retention.check.interval.ms": "1000",
+    "producer.id.expiration.check.interval.ms": "1000",
+    "offsets.retention.check.interval.ms": "1000",
+    "transaction.remove.expired.transaction.cleanup.interval.ms": "1000",
+}
 TIERING_PROPERTIES: Final = {
     "blumfeld.remote.storage.url": "s3://simulated",
     "blumfeld.remote.storage.timeout.ms": "1000",
@@ -195,11 +206,14 @@ class Scenario:
     #: Whether a script brings about unclean elections in a topic of its own.
     unclean_elections: bool = False
     stored: tuple[StoredPlan, ...] = ()
+    #: Whether a script gives one node after another a wrong clock or wrong settings.
+    nodes_differ: bool = False
 
     def describe(self) -> str:
         lines = [
             f"seed {self.seed}: {self.duration_s} s, {self.weather}, syncs {self.sync_s}, {self.properties}",
             f"  writes {self.pause_s}, chores {self.chores_s}, changes of voters {self.voter_changes_s}",
+            *["  nodes differ"] * self.nodes_differ,
         ]
         lines += [
             f"  {each}"
@@ -218,12 +232,16 @@ def draw(seed: int, duration_s: float = 40.0) -> Scenario:
         drawn = _with_voter_changes(drawn)
     rng = random.Random(seed * 67_867_967 + 7)
     drawn = _with_share_group(drawn, rng) if rng.random() < 1 / 3 else drawn
-    rng = random.Random(seed * 198_491_317 + 29)
-    return (
-        _with_file_faults(_with_stored_topics(drawn, (_stored(rng), *_tiered(seed, 0.6))), rng)
-        if seed % 5 == 2
-        else drawn
-    )
+    if seed % 5 == 2:
+        rng = random.Random(seed * 198_491_317 + 29)
+        drawn = _with_file_faults(_with_stored_topics(drawn, (_stored(rng), *_tiered(seed, 0.6))), rng)
+    return with_differing_nodes(drawn) if seed % 3 == 1 else drawn
+
+
+def with_differing_nodes(drawn: Scenario) -> Scenario:
+    """Only one clock at a time may be wrong, so the script takes the place of the clock jumps."""
+    faults = tuple(fault for fault in drawn.faults if fault.kind is not FaultKind.CLOCK_JUMP)
+    return replace(drawn, properties=drawn.properties | _EXPIRING_PROPERTIES, faults=faults, nodes_differ=True)
 
 
 def draw_without_share_group(seed: int, duration_s: float = 40.0) -> Scenario:
@@ -522,7 +540,7 @@ def _properties(rng: random.Random) -> dict[str, str]:
         "log.index.interval.bytes": rng.choice(("64", "4096")),
         "log.retention.check.interval.ms": rng.choice(("1000", "300000")),
         "log.retention.ms": "-1",
-        # As in Kafka, a producer whose id expires after a clock jump may write duplicates.
+        # Several clocks may jump, and a producer whose id has expired may write duplicates.
         "producer.id.expiration.ms": str(2**31 - 1),
         "leader.imbalance.check.interval.seconds": rng.choice(("3", "300")),
         "replica.fetch.max.bytes": rng.choice(("4096", "1048576")),

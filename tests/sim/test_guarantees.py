@@ -17,6 +17,7 @@ from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceT
 from cluster.storage import replace_file
 from tests.guarantees.rows import FLUSHED, NODES, ROWS, SLOW_START_S, in_sync, started
 from tests.sim import disk
+from tests.sim.differing_inputs import give, set_clock
 from tests.sim.disk import Folder, Medium, SimDisk
 from tests.sim.story_cluster import StoryCluster
 
@@ -68,8 +69,10 @@ class Site(StoryCluster):
         return links
 
     def shift_clock(self, node, skew_ms):
-        for running in self.world.machines[node].running.values():
-            running.clock.wall_skew_ms = skew_ms
+        set_clock(self.world.machines[node], skew_ms)
+
+    def edit_file(self, node, settings):
+        give(self.world, node, settings)
 
     def put_file(self, node, folder, name):
         files = SimDisk(self.world.machines[node].media["broker"], self.world.loop.new_process("operator", "clients"))

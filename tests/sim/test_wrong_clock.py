@@ -5,22 +5,21 @@ import asyncio
 import pytest
 
 from client.producer.producer import Producer
+from tests.sim.differing_inputs import DAY_MS, set_clock
 from tests.sim.test_tiered_changes import limit_disks
 from tests.sim.tiered_cluster import TieredCluster, value, values
-
-DAY_MS = 86_400_000
 
 
 async def shift_clocks(lab, nodes, days):
     """Let some clocks be wrong during several checks of retention and compaction."""
     for skew_ms in (days * DAY_MS, 0):
         set_clocks(lab, nodes, skew_ms)
-        await asyncio.sleep(3)
+        await asyncio.sleep(4)
 
 
 def set_clocks(lab, nodes, skew_ms):
     for node in nodes:
-        lab.world.machines[node].running["broker"].clock.wall_skew_ms = skew_ms
+        set_clock(lab.world.machines[node], skew_ms)
 
 
 @pytest.mark.parametrize("is_nearly_full", [False, True])

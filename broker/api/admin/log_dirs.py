@@ -8,7 +8,8 @@ unknown partition.
 DescribeLogDirs, versions 1-5. Version 3 adds a top-level error (KIP-784), version 4 the size of the disk (KIP-827),
 version 5 whether a directory is cordoned (KIP-1066), which it never is. From version 2, a client can request the stray
 logs, the damaged offsets, the log ends of leaderless partitions, whether the disk hangs, the state of tiered storage,
-the time, and the expiry of certificates with a tagged field of ours. A partition's size is that of its local log.
+the time, the expiry of certificates, differing settings and overdue work with a tagged field of ours. A partition's
+size is that of its local log.
 A broker whose disk is full reports no usable bytes, because its reserve is not for records. A hung disk is reported
 without its size and its stray logs, because asking for them could block the event loop.
 """
@@ -16,6 +17,7 @@ without its size and its stray logs, because asking for them could block the eve
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
+from broker.maintenance.overdue import Notice
 from broker.maintenance.repair.loop import LogRepair
 from broker.replication.leaderless import LeaderlessLogs
 from broker.replication.lookup import ReplicaLookup
@@ -40,6 +42,7 @@ from cluster.wire.messages.log_dirs import (
     AlterReplicaLogDirTopicResult,
     DescribeLogDirsDamage,
     DescribeLogDirsLeaderless,
+    DescribeLogDirsNotice,
     DescribeLogDirsPartition,
     DescribeLogDirsRequest,
     DescribeLogDirsResponse,
@@ -76,7 +79,10 @@ class DiskSpace(Protocol):
 
 
 class LogDirsApi:
-    """Handles the log directory APIs. `log_dir` is the path of the log directory, as shown to clients."""
+    """Handles the log directory APIs. `log_dir` is the path of the log directory, as shown to clients.
+
+    `clock` is the clock of this machine, even if the other machines outvote it.
+    """
 
     def __init__(
         self,
@@ -89,7 +95,9 @@ class LogDirsApi:
         clock: Clock,
         certificate_expiries: Callable[[], list[CertificateExpiry]],
         tiering: Tiering | None = None,
+        notices: Callable[[], Steps[list[Notice]]] | None = None,
     ) -> None:
+        self._notices = notices
         self._tiering = tiering
         self._repair = repair
         self._log_dir = log_dir
@@ -153,6 +161,8 @@ class LogDirsApi:
                 yield
         topics = (DescribeLogDirsTopic(name=name, partitions=by_topic[name]) for name in sorted(by_topic))
         result = DescribeLogDirsResult(log_dir=self._log_dir, topics=(yield from collect(topics)))
+        if request.include_strays and self._notices is not None:
+            result.notices = [DescribeLogDirsNotice(**each._asdict()) for each in (yield from self._notices())]
         is_hung = self._is_disk_hung()
         if request.include_strays:
             result.is_hung = is_hung

@@ -2,7 +2,8 @@
 
 The first edit leads from an empty catalog to a whole one. Each later edit has the next sequence number, the logs that
 have changed, and of their segments only those that have changed. A log's row may be followed by a row with its sync
-state as one string, which 0.6.0 takes for the removal of an unknown log.
+state, and by a row with its arrivals if those have changed. Each is one string, which a release without that row takes
+for the removal of an unknown log.
 """
 
 import json
@@ -13,6 +14,7 @@ from crc32c import crc32c
 
 from broker.log.catalog.entry import (
     NOT_SYNCED,
+    Arrival,
     Checksum,
     Damage,
     LogEntry,
@@ -87,6 +89,9 @@ def parse(content: bytes) -> tuple[Contents, int]:
             elif name.startswith("["):
                 directory, is_flushed, outdated = json.loads(name)
                 logs[directory] = logs[directory]._replace(sync_state=SyncState(is_flushed, tuple(outdated)))
+            elif name.startswith("{"):
+                ((directory, arrivals),) = json.loads(name).items()
+                logs[directory] = logs[directory]._replace(arrivals=tuple(map(Arrival._make, arrivals)))
             else:
                 logs.pop(name, None)
         contents = Contents(sequence, logs, clean_epoch)
@@ -98,8 +103,13 @@ def _rows(name: str, old: LogEntry | None, new: LogEntry | None) -> list[object]
         return [[name]]
     before = set(() if old is None else old.segments)
     removed = sorted(each.base_offset for each in before.difference(new.segments))
-    row = [name, new.topic_id.hex(), removed, [each for each in new.segments if each not in before], *new[2:-1]]
-    return [row] if new.sync_state == NOT_SYNCED else [row, [json.dumps([name, *new.sync_state])]]
+    row = [name, new.topic_id.hex(), removed, [each for each in new.segments if each not in before], *new[2:-2]]
+    rows: list[object] = [row]
+    if new.sync_state != NOT_SYNCED:
+        rows.append([json.dumps([name, *new.sync_state])])
+    if new.arrivals != (() if old is None else old.arrivals):
+        rows.append([json.dumps({name: new.arrivals}, separators=(",", ":"))])
+    return rows
 
 
 def _entry(old: LogEntry | None, fields: list[Any]) -> LogEntry:
@@ -122,6 +132,7 @@ def _entry(old: LogEntry | None, fields: list[Any]) -> LogEntry:
         tuple(map(Span._make, to_remove)),
         lost_until,
         unconfirmed_start,
+        arrivals=() if old is None else old.arrivals,
     )
 
 

@@ -109,6 +109,13 @@ NOT_SYNCED: Final = SyncState()
 NOTHING_LOST: Final = -1
 
 
+class Arrival(NamedTuple):
+    """All offsets below `end_offset` had arrived by `wall_ms`."""
+
+    end_offset: int
+    wall_ms: int
+
+
 class LogEntry(NamedTuple):
     topic_id: Uuid
     #: Never empty. The name of each file is durable, unless the log has no offsets.
@@ -132,6 +139,8 @@ class LogEntry(NamedTuple):
     #: `broker/replication/imported_start.py` settles it.
     unconfirmed_start_offset: int = 0
     sync_state: SyncState = NOT_SYNCED
+    #: See `broker/log/arrivals.py`.
+    arrivals: tuple[Arrival, ...] = ()
 
     @property
     def claimed_start_offset(self) -> int:

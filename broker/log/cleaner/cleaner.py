@@ -8,7 +8,7 @@ Source: KIP-58 (compaction lag), KIP-354 (maximum lag), KIP-534 (tombstones).
 
 from collections.abc import Iterator, Sequence
 
-from broker.log import names
+from broker.log import arrivals, names
 from broker.log.catalog.entry import Damage, Purge
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.cleaner.policy import DirtyPart, SealedSegment, find_dirty_part, group_segments
@@ -51,14 +51,20 @@ def _sealed_segments(log: PartitionLog) -> list[tuple[Segment, SealedSegment]]:
                 segment.base_offset,
                 segment.next_offset,
                 segment.size,
-                first_timestamp=segment.load_first_timestamp() if with_first else NO_TIMESTAMP,
-                max_timestamp=segment.max_timestamp if with_max else NO_TIMESTAMP,
+                first_timestamp=_oldest_time_of(log, segment) if with_first else NO_TIMESTAMP,
+                max_timestamp=log.newest_time_of(segment) if with_max else NO_TIMESTAMP,
                 ends_in_empty_batch=segment.next_offset <= log.clean_end_offset and _ends_in_empty_batch(log, segment),
             ),
         )
         for segment in log.segments
         if not segment.active
     ]
+
+
+def _oldest_time_of(log: PartitionLog, segment: Segment) -> int:
+    if not segment.size:
+        return NO_TIMESTAMP
+    return arrivals.capped(log.arrivals, segment.base_offset, segment.load_first_timestamp())
 
 
 def _ends_in_empty_batch(log: PartitionLog, segment: Segment) -> bool:

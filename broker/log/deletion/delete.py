@@ -1,6 +1,6 @@
 """Deletes records. No other module may call the methods of a log that do so; `tests/test_tidy.py` checks that.
 
-Each function asserts the condition of its reason, sets aside the records that nobody has asked to delete and that may
+Each function checks the condition of its reason, sets aside the records that nobody has asked to delete and that may
 have no other copy, changes the log, and reports that to `FileCache.on_deletion`. All raise OSError. With
 `may_block=False` they raise WouldBlock instead of waiting, and no record has changed then.
 """
@@ -18,7 +18,6 @@ from broker.log.files import FileCache
 from broker.log.integrity import size_if_present
 from broker.log.partition_log import PartitionLog
 from broker.log.producers.state import ProducerStates
-from broker.log.retention import AgreedTime
 from broker.log.storage.removal import removal_of
 from broker.log.storage.segment import Segment
 from cluster.ids import TopicPartition
@@ -34,22 +33,16 @@ def before(log: PartitionLog, offset: int, reason: reasons.StartReason) -> bool:
     offsets = range(log.log_start_offset, offset)
     if not offsets:
         return False
-    assert reason.allows(log, offset), f"{log} must not start at {offset}: {reason}"
+    _require(reason.allows(log, offset), f"{log} must not start at {offset}: {reason.text}")
     copy = _set_aside(log, offsets, may_block=True) if isinstance(reason, reasons.ImportedStart) else ""
     log.increment_log_start_offset(offset)
     _report(log, offsets, reason.text, copy)
     return True
 
 
-def expired_segments(log: PartitionLog, time: AgreedTime) -> None:
-    """Remove the committed segments that are past retention or below the log start offset."""
-    before(log, log.retention_start_offset(time, log.high_watermark), reasons.Expired(time))
-    log.delete_all_below_start()
-
-
 def from_offset(log: PartitionLog, offset: int, reason: reasons.TruncationReason, *, may_block: bool) -> None:
     """Truncate the log. Raises LogCorrupt, and deletes nothing, if batches below `offset` must be repaired first."""
-    assert reason.allows(log, offset), f"{log} must not end at {offset}: {reason}"
+    _require(reason.allows(log, offset), f"{log} must not end at {offset}: {reason.text}")
     offsets = range(max(offset, log.log_start_offset), log.log_end_offset)
     copy = _set_aside(log, offsets, may_block=may_block)
     log.truncate_to(offset, may_block=may_block)
@@ -66,7 +59,7 @@ def all_records(
     producers: ProducerStates | None = None,
 ) -> None:
     """Start the log anew at `offset`. `purge` and `producers` are those of the log that is going to be fetched."""
-    assert reason.allows(log, offset), f"{log} must not start anew at {offset}: {reason}"
+    _require(reason.allows(log, offset), f"{log} must not start anew at {offset}: {reason.text}")
     offsets = range(log.log_start_offset, log.log_end_offset)
     match reason:
         case reasons.Diverged() | reasons.ContradictsStore():
@@ -90,7 +83,7 @@ def by_replacement(
     purge: Purge | None = None,
 ) -> Job[None]:
     """See `PartitionLog.replace_segments`. For a repair, this blocks unless `prepare_repair` has returned."""
-    assert reason.allows(log, old, new), f"{new} must not replace {old} of {log}: {reason}"
+    _require(reason.allows(log, old, new), f"{new} must not replace {old} of {log}: {reason.text}")
     copy = prepare_repair(log, old, reason, may_block=True) if isinstance(reason, reasons.Repaired) else ""
     replaced = log.replace_segments(old, new, purge)
     if isinstance(reason, reasons.Repaired):
@@ -114,7 +107,7 @@ def prepare_repair(log: PartitionLog, old: Sequence[Segment], reason: reasons.Re
 def unsynced_tail(files: FileCache, partition: TopicPartition, segment: Segment, reason: reasons.UnsyncedTail) -> None:
     """Cut off what follows the intact batches in the file of a segment that is being opened. Blocks."""
     if (size := segment.file.size() - segment.size) > 0:
-        assert reason.allows(segment.next_offset), f"{segment} must not end at {segment.next_offset}: {reason}"
+        _require(reason.allows(segment.next_offset), f"{segment} must not end at {segment.next_offset}: {reason.text}")
         piece = Piece(segment.path(names.LOG_SUFFIX), segment.size, size, segment.next_offset)
         copy = files.set_aside.copy(partition, None, [piece], sync=True, may_block=True)
         segment.file.truncate(segment.size)
@@ -127,7 +120,7 @@ def leftover_files(log: PartitionLog, base_offset: int, suffixes: Sequence[str])
     Below the log end offset, the catalog has replaced or removed their segment before the last process ended.
     """
     if names.LOG_SUFFIX in suffixes:
-        assert log.segments.floor(base_offset).base_offset != base_offset, f"{log} has a segment at {base_offset}"
+        _require(log.segments.floor(base_offset).base_offset != base_offset, f"{log} has a segment at {base_offset}")
         path = f"{log.directory}/{names.segment_file(base_offset, names.LOG_SUFFIX)}"
         if base_offset >= log.log_end_offset and (size := size_if_present(log.files.disk, path)):
             pieces, subject = [Piece(path, 0, size, base_offset)], f"the batches from offset {base_offset} on"
@@ -144,9 +137,15 @@ def prepare_removal(log: PartitionLog) -> None:
 
 
 def whole_log(logs: _LogDirectory, log: PartitionLog, reason: reasons.NoLongerReplica) -> None:
-    assert reason.allows(log), f"{log} must not be deleted"
+    _require(reason.allows(log), f"{log} must not be deleted")
     logs.delete_partition(log.partition)
     _report_subject(log.files, log.partition, "the log and its directory", reason.text, "")
+
+
+def _require(is_allowed: bool, refusal: str) -> None:
+    """Like `assert`, but also under `python -O`."""
+    if not is_allowed:
+        raise AssertionError(refusal)
 
 
 def _set_aside(log: PartitionLog, offsets: range, *, may_block: bool) -> str:

@@ -14,7 +14,7 @@ from broker.log.retention import AgreedTime
 from broker.log.storage.segment import Segment
 from cluster.bucket.manifest import RemoteSegment
 from cluster.ids import Uuid
-from cluster.metadata.image import MetadataImage
+from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.remote_log import RemoteLog
 
 # Reasons to raise the log start offset to `offset`.
@@ -29,20 +29,48 @@ class Requested:
 
 @dataclass
 class Expired:
+    """Only the leader applies retention, and only with a witness unless it is the only replica."""
+
     text = "they are past retention"
     time: AgreedTime
+    state: PartitionImage
+    broker_id: int
 
     def allows(self, log: PartitionLog, offset: int) -> bool:
-        return offset <= min(log.retention_start_offset(self.time, log.log_end_offset), log.high_watermark)
+        is_agreed = self.state.leader == self.broker_id and self.time.suffices_for(self.state.replicas)
+        due_offset = log.retention_start_offset(self.time, log.log_end_offset)
+        return is_agreed and offset <= min(due_offset, log.high_watermark)
+
+
+@dataclass
+class DeletedByLeader:
+    text = "the leader has deleted them"
+    #: The epoch of the leader that has sent its log start offset.
+    leader_epoch: int
+
+    def allows(self, log: PartitionLog, offset: int) -> bool:
+        return log.latest_epoch <= self.leader_epoch and offset <= log.log_end_offset
+
+
+@dataclass
+class ConfirmedByFollower:
+    text = "the files of two replicas have that log start offset"
+    claimed_start_offset: int
+
+    def allows(self, log: PartitionLog, offset: int) -> bool:
+        return offset <= min(self.claimed_start_offset, log.unconfirmed_start_offset)
 
 
 @dataclass
 class DeletedByReplica:
+    """The offsets end in damage of which no replica has a copy."""
+
     text = "another replica has deleted them"
     start_offset: int
 
     def allows(self, log: PartitionLog, offset: int) -> bool:
-        return offset <= self.start_offset
+        is_damaged = any(each.first_offset < offset <= each.next_offset for _, each in log.damage())
+        return is_damaged and offset <= min(self.start_offset, log.high_watermark)
 
 
 @dataclass
@@ -221,7 +249,16 @@ class NoLongerReplica:
         return self.broker_id not in state.replicas and state.leader_epoch >= log.latest_epoch
 
 
-StartReason = Requested | Expired | DeletedByReplica | DeletedFromBothTiers | Evicted | ImportedStart
+StartReason = (
+    Requested
+    | Expired
+    | DeletedByLeader
+    | ConfirmedByFollower
+    | DeletedByReplica
+    | DeletedFromBothTiers
+    | Evicted
+    | ImportedStart
+)
 TruncationReason = Diverged | CorruptEpoch
 RestartReason = Diverged | NotComparable | MissedPurge | ContradictsStore | BelowSourceStart | ImportedStart | Empty
 ReplacementReason = Compacted | Repaired | AlreadyDeleted

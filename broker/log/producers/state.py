@@ -5,7 +5,7 @@ always equals the result of replaying the log. Source: KIP-98, KIP-360 (no state
 transactions).
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
@@ -318,13 +318,13 @@ class ProducerStates:
 
     # --- Expiration
 
-    def remove_expired(self, now_ms: int, expiration_ms: int) -> int:
-        """Drop producers without an open transaction that were idle for `expiration_ms`, and return their number."""
-        expired = [
-            producer_id
-            for producer_id, entry in self.entries.items()
-            if entry.txn_first_offset == NO_TXN and now_ms - entry.last_timestamp >= expiration_ms
-        ]
+    def remove_expired(self, idle_since_ms: int, arrived_by: Callable[[int], int | None]) -> int:
+        """Drop the producers that have written nothing after `idle_since_ms`, and return their number.
+
+        `arrived_by` returns the time by which an offset had arrived, or None. Differs from Kafka, which uses the
+        timestamps of the producer's records, and so forgets a producer in the middle of a backfill.
+        """
+        expired = [each for each, entry in self.entries.items() if _is_idle(entry, idle_since_ms, arrived_by)]
         for producer_id in expired:
             del self.entries[producer_id]
         return len(expired)
@@ -370,6 +370,16 @@ class ProducerStates:
             and (not entry.batches or entry.batches[-1].last_offset < offset)
             for entry in self.entries.values()
         )
+
+
+def _is_idle(entry: ProducerEntry, since_ms: int, arrived_by: Callable[[int], int | None]) -> bool:
+    if entry.txn_first_offset != NO_TXN:
+        return False
+    # The last batch of a transactional producer is a marker, which has a broker's timestamp.
+    if entry.coordinator_epoch != NO_COORDINATOR_EPOCH and entry.last_timestamp > since_ms:
+        return False
+    arrival_ms = arrived_by(entry.batches[-1].last_offset) if entry.batches else entry.last_timestamp
+    return arrival_ms is not None and arrival_ms <= since_ms
 
 
 def _fenced(producer_id: int, producer_epoch: int, entry: ProducerEntry) -> KafkaError:

@@ -32,6 +32,11 @@ class SegmentList:
         self._bases.append(segment.base_offset)
         self.active = segment
 
+    def prepend(self, segment: Segment) -> None:
+        assert segment.base_offset < segment.next_offset == self._bases[0]
+        self._segments.insert(0, segment)
+        self._bases.insert(0, segment.base_offset)
+
     def pop_first(self) -> Segment:
         del self._bases[0]
         return self._segments.pop(0)

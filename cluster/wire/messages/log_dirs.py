@@ -91,6 +91,13 @@ class DescribeLogDirsResult(Struct):
     offline_problem: str = field("2+", tag=PRIVATE_TAG + 11)
     #: From when `certificate` causes warnings. 0 from brokers before 0.8.0.
     certificate_warning_ms: int64 = field("2+", tag=PRIVATE_TAG + 12)
+    #: Sent to the same clients: settings that differ between brokers, and overdue retention or compaction.
+    notices: Array[DescribeLogDirsNotice] = field("2+", tag=PRIVATE_TAG + 13)
+
+
+class DescribeLogDirsNotice(Struct):
+    text: str = field("2+")
+    cure: str = field("2+")
 
 
 class DescribeLogDirsTiered(Struct):

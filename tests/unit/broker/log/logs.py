@@ -5,9 +5,10 @@ from pathlib import Path
 from broker.log import names
 from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.edits import NOTHING
+from broker.log.catalog.entry import Arrival
 from broker.log.config import LogConfig
 from broker.log.deletion import delete
-from broker.log.deletion.reasons import Diverged
+from broker.log.deletion.reasons import Diverged, Expired
 from broker.log.epochs import EpochEnd
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.opening.importer import read_topic_id
@@ -20,6 +21,7 @@ from broker.log.retention import AgreedTime
 from broker.log.storage.segment import Segment
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.image import PartitionImage
 from cluster.records.batch import iterate_batches
 from cluster.records.compression import CompressionType
 from cluster.records.record import (
@@ -70,11 +72,22 @@ def remove_catalog(root):
         (root / name).unlink(missing_ok=True)
 
 
+ONLY_REPLICA = PartitionImage(replicas=(1,), isr=(1,), leader=1, leader_epoch=0, partition_epoch=0)
+
+
+def expire_producers(log, arrival_ms, now_ms):
+    """Return the number of producers that expire if all records have arrived at `arrival_ms`."""
+    log.set_arrivals((Arrival(log.log_end_offset, arrival_ms),))
+    return log.expire_producers(AgreedTime(now_ms, now_ms))
+
+
 def apply_retention(log, now_ms, high_watermark):
     """Return the number of segments that are removed."""
     before = set(log.segments)
     log.on_high_watermark(max(high_watermark, log.high_watermark))
-    delete.expired_segments(log, AgreedTime(now_ms, now_ms))
+    time = AgreedTime(now_ms, now_ms)
+    delete.before(log, log.retention_start_offset(time, log.high_watermark), Expired(time, ONLY_REPLICA, 1))
+    log.delete_all_below_start()
     return len(before - set(log.segments))
 
 

@@ -17,9 +17,11 @@ from cluster.bucket.manifest import RemoteSegment
 from cluster.config.properties import BrokerProperties
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
-from tests.unit.broker.log.logs import NOW, SMALL, Broker, load_all, open_directory, plain, read_values
+from tests.unit.broker.log.logs import NOW, ONLY_REPLICA, SMALL, Broker, load_all, open_directory, plain, read_values
 
 VALUES = [b"%02d" % number for number in range(30)]
+LATER = AgreedTime(NOW + 2000, NOW + 2000)
+REPLICATED = replace(ONLY_REPLICA, replicas=(1, 2))
 UPLOADED = [RemoteSegment(first, first + 8, 1, 1, NOW, NOW, f"{first}/") for first in (0, 8)]
 
 
@@ -56,9 +58,15 @@ def diverge(log, offset):
     ("reason", "offset"),
     [
         (reasons.Requested(), 20),
-        (reasons.Expired(AgreedTime(NOW + 2000, NOW + 2000)), 20),
-        (reasons.Expired(AgreedTime(NOW, NOW + 2000)), 0),
-        (reasons.DeletedByReplica(25), 25),
+        (reasons.Expired(LATER, ONLY_REPLICA, 1), 20),
+        (reasons.Expired(LATER._replace(earliest_ms=NOW), ONLY_REPLICA, 1), 0),
+        (reasons.Expired(LATER, REPLICATED, 1), 0),
+        (reasons.Expired(LATER._replace(has_witness=True), REPLICATED, 1), 20),
+        (reasons.Expired(LATER._replace(has_witness=True), REPLICATED, 2), 0),
+        (reasons.DeletedByLeader(3), 30),
+        (reasons.DeletedByLeader(2), 0),
+        (reasons.ConfirmedByFollower(25), 0),
+        (reasons.DeletedByReplica(25), 0),
         (reasons.Evicted(UPLOADED, UPLOADED), 16),
         (reasons.Evicted(UPLOADED, UPLOADED[:1]), 8),
         (reasons.Evicted(UPLOADED, UPLOADED[1:]), 0),

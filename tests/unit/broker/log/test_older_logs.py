@@ -25,6 +25,7 @@ from tests.unit.broker.log.logs import (
     TOPIC_ID,
     Broker,
     apply_retention,
+    expire_producers,
     idempotent,
     marker,
     plain,
@@ -86,7 +87,7 @@ def test_retention_deletes_batches_without_a_max_timestamp(broker: Broker) -> No
 def test_the_producer_of_a_batch_without_a_max_timestamp_does_not_expire_immediately(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
     broker.log.append_as_follower(unsaid(idempotent(7, 0, b"x"), 0))
-    assert broker.log.expire_producers(NOW + 1000) == 0
+    assert expire_producers(broker.log, NOW, NOW + 1000) == 0
     assert broker.log.append_as_leader(idempotent(7, 0, b"x"), 0, NOW).duplicate
 
 

@@ -104,8 +104,9 @@ def test_idle_producers_expire_unless_their_transaction_is_open() -> None:
     log = Log()
     log.append(header(0, pid=1))
     log.append(header(0, pid=2, transactional=True))
-    assert log.states.remove_expired(NOW + 99, 100) == 0
-    assert log.states.remove_expired(NOW + 100, 100) == 1
+    assert log.states.remove_expired(NOW + 99, lambda offset: None) == 0
+    assert log.states.remove_expired(NOW + 99, lambda offset: NOW + 100) == 0
+    assert log.states.remove_expired(NOW + 100, lambda offset: NOW + 100) == 1
     assert list(log.states.entries) == [2]
 
 

@@ -9,7 +9,6 @@ import pytest
 
 from broker.log import names
 from broker.log.reserve import DiskReserve
-from broker.log.retention import NO_TIME
 from broker.log.storage.scan import FileMissing
 from broker.maintenance import space_reclaimer
 from tests.fakes.clocks import LoopClock
@@ -54,7 +53,7 @@ async def free_space(broker):
     broker.log.increment_log_start_offset(last)
     reserve = DiskReserve(broker.logs.disk, 0)
     await space_reclaimer.reclaim_space(
-        broker.logs, broker.replicas.partition(*NAME), NO_TIME, reserve, broker.flusher, LoopClock()
+        broker.logs, broker.replicas.partition(*NAME), None, reserve, broker.flusher, LoopClock()
     )
     assert broker.log.segments.first.version
 

@@ -8,12 +8,13 @@ from pathlib import Path
 
 import pytest
 
+from broker.agreement.clock import AgreedClock
+from broker.agreement.witnesses import Witnesses
 from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.maintenance import log_maintenance
 from broker.maintenance.log_maintenance import LogMaintenance
-from broker.maintenance.peer_clocks import PeerClocks
 from broker.quotas.backpressure import Backpressure
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
@@ -96,7 +97,7 @@ class House:
         self.replicas = ReplicaManager(
             broker_id=1,
             logs=self.logs,
-            configs=TopicConfigs(properties, 1),
+            configs=(configs := TopicConfigs(properties, 1)),
             clock=clock,
             followers=FollowerStreams(
                 net=FakeNet(Hub(), "broker-1"),
@@ -119,7 +120,14 @@ class House:
             replicas=self.replicas,
             flusher=flusher,
             backpressure=Backpressure(),
-            peer_clocks=PeerClocks(broker_id=1, net=Calls([]), clock=clock, image=lambda: self.replicas.image),
+            witnesses=Witnesses(
+                broker_id=1,
+                net=Calls([]),
+                clock=AgreedClock(clock),
+                settings=configs.agreed,
+                image=lambda: self.replicas.image,
+                on_settings=lambda: None,
+            ),
             reserve=DiskReserve(self.disk, 0),
             clock=clock,
             properties=properties,

@@ -8,7 +8,6 @@ import pytest
 
 from broker.log.config import LogConfig
 from broker.log.reserve import DiskReserve
-from broker.log.retention import NO_TIME
 from broker.log.storage.scan import LogCorrupt
 from broker.maintenance.repair.ranges import DamagedRange
 from broker.maintenance.space_reclaimer import reclaim_space
@@ -317,7 +316,7 @@ def test_a_truncation_that_meets_damage_changes_nothing_until_that_is_repaired()
 
 
 async def reclaim(broker, reserve):
-    await reclaim_space(broker.logs, broker.replicas.partition(*NAME), NO_TIME, reserve, broker.flusher, LoopClock())
+    await reclaim_space(broker.logs, broker.replicas.partition(*NAME), None, reserve, broker.flusher, LoopClock())
 
 
 @pytest.mark.parametrize(("reserve_bytes", "is_freed"), [(200_000, True), (50_000, False)])

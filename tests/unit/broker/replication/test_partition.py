@@ -16,7 +16,7 @@ from cluster.metadata.commands import PartitionAlteration
 from cluster.metadata.results import AlteredPartition
 from cluster.records.record import ControlType
 from tests.unit.broker.log.logs import Broker as LogBroker
-from tests.unit.broker.log.logs import diverged_at, idempotent, marker
+from tests.unit.broker.log.logs import diverged_at, expire_producers, idempotent, marker
 from tests.unit.broker.replication.rig import WALL_MS, image, records, replica
 
 EPOCHS = {1: 101, 2: 102, 3: 103}
@@ -210,7 +210,7 @@ def test_no_batch_overtakes_one_that_is_in_flight_to_the_previous_leader(tmp_pat
 def test_an_expired_producer_writes_to_a_new_leader_with_its_first_retry(tmp_path: Path) -> None:
     partition = new_leader(tmp_path)
     assert accepts(partition, 7, 0)
-    assert partition.log.expire_producers(2**62) == 1
+    assert expire_producers(partition.log, 0, 2**62) == 1
     assert [accepts(partition, 7, 1) for _ in range(2)] == [False, True]
 
 

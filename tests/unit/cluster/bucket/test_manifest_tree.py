@@ -53,7 +53,7 @@ def test_any_series_of_commits_agrees_with_a_list(seed, monkeypatch):
         assert list(tree.segments_from(shorter.entries, start, stored.load)) == kept
         assert shorter.size_bytes == sum(each.size for each in kept)
         config = LogConfig(retention_ms=rng.randint(-1, end), retention_bytes=rng.choice((-1, rng.randint(0, end))))
-        rest = offset // 2 + start // 2 + start % 2, [SegmentInfo(end, end, 0, -1)], config, end, stored.load
+        rest = offset // 2 + start // 2 + start % 2, [SegmentInfo(end, end, 0, -1)], config, end, (), stored.load
         assert policy.retention_start(stored.entries, *rest) == policy.retention_start(flat, *rest)
 
 

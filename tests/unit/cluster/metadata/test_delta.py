@@ -37,7 +37,6 @@ def test_the_first_delta_contains_every_partition_of_the_broker() -> None:
     delta = delta_of(2, MetadataImage(), image)
     assert _numbers(delta.to_lead) == [("t", 1)]
     assert _numbers(delta.to_follow) == [("t", 0)]
-    assert delta.brokers == (1, 2, 3)
     assert all(change.old is None for change in (*delta.to_lead, *delta.to_follow))
 
 
@@ -48,10 +47,9 @@ def test_an_election_changes_leader_and_follower_roles() -> None:
     delta = delta_of(2, before, world.image)
     assert _numbers(delta.to_lead) == [("t", 0)]
     assert delta.to_lead[0].old is before.partition(delta.to_lead[0].topic_id, 0)
-    assert delta.brokers == (1,)
     delta = delta_of(1, before, world.image)
     assert _numbers(delta.to_follow) == [("t", 0)]
-    assert delta_of(3, before, world.image) == MetadataDelta(brokers=(1,))
+    assert delta_of(3, before, world.image) == MetadataDelta()
 
 
 def test_replicas_of_a_leaderless_partition_become_followers() -> None:
@@ -128,6 +126,4 @@ def test_the_delta_lists_changed_configs() -> None:
     world = _world()
     world.create("u", (1,))
     assert _configured(world, ResourceType.TOPIC, "t", "retention.ms") == MetadataDelta(topic_configs=("t",))
-    assert _configured(world, ResourceType.BROKER, "", "log.retention.ms") == MetadataDelta(broker_config=True)
-    assert _configured(world, ResourceType.BROKER, "1", "log.retention.ms") == MetadataDelta(broker_config=True)
     assert _configured(world, ResourceType.BROKER, "2", "log.retention.ms") == MetadataDelta()

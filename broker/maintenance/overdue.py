@@ -1,0 +1,97 @@
+"""Finds the logs whose retention or compaction is late, and says why. No I/O.
+
+Deadlines count from the arrival of records here, which is never too early, so a report is never a false alarm.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from broker.agreement.witnesses import Witnesses
+from broker.log.arrivals import arrived_by
+from broker.log.partition_log import PartitionLog
+from broker.replication.partition import Partition
+from cluster.config.properties import BrokerProperties
+from cluster.tasks.steps import Budget, Steps
+
+#: How long work may take beyond two of its intervals.
+GRACE_MS: Final = 60_000
+
+
+class Notice(NamedTuple):
+    """Something that will become a problem unless the operator acts."""
+
+    text: str
+    cure: str
+
+
+_NO_WITNESS: Final = Notice(
+    "no other broker confirms this broker's clock, settings and metadata",
+    "start or reconnect another broker. Until then, blumfeld topic delete-records frees space",
+)
+_NOT_COMMITTED: Final = Notice("the records are not committed", "bring enough replicas back in sync")
+_OPEN_TRANSACTION: Final = Notice("a transaction is open", "see blumfeld transaction hanging")
+_DAMAGED: Final = Notice("the log is corrupt", "see blumfeld cluster status")
+_DISABLED: Final = Notice("log.cleaner.enable is false", "remove that line, and restart the broker")
+_UNKNOWN: Final = Notice("of a cause that is unknown here", "see the broker's log, and the free space of its disk")
+
+
+def find_overdue(
+    broker_id: int, partitions: Iterable[Partition], witnesses: Witnesses, properties: BrokerProperties, wall_ms: int
+) -> Steps[list[Notice]]:
+    """Return one notice for each kind of work and each cause."""
+    retention_ms = wall_ms - GRACE_MS - 2 * properties.integer("log.retention.check.interval.ms")
+    compaction_ms = wall_ms - GRACE_MS - 2 * properties.integer("log.cleaner.backoff.ms")
+    late: dict[tuple[str, Notice], list[str]] = {}
+    budget = Budget()
+    for partition in partitions:
+        log, state = partition.log, partition.image
+        if state is not None and not log.closed and partition.tiers.remote is None and not partition.is_being_copied:
+            kinds = ["retention"] * (state.leader == broker_id and _is_past_retention(log, retention_ms))
+            kinds += ["compaction"] * _is_past_compaction_lag(log, compaction_ms)
+            for kind in kinds:
+                cause = next(_causes(kind, partition, witnesses, properties))
+                late.setdefault((kind, cause), []).append(f"{partition.topic}/{partition.partition}")
+        if budget.spend():
+            yield
+    return [
+        Notice(f"the {kind} of {_listed(names)} is overdue on broker {broker_id}, because {cause.text}", cause.cure)
+        for (kind, cause), names in late.items()
+    ]
+
+
+def _is_past_retention(log: PartitionLog, wall_ms: int) -> bool:
+    if not log.config.deletes or log.config.retention_ms < 0 or log.log_start_offset == log.log_end_offset:
+        return False
+    end_offset = min(log.segments.floor(log.log_start_offset).next_offset, max(log.high_watermark, 1))
+    return _has_arrived(log, end_offset - 1, wall_ms - log.config.retention_ms)
+
+
+def _is_past_compaction_lag(log: PartitionLog, wall_ms: int) -> bool:
+    config, offset = log.config, max(log.clean_end_offset, log.log_start_offset)
+    lag_ms = config.max_compaction_lag_ms + config.min_compaction_lag_ms
+    return config.compacted and _has_arrived(log, offset, wall_ms - lag_ms)
+
+
+def _has_arrived(log: PartitionLog, offset: int, wall_ms: int) -> bool:
+    arrival_ms = arrived_by(log.arrivals, offset)
+    return arrival_ms is not None and arrival_ms < wall_ms
+
+
+def _causes(kind: str, partition: Partition, witnesses: Witnesses, properties: BrokerProperties) -> Iterator[Notice]:
+    log = partition.log
+    if witnesses.time_for(partition.image) is None:
+        yield _NO_WITNESS
+    if kind == "compaction":
+        if not properties.boolean("log.cleaner.enable"):
+            yield _DISABLED
+        if log.damage():
+            yield _DAMAGED
+        if log.last_stable_offset(log.high_watermark) < log.high_watermark:
+            yield _OPEN_TRANSACTION
+    if log.high_watermark < log.log_end_offset:
+        yield _NOT_COMMITTED
+    yield _UNKNOWN
+
+
+def _listed(names: list[str]) -> str:
+    return names[0] if len(names) == 1 else f"{names[0]} and {len(names) - 1} more"

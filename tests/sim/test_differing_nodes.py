@@ -1,0 +1,165 @@
+"""A wrong value on one node, which follows, leads or is alone for a while and is then put right, destroys no
+replicated record, stores none twice, and gives no client a false final error.
+"""
+
+import asyncio
+
+import pytest
+
+from client.admin.admin import NewTopic
+from client.consumer.consumer import Consumer
+from client.offsets import OffsetAndMetadata
+from client.producer.producer import Producer
+from cluster.config.differences import AGREED_KEYS
+from cluster.errors import ErrorCode
+from cluster.ids import TopicPartition
+from cluster.records.batch import parse_header
+from cluster.records.compression import CompressionType
+from cluster.records.record import NewRecord, build_batch, decode_records
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tests.sim import host
+from tests.sim.clients import NAMES_ONLY
+from tests.sim.differing_inputs import DAY_MS, HOUR_MS, WRONG_VALUES, give
+from tests.sim.tiered_cluster import T0, TieredCluster, values
+
+PROPERTIES = {
+    "min.insync.replicas": "2",
+    "offsets.topic.num.partitions": "1",
+    "log.cleaner.backoff.ms": "500",
+    "log.cleaner.min.cleanable.ratio": "0.01",
+    "log.cleaner.min.compaction.lag.ms": str(3 * DAY_MS),
+    "producer.id.expiration.check.interval.ms": "500",
+    "offsets.retention.check.interval.ms": "500",
+    "transaction.remove.expired.transaction.cleanup.interval.ms": "500",
+}
+#: `t` has the brokers' defaults. `young` is compacted but for its lag, and `deleted` keeps its tombstone for a day.
+YOUNG, DELETED = TopicPartition("young", 0), TopicPartition("deleted", 0)
+TOPICS = {
+    T0: {"segment.index.bytes": "16", "index.interval.bytes": "0"},
+    YOUNG: {"segment.bytes": "1024", "cleanup.policy": "compact"},
+    DELETED: {"segment.bytes": "1024", "cleanup.policy": "compact", "min.compaction.lag.ms": "0"},
+}
+COORDINATORS = (TopicPartition("__consumer_offsets", 0), TopicPartition("__transaction_state", 0))
+WRONG, OTHERS = 1, (2, 3)
+CHECKS_S = 1.5
+
+
+class Lab(TieredCluster):
+    def __init__(self):
+        super().__init__(PROPERTIES)
+        self.written = []
+
+    async def fill(self):
+        for key, configs in TOPICS.items():
+            await self.admin.create_topic(NewTopic(name=key.topic, assignments=[[2, 3, 1]], configs=configs))
+        async with self.client(Producer, transactional_id="job") as producer, producer.transaction():
+            await producer.send(DELETED.topic, None, key=b"gone")
+        old_ms = self.clock.wall_ms() - 2 * DAY_MS
+        for key in TOPICS:
+            await self.write(range(24), key, batch=6, timestamp=lambda _: old_ms)
+        self.written += values(range(24))
+        await self.admin.alter_group_offsets("idle", {T0: OffsetAndMetadata(5, metadata="note")})
+        self.retried = build_batch(
+            [NewRecord(b"k", b"once", old_ms)], producer_id=900, producer_epoch=0, base_sequence=0
+        )
+        assert await self.produce(self.retried, b"once") is ErrorCode.NONE
+
+    async def produce(self, batch, value=None, acks=-1):
+        data = TopicProduceData(name="t", partition_data=[PartitionProduceData(index=0, records=bytes(batch))])
+        response = await self.call(
+            ProduceRequest(acks=acks, timeout_ms=5000, topic_data=[data]), version_max=NAMES_ONLY
+        )
+        result = response.responses[0].partition_responses[0]
+        if result.error_code == ErrorCode.NONE and value is not None:
+            self.written.append(value)
+        # A broker that has reached no other broker yet knows only its own timestamp type.
+        assert result.log_append_time_ms == -1 or len(self.state().isr) == 1
+        return ErrorCode(result.error_code)
+
+    async def restart(self, node, wrong):
+        give(self.world, node, wrong)
+        await self.stop(node)
+        self.start(node)
+        await self.until(lambda: self.image.brokers[node].active and self.state().leader >= 0)
+
+    async def stop(self, node):
+        machine = self.world.machines[node]
+        machine.held_down.add("broker")
+        await self.world.stop_role(machine, "broker")
+
+    async def in_sync(self):
+        await self.until(lambda: all(len(state.isr) == 3 for _, _, state in self.image.partitions()))
+
+    async def write_as_usual(self, acks):
+        """Return the errors of a retry, and of a compressed batch without keys whose timestamps lie around now."""
+        records = [NewRecord(None, b"%d" % len(self.written), self.clock.wall_ms() + ms) for ms in (-60_000, 60_000)]
+        fresh = await self.produce(build_batch(records, compression=CompressionType.GZIP), acks=acks)
+        self.written += [each.value for each in records] if fresh is ErrorCode.NONE else []
+        return {fresh, await self.produce(self.retried, acks=acks)}
+
+    async def use_coordinators(self):
+        await self.admin.fence_producers(["other-job"])
+        members = [self.client(Consumer, group_id="busy", group_protocol="classic") for _ in range(2)]
+
+        async def join(member):
+            member.subscribe(YOUNG.topic)
+            for _ in range(8):
+                await member.poll(200)
+
+        await asyncio.gather(*map(join, members))
+        assert len((await self.admin.describe_groups(["busy"]))["busy"].members) == 2
+        for member in members:
+            await member.close()
+
+    def stored(self, node, key):
+        log, found = self.replica(node, key).log, []
+        offset = log.log_start_offset
+        while (piece := log.read(offset, 1, min_one_batch=True)).data:
+            header = parse_header(piece.data)
+            found += [] if header.is_control else [each.value for each in decode_records(piece.data, header)]
+            offset = piece.next_offset
+        return found
+
+
+@pytest.mark.parametrize("role", ["follows", "leads", "is alone"])
+@pytest.mark.parametrize(("name", "value"), WRONG_VALUES)
+def test_one_wrong_value_does_no_harm(name, value, role, monkeypatch):
+    async def story(lab):
+        await lab.fill()
+        await asyncio.sleep(CHECKS_S)
+        monkeypatch.setattr(host, "WALL_START_MS", host.WALL_START_MS + 12 * HOUR_MS)
+        if role == "is alone":
+            for node in OTHERS:
+                await lab.stop(node)
+        await lab.restart(WRONG, {name: value})
+        for key in (*TOPICS, *COORDINATORS) if role == "leads" else ():
+            await lab.make_leader(WRONG, key)
+        await asyncio.sleep(CHECKS_S)
+        if role == "is alone":
+            assert await lab.write_as_usual(acks=1) <= {ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS}
+            for node in OTHERS:
+                lab.start(node)
+        await lab.in_sync()
+        assert await lab.write_as_usual(acks=-1) == {ErrorCode.NONE}
+        await lab.use_coordinators()
+        # More records make the next compaction due.
+        await lab.write(range(24), DELETED, batch=6)
+        await asyncio.sleep(CHECKS_S)
+
+        await lab.restart(WRONG, {})
+        await lab.in_sync()
+        await lab.make_leader(WRONG)
+        await asyncio.sleep(CHECKS_S)
+        assert await lab.produce(lab.retried) is ErrorCode.NONE
+        for node in (WRONG, *OTHERS):
+            assert lab.stored(node, T0) == lab.written
+            assert lab.stored(node, YOUNG) == values(range(24))
+            assert lab.stored(node, DELETED)[0] is None
+        assert (await lab.admin.list_group_offsets("idle"))[T0].offset == 5
+        assert "job" in [each.transactional_id for each in await lab.admin.list_transactions()]
+
+    Lab().run(story)
+
+
+def test_every_agreed_key_has_a_wrong_value():
+    assert AGREED_KEYS.keys() <= {name for name, _ in WRONG_VALUES}

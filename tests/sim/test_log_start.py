@@ -1,0 +1,187 @@
+"""Only a leader with a witness moves the log start offset, and the age of records does not depend on clients."""
+
+import asyncio
+from contextlib import suppress
+
+import pytest
+
+from broker.log.deletion import delete, reasons
+from client.producer.producer import Producer
+from tests.sim import host
+from tests.sim.differing_inputs import DAY_MS, set_clock
+from tests.sim.tiered_cluster import TieredCluster, simulated, values
+
+LOCAL = {"remote_storage_enable": False}
+
+
+def starts(lab):
+    return [lab.replica(each).log.log_start_offset for each in (1, 2, 3)]
+
+
+@pytest.mark.parametrize("has_files", [True, False])
+@pytest.mark.parametrize("offset", [13, 40])
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_a_replica_that_starts_above_its_leader_gets_the_records_back(policy, offset, has_files):
+    """An earlier release deletes by a follower's own settings."""
+
+    async def story(lab):
+        await lab.create(**LOCAL, cleanup_policy=policy, min_compaction_lag_ms=DAY_MS)
+        await lab.write(range(10))
+        await lab.fail_over()
+        producer = lab.client(Producer, transactional_id="aborts")
+        with suppress(ZeroDivisionError):
+            async with producer.transaction():
+                await lab.write(range(100, 119), producer=producer)
+                raise ZeroDivisionError
+        await lab.write(range(10, 20))
+        follower = next(each for each in lab.state().replicas if each != lab.state().leader)
+        await lab.until(lambda: lab.replica(follower).high_watermark == 40)
+        log = lab.replica(follower).log
+        delete.before(log, offset, reasons.Requested())
+        if not has_files:
+            log.delete_all_below_start()
+        await asyncio.sleep(0.1)
+        lab.kill(follower)
+        lab.start(follower)
+        await asyncio.sleep(3)
+        await lab.make_leader(follower)
+        assert (starts(lab), lab.replica().log.damage()) == ([0, 0, 0], [])
+        assert await lab.read(isolation_level="read_committed") == values(range(20))
+
+    TieredCluster({"log.retention.check.interval.ms": "300000"}).run(story)
+
+
+@simulated()
+async def test_a_leader_without_a_witness_deletes_nothing_until_one_returns(lab):
+    await lab.create(**LOCAL)
+    await lab.write(range(30))
+    others = lab.state().replicas[1:]
+    for node in others:
+        lab.kill(node)
+    await asyncio.sleep(6)
+    await lab.alter(retention_ms=1)
+    await asyncio.sleep(3)
+    assert lab.replica().log.log_start_offset == 0
+    assert await lab.delete_before(4) == 4
+    lab.start(others[0])
+    await lab.until(lambda: lab.replica().log.log_start_offset == 30)
+
+
+@simulated()
+async def test_the_only_replica_deletes_without_a_witness(lab):
+    await lab.create(**LOCAL, replicas=1)
+    await lab.write(range(30))
+    for node in {1, 2, 3} - {lab.state().leader}:
+        lab.kill(node)
+    await asyncio.sleep(6)
+    await lab.alter(retention_ms=1)
+    await lab.until(lambda: lab.replica().log.log_start_offset == 30)
+
+
+@simulated()
+async def test_a_leader_with_older_metadata_than_its_witness_deletes_nothing(lab):
+    await lab.create(**LOCAL, retention_ms=8000)
+    await lab.write(range(30))
+    leader = lab.state().leader
+    lab.world.machines[leader].running["broker"].server._replicas.on_image = lambda image: None
+    await lab.alter(retention_ms=-1)
+    await asyncio.sleep(12)
+    assert starts(lab) == [0, 0, 0]
+
+
+@simulated()
+async def test_one_clock_that_is_behind_does_not_delay_retention(lab):
+    await lab.create(**LOCAL, retention_ms=3000)
+    set_clock(lab.world.machines[lab.state().leader], -8 * DAY_MS)
+    await lab.write(range(30))
+    await asyncio.sleep(5)
+    assert starts(lab) == [30, 30, 30]
+
+
+@pytest.mark.parametrize("is_tiered", [False, True])
+@pytest.mark.parametrize("first_timestamp", [-1, host.WALL_START_MS + 8 * DAY_MS], ids=["missing", "in the future"])
+def test_one_timestamp_does_not_hold_a_partition(first_timestamp, is_tiered):
+    async def story(lab):
+        await lab.create(remote_storage_enable=is_tiered, retention_ms=4000, message_timestamp_after_max_ms=9 * DAY_MS)
+        await lab.write(range(30), timestamp=lambda number: first_timestamp if number < 10 else None)
+        await asyncio.sleep(3)
+        assert lab.replica().tiers.start_offset == 0
+        await asyncio.sleep(5)
+        assert lab.replica().tiers.start_offset == 30
+
+    TieredCluster().run(story)
+
+
+@simulated()
+async def test_records_without_timestamps_roll_and_expire_while_more_arrive(lab):
+    await lab.create(**LOCAL, segment_bytes=1 << 20, segment_ms=1000, retention_ms=2000)
+    for number in range(30):
+        await lab.write([number], timestamp=lambda _: -1)
+        await asyncio.sleep(0.25)
+    assert 0 < lab.replica().log.log_start_offset < 24
+
+
+@simulated(producer_id_expiration_ms=4000, producer_id_expiration_check_interval_ms=500)
+async def test_a_producer_expires_by_the_arrival_of_its_last_batch(lab):
+    await lab.create(**LOCAL, message_timestamp_after_max_ms=9 * DAY_MS)
+    for days in (-2, 8):
+        await lab.write([0], timestamp=lambda _, days=days: lab.clock.wall_ms() + days * DAY_MS)
+    await asyncio.sleep(3)
+    assert [len(lab.replica(each).log.producers.entries) for each in (1, 2, 3)] == [2, 2, 2]
+    await asyncio.sleep(3)
+    assert [len(lab.replica(each).log.producers.entries) for each in (1, 2, 3)] == [0, 0, 0]
+
+
+@simulated(log_cleaner_backoff_ms=500)
+async def test_max_compaction_lag_holds_on_a_quiet_partition(lab):
+    await lab.create(**LOCAL, segment_bytes=1 << 20, cleanup_policy="compact", max_compaction_lag_ms=2000)
+    await lab.write((0, 7, 14))
+    await asyncio.sleep(1)
+    assert await lab.read() == values((0, 7, 14))
+    await asyncio.sleep(3)
+    assert await lab.read() == values((14,))
+
+
+async def notices(lab):
+    return [each.text for each in (await lab.log_dir()).notices]
+
+
+@simulated()
+async def test_overdue_retention_is_reported_with_its_cause(lab):
+    await lab.create(**LOCAL, retention_ms=10_000)
+    await lab.write(range(30))
+    await asyncio.sleep(1)
+    leader, *others = lab.state().replicas
+    for node in others:
+        lab.kill(node)
+    await asyncio.sleep(15)
+    assert await notices(lab) == []
+    await asyncio.sleep(60)
+    (text,) = await notices(lab)
+    assert text.startswith(f"the retention of t/0 is overdue on broker {leader}, because no other broker confirms")
+    lab.start(others[0])
+    await asyncio.sleep(3)
+    assert await notices(lab) == []
+
+
+@simulated(log_cleaner_enable=False, log_cleaner_backoff_ms=500)
+async def test_overdue_compaction_is_reported_with_its_cause(lab):
+    await lab.create(**LOCAL, cleanup_policy="compact", max_compaction_lag_ms=1000)
+    await lab.write(range(3))
+    await asyncio.sleep(64)
+    (text,) = await notices(lab)
+    assert text.endswith("because log.cleaner.enable is false")
+
+
+@simulated()
+async def test_a_differing_file_and_the_true_clock_are_reported(lab):
+    await lab.create(**LOCAL)
+    leader, follower, other = lab.state().replicas
+    lab.kill(follower)
+    lab.start(follower, properties=lab.properties | {"log.retention.hours": "1"})
+    set_clock(lab.world.machines[leader], DAY_MS)
+    await asyncio.sleep(3)
+    (text,) = await notices(lab)
+    assert f"'3600000' in the file of broker {follower}" in text
+    assert f"'604800000' in the files of brokers {min(leader, other)}, {max(leader, other)}" in text
+    assert (await lab.log_dir()).wall_ms > lab.clock.wall_ms() + DAY_MS // 2
