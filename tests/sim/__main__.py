@@ -84,7 +84,7 @@ def _run_many(options: argparse.Namespace, seeds: Iterator[int]) -> Iterator[Res
 
 def _soak(options: argparse.Namespace) -> list[Result]:
     """Run seeds until the ledger has the requested hours for this code, or a violation is found."""
-    line = ledger.resume()
+    line = ledger.resume(variant="DIFFERING=1" * options.differing)
     results: list[Result] = []
     told_s = time.monotonic()
     coming = _run_many(options, count(line.next_seed))

@@ -61,9 +61,13 @@ class Line:
         self.violations += result.violation is not None
 
 
-def resume(path: Path = PATH, commit: str | None = None) -> Line:
-    """Return the line to extend for `commit` (by default the current one): the last line, or a new one."""
-    today, commit = datetime.datetime.now(datetime.UTC).date().isoformat(), commit or _commit()
+def resume(path: Path = PATH, commit: str | None = None, variant: str = "") -> Line:
+    """Return the line to extend for `commit` (by default the current one): the last line, or a new one.
+
+    `variant` is the argument of `make sim` that changes every seed, if any. It is written before the commit.
+    """
+    today = datetime.datetime.now(datetime.UTC).date().isoformat()
+    commit = f"{variant} {commit or _commit()}".strip()
     lines = _lines(path)
     if not lines:
         return Line(today, commit, 1, 1)
