@@ -29,6 +29,7 @@ from cluster.metadata.features import KRAFT_VERSION
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import (
     CHANGE_VOTERS,
+    REPORT_OTHER_HISTORY,
     SESSION,
     STATUS,
     SUBMIT,
@@ -157,10 +158,13 @@ class ControllerService:
         self._active_term: int | None = None
         #: The last leader of the quorum that was not this controller.
         self._former_leader: int | None = None
+        #: When each controller, by its name, last reported that it has another history than this one.
+        self._other_history_ms: dict[str, int] = {}
         self._role_changed = asyncio.Event()
         quorum.on_role_change(self._on_role_change)
         net.serve_call(SUBMIT, self._submit)
         net.serve_call(CHANGE_VOTERS, self._change_voters)
+        net.serve_call(REPORT_OTHER_HISTORY, self._on_other_history)
         net.serve_call(STATUS, self._status)
         net.serve_stream(WATCH, metadata_log.serve_watch)
         net.serve_stream(SESSION, sessions.serve_session)
@@ -223,6 +227,7 @@ class ControllerService:
             self._active_term = None
             self._sessions.deactivate()
             self._broker_progress.clear()
+            self._other_history_ms.clear()
             for task in self._tasks:
                 task.deactivate()
 
@@ -295,6 +300,25 @@ class ControllerService:
         leader_id = self._quorum.leader_id
         return None if leader_id == self._quorum.node_id else leader_id
 
+    async def _on_other_history(self, peer: str, _data: bytes) -> bytes:
+        if any(peer == f"controller-{each}" for each in self._quorum.addresses()):
+            self._other_history_ms[peer] = self._clock.now_ms()
+            log.error(
+                "%s has stopped, because it has another history of the metadata than this controller. Stop all nodes, "
+                "and copy the history that you want to keep with `blumfeld salvage metadata`",
+                peer,
+            )
+        return b""
+
+    def _has_other_history(self, state: VoterState) -> bool:
+        """Return whether the controller has reported another history, and has not responded since."""
+        name = f"controller-{state.voter_id}"
+        reported_ms = self._other_history_ms.get(name)
+        heard_ms = None if state.silent_ms is None else self._clock.now_ms() - state.silent_ms
+        if reported_ms is not None and heard_ms is not None and heard_ms > reported_ms:
+            del self._other_history_ms[name]
+        return name in self._other_history_ms
+
     async def _status(self, _peer: str, data: bytes) -> bytes:
         codec(StatusRequest).decode(data)
         quorum, image = self._quorum, self._log.image
@@ -324,4 +348,5 @@ class ControllerService:
             log_end_offset=-1 if state.last_index is None else state.last_index + 1,
             heard_ms=-1 if state.silent_ms is None else wall_ms - state.silent_ms,
             caught_up_ms=-1 if state.behind_ms is None else wall_ms - state.behind_ms,
+            has_other_history=self._has_other_history(state),
         )

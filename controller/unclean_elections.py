@@ -30,6 +30,8 @@ REPORTS_PER_COMMAND_MAX: Final = 3000
 AUTOMATIC_ELECTIONS_MAX: Final = 500
 #: How long a client's election waits for reports. It is shorter than one attempt of a broker to submit a command.
 WAIT_MS_MAX: Final = 1000
+#: How long an automatic unclean election waits for missing replicas. Nodes that restart together return within it.
+MISSING_REPLICAS_WAIT_MS: Final = 3000
 PAUSE_MS: Final = 20
 PROPOSAL_TIMEOUT_MS: Final = 2000
 _UNCLEAN_ALLOWED: Final = f"no in-sync replica is alive, and {UNCLEAN_ELECTION} is true"
@@ -52,6 +54,10 @@ class UncleanElections:
         self._reports: dict[TopicIdPartition, dict[tuple[int, int], LogReport]] = {}
         #: The sets of brokers that partitions wait for, as they were last logged.
         self._awaited: set[tuple[int, ...]] = set()
+        #: Since when each leaderless partition has had a candidate that could be elected uncleanly.
+        self._electable_since_ms: dict[TopicIdPartition, int] = {}
+        #: When the first wait for missing replicas ends, if there is one.
+        self._wait_ends_ms: int | None = None
         self._wakeup = Wakeup()
 
     def activate(self, image: MetadataImage) -> None:
@@ -61,6 +67,8 @@ class UncleanElections:
         self._image = None
         self._reports.clear()
         self._awaited.clear()
+        self._electable_since_ms.clear()
+        self._wait_ends_ms = None
 
     def on_image(self, image: MetadataImage) -> None:
         if self._image is not None:
@@ -87,7 +95,10 @@ class UncleanElections:
     async def run(self) -> None:
         """Elect the leaders that need no operator, until the task is cancelled."""
         while True:
-            await self._wakeup.wait()
+            if self._wait_ends_ms is None:
+                await self._wakeup.wait()
+            else:
+                await self._wakeup.wait_at_most(self._clock, max(0, self._wait_ends_ms - self._clock.now_ms()))
             if self._image is not None:
                 self._drop_outdated(self._image)
                 await self._elect_where_due(self._image)
@@ -96,25 +107,36 @@ class UncleanElections:
     async def _elect_where_due(self, image: MetadataImage) -> None:
         due: dict[str, list[TopicIdPartition]] = {}
         waiting: dict[tuple[int, ...], list[TopicIdPartition]] = {}
+        now_ms = self._clock.now_ms()
+        earlier_since_ms, self._electable_since_ms = self._electable_since_ms, {}
+        wait_ends_ms = []
         for key, reports in self._reports.items():
             topic, candidates = image.topics[key.topic_id], _candidates(image, key)
+            has_active_candidate = any(image.brokers[broker_id].active for broker_id, _ in candidates)
+            if has_active_candidate:
+                self._electable_since_ms[key] = earlier_since_ms.get(key, now_ms)
             if not candidates or not self._is_reported(image, key):
                 continue
             partition = topic.partitions[key.partition]
             awaited = awaited_replicas(partition, {sender[0]: reports[sender] for sender in candidates})
             if partition.last_eligible and not awaited:
                 due.setdefault(_ALL_CRASHED, []).append(key)
-            elif not any(image.brokers[broker_id].active for broker_id, _ in candidates):
+            elif not has_active_candidate:
                 # The whole cluster may be stopping, which must not cause an unclean election.
                 continue
             elif unclean_election_allowed(image, topic.name, self._allowed_by_default):
-                due.setdefault(_UNCLEAN_ALLOWED, []).append(key)
+                ends_ms = self._electable_since_ms[key] + MISSING_REPLICAS_WAIT_MS
+                if len(candidates) < len(partition.replicas) and now_ms < ends_ms:
+                    wait_ends_ms.append(ends_ms)
+                else:
+                    due.setdefault(_UNCLEAN_ALLOWED, []).append(key)
             elif partition.last_eligible:
                 waiting.setdefault(tuple(sorted(awaited)), []).append(key)
         for awaited, keys in waiting.items():
             if awaited not in self._awaited:
                 log.warning(_WAITING, len(keys), image.topics[keys[0].topic_id].name, keys[0].partition, list(awaited))
         self._awaited = set(waiting)
+        self._wait_ends_ms = min(wait_ends_ms, default=None)
         if due:
             # The resulting image starts the next round.
             reason, keys = next(iter(due.items()))

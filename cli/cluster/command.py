@@ -96,6 +96,25 @@ def remove(broker: int, throttle: int, reduce_replicas: bool, target: Target) ->
     failures.run(moves.remove(target, broker, throttle=throttle, reduce_replicas=reduce_replicas))
 
 
+@cluster.command("give-up")
+@click.argument("brokers", nargs=-1, required=True, type=click.IntRange(0, 2**31 - 1), metavar="BROKER...")
+@_DRY_RUN
+@target_options
+def give_up(brokers: tuple[int, ...], dry_run: bool, target: Target) -> None:
+    """End the wait of all partitions for brokers that will not return.
+
+    Each partition without a leader, also of the internal topics, gets an unclean election, unless another of its
+    replicas is down too. Records that only these brokers had are lost.
+
+    \b
+      blumfeld cluster give-up 3 --dry-run
+      blumfeld cluster give-up 3
+    """
+    from cli.cluster import lost_brokers
+
+    failures.run(lost_brokers.give_up(target, frozenset(brokers), dry_run=dry_run))
+
+
 @cluster.command()
 @_BROKER
 @click.option("--force", is_flag=True, help="Even if partitions are still assigned to it.")

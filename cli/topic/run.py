@@ -318,7 +318,7 @@ async def elect(target: Target, name: str, partitions: Sequence[int], *, unclean
         topic = await require_topic(admin, name, partitions)
         selected = [TopicPartition(name, number) for number in partitions or topic.partitions]
         if unclean:
-            for outlook in await read_outlooks(admin, topic, selected):
+            for outlook in await read_outlooks(admin, {key: topic.partitions[key.partition] for key in selected}):
                 echo(format_outlook(outlook))
         if dry_run:
             for each in selected:

@@ -12,7 +12,7 @@ from typing import Final
 
 from cli.output import count, join_ids, table
 from client.admin.admin import Admin
-from client.network.metadata import TopicMetadata
+from client.network.metadata import PartitionMetadata
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.log_ends import LogEnd, most_complete, without_deleted
@@ -48,14 +48,24 @@ class Outlook:
             return most_complete(without_deleted({broker: self.logs[broker] for broker in self.up}))
         return None
 
+    @property
+    def kept_end_offset(self) -> int | None:
+        """The offset from which the election keeps no record, or None if that is not known."""
+        # Without a known winner, the longest log gives a bound that holds for each of them.
+        candidates = self.up if self.winner is None else (self.winner,)
+        ends = [self.end_offsets.get(broker, -1) for broker in candidates]
+        return max(self.remote_end_offset, *ends) if ends and min(ends) >= 0 else None
 
-async def read_outlooks(admin: Admin, topic: TopicMetadata, selected: Sequence[TopicPartition]) -> list[Outlook]:
-    """Return the outlook of each selected partition that has no leader. Raises KafkaError."""
-    replicas = {
-        key: topic.partitions[key.partition].replicas
-        for key in selected
-        if topic.partitions[key.partition].leader_id < 0
-    }
+    @property
+    def known_loss(self) -> int:
+        """How many offsets a group or a live replica has beyond those that are kept."""
+        kept = self.kept_end_offset
+        return 0 if kept is None else max(kept, *self.commits.values(), *self.end_offsets.values()) - kept
+
+
+async def read_outlooks(admin: Admin, partitions: Mapping[TopicPartition, PartitionMetadata]) -> list[Outlook]:
+    """Return the outlook of each of the partitions that has no leader. Raises KafkaError."""
+    replicas = {key: each.replicas for key, each in partitions.items() if each.leader_id < 0}
     if not replicas:
         return []
     in_service = {broker.node_id for broker in (await admin.describe_cluster()).brokers}
@@ -156,11 +166,9 @@ def _losses(outlook: Outlook) -> list[str]:
         unknown = f"broker {down[0]} is down and may have more -> start it instead, if you can"
     else:
         unknown = f"brokers {join_ids(down)} are down and may have more -> start them instead, if you can"
-    # Without a known winner, the longest log gives a bound that holds for each of them.
-    candidates = outlook.up if outlook.winner is None else (outlook.winner,)
-    if not all(outlook.end_offsets.get(broker, -1) >= 0 for broker in candidates):
+    kept = outlook.kept_end_offset
+    if kept is None:
         return [f"an unknown number of records: {unknown}"]
-    kept = max(outlook.remote_end_offset, *(outlook.end_offsets[broker] for broker in candidates))
     losses = [f"an unknown number of records, among them all from offset {kept} on: {unknown}"]
     group, committed = max(outlook.commits.items(), key=lambda item: (item[1], item[0]), default=("", 0))
     if committed > kept:

@@ -259,6 +259,11 @@ class Health:
 
     def advice(self) -> str | None:
         """Return what to do first if writes or failovers have stopped, or a disk hangs or is full."""
+        if diverged := [each.node_id for each, _ in self.controllers() + self.observers() if each.has_other_history]:
+            return (
+                f"controller {join_ids(diverged)} has stopped, because it has another history of the metadata. Elect "
+                "no leader uncleanly: stop all nodes, and copy the history to keep with blumfeld salvage metadata"
+            )
         has_stopped = self.has_no_controller or self.stops_writes
         down = sorted({*self.missing_brokers, *self.silent_brokers})
         if (advice := self._disk_advice()) and not (has_stopped and down):
@@ -297,8 +302,7 @@ class Health:
                     return (
                         f": {topic.name}/{each.partition} waits, because {'brokers' if len(absent) > 1 else 'broker'} "
                         f"{join_ids(absent)} may have more acknowledged records than the live replicas. To accept a "
-                        f"possible loss instead: blumfeld topic elect {topic.name} --unclean, and the same for each "
-                        "topic without a leader in blumfeld topic list --internal"
+                        f"possible loss instead: blumfeld cluster give-up {' '.join(map(str, down))} --dry-run"
                     )
         return ""
 

@@ -55,6 +55,8 @@ class Voter:
     lag: int | None = None
     #: Zero unless the cluster is Apache Kafka with changeable voters.
     directory_id: Uuid = ZERO_UUID
+    #: Whether the controller has stopped, because its metadata contradicts the active controller's.
+    has_other_history: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -234,6 +236,7 @@ def _description(response: DescribeQuorumResponse) -> QuorumDescription:
                 behind_ms=age_ms(replica.last_caught_up_timestamp) if replica.log_end_offset >= 0 else None,
                 lag=max(0, log.high_watermark - replica.log_end_offset) if replica.log_end_offset >= 0 else None,
                 directory_id=replica.replica_directory_id,
+                has_other_history=replica.has_other_history,
             )
             for replica in sorted(replicas, key=lambda replica: replica.replica_id)
         )

@@ -22,6 +22,8 @@ STATUS = "controller.Controller/Status"
 CHANGE_VOTERS = "controller.Controller/ChangeVoters"
 #: Call between controllers: ChecksumsRequest -> ChecksumsResponse.
 CHECKSUMS = "controller.Controller/Checksums"
+#: Call to the leader by a controller that stops because it has another history. Request and response are empty.
+REPORT_OTHER_HISTORY = "controller.Controller/ReportOtherHistory"
 #: Call served by brokers: ProbeRequest -> ProbeResponse.
 PROBE = "broker.Broker/Probe"
 
@@ -136,6 +138,8 @@ class VoterStatus:
     heard_ms: int
     #: When the voter was last caught up with the leader.
     caught_up_ms: int
+    #: Whether the controller has stopped, because its committed log contradicts the leader's.
+    has_other_history: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

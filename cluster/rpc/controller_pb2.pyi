@@ -1486,16 +1486,18 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class VoterStatus(_message.Message):
-    __slots__ = ("voter_id", "log_end_offset", "heard_ms", "caught_up_ms")
+    __slots__ = ("voter_id", "log_end_offset", "heard_ms", "caught_up_ms", "has_other_history")
     VOTER_ID_FIELD_NUMBER: _ClassVar[int]
     LOG_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     HEARD_MS_FIELD_NUMBER: _ClassVar[int]
     CAUGHT_UP_MS_FIELD_NUMBER: _ClassVar[int]
+    HAS_OTHER_HISTORY_FIELD_NUMBER: _ClassVar[int]
     voter_id: int
     log_end_offset: int
     heard_ms: int
     caught_up_ms: int
-    def __init__(self, voter_id: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., heard_ms: _Optional[int] = ..., caught_up_ms: _Optional[int] = ...) -> None: ...
+    has_other_history: bool
+    def __init__(self, voter_id: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., heard_ms: _Optional[int] = ..., caught_up_ms: _Optional[int] = ..., has_other_history: bool = ...) -> None: ...
 
 class StatusResponse(_message.Message):
     __slots__ = ("node_id", "active", "leader_id", "term", "applied_index", "metadata_offset", "cluster_id", "voters", "joining", "observers", "controllers")

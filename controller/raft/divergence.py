@@ -28,6 +28,7 @@ class HistoriesDiverged(StorageCorrupt):
             f"{node_id} is stopping and keeps its metadata. Stop all nodes, and copy the history that you want to keep "
             "to every other controller with `blumfeld salvage metadata`"
         )
+        self.leader_id = leader_id
 
 
 def command_checksum(journal: Journal, index: int) -> int:

@@ -9,10 +9,12 @@ import asyncio
 import errno
 import logging
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 
 from cluster.diagnostics.outage import WarningSchedule, describe_outage, majority
 from cluster.ids import Endpoint
+from cluster.metadata.messages import REPORT_OTHER_HISTORY
 from cluster.seams import (
     Clock,
     Disk,
@@ -22,6 +24,7 @@ from cluster.seams import (
     Spawner,
     StateMachine,
     Timer,
+    Unavailable,
     UnknownOutcome,
     VoterState,
     wait_ignoring_failure,
@@ -35,6 +38,7 @@ from controller.raft.barrier import (
     StorageFailed,
     sync_each,
 )
+from controller.raft.divergence import HistoriesDiverged
 from controller.raft.journal import VoterMembership
 from controller.raft.proposals import Proposal
 from controller.raft.scrub import Scrub
@@ -74,6 +78,7 @@ class PySyncObjQuorum:
         address: Endpoint | None = None,
     ) -> None:
         self.node_id = node_id
+        self._net = net
         self._clock = clock
         self._spawner = spawner
         self._settings = settings
@@ -259,10 +264,20 @@ class PySyncObjQuorum:
             if voter.entries_since_snapshot:
                 # An earlier release that starts on this data must not decide these commands again by its own rules.
                 await self._sync(voter.compact())
+        except HistoriesDiverged as error:
+            self._publish_role(Role(self.term, None, False))
+            await self._report_other_history(error.leader_id)
+            raise
         finally:
             self._stop_announcing()
             voter.abandon_proposals()
             self._ended.set()
+
+    async def _report_other_history(self, leader_id: int) -> None:
+        """Tell the leader, if possible, so that the cluster's status can say why this node is down."""
+        if (address := self.addresses().get(leader_id)) is not None:
+            with suppress(Unavailable):
+                await self._net.call(address, REPORT_OTHER_HISTORY, b"", self._settings.dial_timeout_ms)
 
     async def _sync(self, barrier: Barrier) -> None:
         await _sync_each(self._announcing_waits(barrier))

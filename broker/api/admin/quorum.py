@@ -162,6 +162,7 @@ def _replica_state(voter: VoterStatus, broker: BrokerImage | None = None) -> Rep
         log_end_offset=voter.log_end_offset,
         last_fetch_timestamp=voter.heard_ms,
         last_caught_up_timestamp=voter.caught_up_ms,
+        has_other_history=voter.has_other_history,
     )
 
 

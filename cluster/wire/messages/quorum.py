@@ -6,6 +6,7 @@ Source: KIP-595, KIP-836 (times), KIP-853 (nodes and directories).
 from __future__ import annotations
 
 from cluster.ids import Uuid
+from cluster.wire.messages.groups import PRIVATE_TAG
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int16, int32, int64, uint16
 
 #: v1 times of each replica (KIP-836), v2 messages, nodes and directory ids (KIP-853).
@@ -59,6 +60,8 @@ class ReplicaState(Struct):
     log_end_offset: int64 = field("0+")
     last_fetch_timestamp: int64 = field("1+", default=-1)
     last_caught_up_timestamp: int64 = field("1+", default=-1)
+    #: Only Blumfeld sends this: the controller has stopped, because its metadata contradicts the leader's.
+    has_other_history: bool = field("0+", tag=PRIVATE_TAG)
 
 
 class QuorumNode(Struct):

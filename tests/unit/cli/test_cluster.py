@@ -206,7 +206,14 @@ def test_a_partition_that_waits_names_the_broker_and_the_way_to_end_the_wait():
     found = health(leader=-1, isr=())
     advice = replace(found, cluster=replace(found.cluster, brokers=found.cluster.brokers[:1])).advice()
     assert advice.startswith("start or reconnect node 2: t/0 waits, because broker 2 may have more")
-    assert "blumfeld topic elect t --unclean" in advice
+    assert "blumfeld cluster give-up 2 --dry-run" in advice
+
+
+def test_a_controller_with_another_history_comes_before_all_other_advice():
+    quorum = QuorumDescription(leader_id=1, voters=(Voter(node_id=1), Voter(node_id=2, has_other_history=True)))
+    advice = replace(health(leader=-1, isr=()), quorum=quorum).advice()
+    assert advice.startswith("controller 2 has stopped, because it has another history")
+    assert "blumfeld salvage metadata" in advice
 
 
 def test_status_uses_a_broker_that_reaches_the_active_controller(fake, run):

@@ -6,109 +6,19 @@ from itertools import product
 
 import pytest
 
-from cluster.config.node import node_config
-from cluster.config.properties import BrokerProperties
-from cluster.host.spawner import TaskSpawner
-from cluster.ids import ZERO_UUID, Endpoint
-from cluster.metadata.commands import AnnounceController, CommandEnvelope, ReserveProducerIds
-from cluster.metadata.messages import CHANGE_VOTERS, SUBMIT, ChangeVotersRequest, SubmitRequest, SubmitResponse
+from cluster.metadata.commands import CommandEnvelope, ReserveProducerIds
+from cluster.metadata.messages import CHANGE_VOTERS, ChangeVotersRequest
 from cluster.metadata.releases import CURRENT, V0_6, V0_7
-from cluster.metadata.results import AppliedCommand
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import ControllerSnapshot
 from cluster.rpc import controller_pb2
 from controller.agreed_rules import NOT_ANNOUNCED, agree_on_rules
 from controller.decision_checksums import DecisionsDiverged
 from controller.machine import RulesUnknown
-from controller.raft.quorum import PySyncObjQuorum
-from controller.raft.settings import RaftSettings
-from controller.server import ControllerServer
-from tests.fakes.clocks import LoopClock
-from tests.fakes.virtual_loop import run
-from tests.sim.host import SimRng
-from tests.unit.controller.fakes import FakeNet, Hub
-from tests.unit.controller.raft.disk import MemoryDisk
+from tests.unit.controller.raft_controllers import scenario
 from tests.unit.controller.world import World
 
 NEWER = CURRENT.rules + 1
-
-
-def address(node_id):
-    return Endpoint("host", 9000 + node_id)
-
-
-class Controllers:
-    """Controllers on the real quorum, of which 1, 2 and 3 are voters."""
-
-    def __init__(self):
-        self.hub, self.nets = Hub(), {}
-        self.disks, self.servers, self.machines, self.quorums, self.spawners, self.failures = {}, {}, {}, {}, {}, {}
-        self.client = FakeNet(self.hub, "broker-9")
-
-    async def start(self, *node_ids, rules=CURRENT.rules):
-        for node_id in node_ids:
-            await self._start(node_id, RaftSettings(rules=rules))
-        await asyncio.sleep(5)
-
-    async def _start(self, node_id, settings):
-        voters = {each: address(each) for each in (1, 2, 3)}
-        keys = {"node.id": str(node_id), "process.roles": "controller", "listeners": f"CONTROLLER://{address(node_id)}"}
-        if node_id in voters:
-            keys["controller.quorum.voters"] = ",".join(f"{each}@{at}" for each, at in voters.items())
-        else:
-            keys["controller.quorum.bootstrap.servers"] = str(address(1))
-        config = node_config(BrokerProperties.of(keys))
-        clock, rng = LoopClock(), SimRng(node_id)
-        net = self.nets[node_id] = FakeNet(self.hub, f"controller-{node_id}")
-        disk = self.disks.setdefault(node_id, MemoryDisk())
-        spawner = self.spawners[node_id] = TaskSpawner(lambda _, error: self.failures.setdefault(node_id, error))
-
-        def quorum(machine):
-            self.machines[node_id] = machine
-            self.quorums[node_id] = PySyncObjQuorum(
-                node_id, config.voters, net, disk, clock, rng, spawner, machine, settings, address(node_id)
-            )
-            return self.quorums[node_id]
-
-        self.servers[node_id] = ControllerServer(
-            config=config, net=net, disk=disk, clock=clock, rng=rng, spawner=spawner, quorum=quorum
-        )
-        await self.servers[node_id].start()
-
-    async def kill(self, *node_ids):
-        for node_id in node_ids:
-            del self.servers[node_id]
-            self.hub.kill(self.nets[node_id])
-            await self.spawners[node_id].cancel_all()
-
-    @property
-    def leader(self):
-        [node_id] = [node_id for node_id, server in self.servers.items() if server.is_active]
-        return node_id
-
-    async def call(self, method, request):
-        data = await self.client.call(address(self.leader), method, codec(type(request)).encode(request), 5000)
-        outcome = codec(SubmitResponse).decode(data).outcome
-        assert isinstance(outcome, AppliedCommand)
-        return outcome.result
-
-    async def submit(self, command):
-        request = SubmitRequest(client=ZERO_UUID, sequence=0, settled_below=0, command=command, timeout_ms=5000)
-        return await self.call(SUBMIT, request)
-
-    async def stamped_rules(self):
-        await self.submit(AnnounceController(controller_id=1))
-        return self.machines[self.leader].rules_in_force
-
-
-def scenario(story):
-    async def main():
-        controllers = Controllers()
-        await story(controllers)
-        await controllers.kill(*controllers.servers)
-        assert controllers.failures == {}
-
-    run(main)
 
 
 @pytest.mark.parametrize("in_force", [V0_6.rules, V0_7.rules, CURRENT.rules])

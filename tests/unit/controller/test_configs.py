@@ -14,6 +14,7 @@ from cluster.metadata.commands import (
     ReplaceConfigs,
 )
 from cluster.metadata.records import NO_LEADER, ResourceType
+from cluster.metadata.releases import V0_7
 from cluster.metadata.results import AlteredConfigs, ConfigsAltered
 from controller.config_rules import validate
 from tests.unit.controller.world import World
@@ -227,8 +228,9 @@ def _leaderless() -> World:
 
 
 @pytest.mark.parametrize(("kind", "name"), [(ResourceType.TOPIC, "t"), (ResourceType.BROKER, "")])
-def test_allowing_unclean_election_elects_at_once(kind: ResourceType, name: str) -> None:
+def test_under_earlier_rules_allowing_unclean_election_elects_at_once(kind: ResourceType, name: str) -> None:
     world = _leaderless()
+    world.rules = V0_7.rules
     _run(world, _steps(name, _change("unclean.leader.election.enable", SET, "true"), kind=kind))
     assert world.partition("t").leader == 3
     assert "was changed" in world.last_change().cause.event

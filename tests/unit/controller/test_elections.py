@@ -5,6 +5,7 @@ from cluster.ids import TopicPartition
 from cluster.metadata.commands import Command, ElectionType, ElectLeaders
 from cluster.metadata.image import PartitionImage
 from cluster.metadata.records import NO_LEADER, RecoveryState
+from cluster.metadata.releases import V0_7
 from cluster.metadata.results import ElectedLeader, LeadersElected
 from controller.decision import LeaderEligibility
 from controller.elections import (
@@ -69,7 +70,7 @@ def test_a_replica_that_crashed_does_not_lead_without_a_comparison_of_the_logs()
 
 def test_unclean_election_is_the_last_resort() -> None:
     for returning, rule in ((3, RULE_UNCLEAN), (2, RULE_ELR)):
-        world = World()
+        world = World(rules=V0_7.rules)
         world.start(1, 2, 3)
         world.create("t", (2, 3), unclean_leader_election_enable="true")
         world.fence(3)
@@ -114,7 +115,7 @@ def test_an_isr_that_reaches_min_insync_empties_the_elr() -> None:
 
 
 def test_the_topic_config_controls_unclean_election() -> None:
-    world = World(min_insync_replicas=2)
+    world = World(min_insync_replicas=2, rules=V0_7.rules)
     world.start(1, 2)
     world.create("safe", (1, 2))
     world.create("loose", (1, 2), unclean_leader_election_enable="true")

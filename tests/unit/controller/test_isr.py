@@ -8,6 +8,7 @@ from cluster.errors import ErrorCode
 from cluster.ids import Uuid
 from cluster.metadata.commands import AlterPartitions, BeginControlledShutdown, IsrMember, PartitionAlteration
 from cluster.metadata.records import RecoveryState
+from cluster.metadata.releases import V0_7
 from cluster.metadata.results import AlteredPartition, CommandFailed, PartitionsAltered
 from tests.unit.controller.world import World
 
@@ -147,7 +148,7 @@ def test_a_partition_twice_in_one_command_is_refused() -> None:
 
 
 def test_a_leader_can_end_recovery_but_cannot_start_it() -> None:
-    world = World(unclean_leader_election_enable=True)
+    world = World(unclean_leader_election_enable=True, rules=V0_7.rules)
     world.start(1, 2)
     world.create("t", (1, 2))
     world.alter("t", (1,))

@@ -1,6 +1,8 @@
 """An unclean election takes the most complete log, and uses only reports that are still true."""
 
+import asyncio
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +12,9 @@ from cluster.metadata.commands import BeginControlledShutdown, ElectionType, Ele
 from cluster.metadata.log_ends import BrokerLogs, LogEnd, LogReport
 from cluster.metadata.records import NO_LEADER
 from cluster.metadata.releases import CURRENT, V0_3, V0_7
+from controller.unclean_elections import MISSING_REPLICAS_WAIT_MS, UncleanElections
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
 from tests.unit.controller.world import World, registration
 
 
@@ -108,6 +113,42 @@ def test_a_topic_that_allows_unclean_elections_waits_for_the_reports():
     assert world.partition("t").leader == NO_LEADER
     world.do(replace(election(world, {2: (0, 10), 3: (0, 11)}), only_where_allowed=True))
     assert world.partition("t").leader == 3
+
+
+@pytest.mark.parametrize(("returns_in_time", "leader"), [(True, 3), (False, 2)])
+def test_an_automatic_election_waits_a_moment_for_a_better_replica(returns_in_time, leader):
+    world = World()
+    world.start(1, 2, 3)
+    world.create("t", (1, 2, 3), unclean_leader_election_enable="true")
+    world.alter("t", (1,))
+    for broker in (3, 2, 1):
+        world.fence(broker)
+
+    async def propose(command, _timeout_ms):
+        world.do(command)
+        elections.on_image(world.image)
+
+    elections = UncleanElections(LoopClock(), SimpleNamespace(propose=propose), allowed_by_default=False)
+
+    def bring_back(broker, end_offset):
+        world.unfence(broker)
+        elections.on_image(world.image)
+        [logs] = election(world, {broker: (0, end_offset)}).logs
+        elections.on_heartbeat(SimpleNamespace(broker_id=broker, broker_epoch=logs.broker_epoch, logs=logs.reports))
+
+    async def main():
+        elections.activate(world.image)
+        running = asyncio.ensure_future(elections.run())
+        bring_back(2, 10)
+        await asyncio.sleep((MISSING_REPLICAS_WAIT_MS - 500) / 1000)
+        assert world.partition("t").leader == NO_LEADER
+        if returns_in_time:
+            bring_back(3, 20)
+        await asyncio.sleep(0.6)
+        running.cancel()
+
+    run(main)
+    assert world.partition("t").leader == leader
 
 
 def test_the_controllers_own_election_needs_the_topics_permission_when_it_is_applied():
