@@ -392,6 +392,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._login.session,
             self._close_callbacks,
             self._software,
+            self.finish,
         )
         self._header = KnownHeader(frame, body_offset, route, context)
         return self._header, correlation_id

@@ -68,6 +68,8 @@ class RequestContext(NamedTuple):
     #: None for requests from other brokers.
     close_callbacks: CloseCallbacks | None = None
     software: ClientSoftware | None = None
+    #: Closes the connection once its requests have their responses. None for requests from other brokers.
+    close: Callable[[], None] | None = None
 
 
 @value_class(frozen=True, slots=True)
@@ -150,6 +152,10 @@ async def await_response(result: HandlerResult[ResponseT]) -> ResponseT:
     assert not isinstance(result, Encoded), "the handler must not return an encoded response"
     response: ResponseT = result  # type: ignore[assignment]
     return response
+
+
+#: The `max_bytes` that the throttle puts into a Fetch which must only update its session. No client can send it.
+READ_NOTHING: Final = -(2**32)
 
 
 class CloseConnection(Exception):

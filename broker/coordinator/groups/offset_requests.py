@@ -57,6 +57,10 @@ _FIRST_COMMIT_VERSION_BY_ID: Final = 10
 _FIRST_TXN_COMMIT_VERSION_BY_ID: Final = 6
 _UNKNOWN: Final = frozenset((ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID))
 _STRING_BYTES_MAX: Final = 2**15 - 1
+#: The offset beside UNSTABLE_OFFSET_COMMIT. Differs from Kafka, which sends -1. If its assignment changes before it has
+#: asked again, librdkafka takes -1 for "nothing is committed" and resets, but this value for "ask the coordinator".
+#: Other clients do not read the offset beside an error.
+_UNSTABLE_OFFSET: Final = -1000
 
 
 class OffsetRequests:
@@ -266,7 +270,9 @@ class OffsetRequests:
     def _fetch_one(self, ref: OffsetRef, *, require_stable: bool) -> OffsetFetchResponsePartitions:
         if require_stable and self._offsets.has_pending(ref):
             return OffsetFetchResponsePartitions(
-                partition_index=ref.partition, committed_offset=-1, error_code=ErrorCode.UNSTABLE_OFFSET_COMMIT
+                partition_index=ref.partition,
+                committed_offset=_UNSTABLE_OFFSET,
+                error_code=ErrorCode.UNSTABLE_OFFSET_COMMIT,
             )
         found = self._offsets.get(ref)
         if found is None:

@@ -234,7 +234,7 @@ async def test_a_handler_gets_the_clients_request_context() -> None:
     client = Client()
     client.send(heartbeat(1, version=2))
     (context,) = client.handlers.contexts
-    assert context[:-1] == (2, "c", "PLAINTEXT", "10.0.0.9:50000", "User:ANONYMOUS", "10.0.0.9", None, {})
+    assert context[:-2] == (2, "c", "PLAINTEXT", "10.0.0.9:50000", "User:ANONYMOUS", "10.0.0.9", None, {})
     assert context.software.name == ""
 
 

@@ -371,7 +371,7 @@ async def test_brokers_need_no_acls(tmp_path: Path) -> None:
 def test_handlers_are_not_wrapped_without_an_authorizer(tmp_path: Path) -> None:
     broker = GuardedBroker(tmp_path, (TOPIC,), settings={})
     wrapped = [route.api.name for route in broker.table.values() if isinstance(route.handle, partial)]
-    assert wrapped == ["Fetch", "EndTxn"], "only for sessions, and for the holds of backups"
+    assert set(wrapped) == {"Fetch", "AddOffsetsToTxn", "AddPartitionsToTxn", "EndTxn"}, "for other purposes"
 
 
 async def commit_offsets(broker: GuardedBroker, group: str, *topics: str) -> None:
