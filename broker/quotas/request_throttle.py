@@ -12,7 +12,7 @@ from typing import Final
 from broker.quotas.backpressure import Backpressure, WriterPace
 from broker.quotas.client_quotas import UNLIMITED, ClientBuckets, ClientQuotas
 from broker.quotas.token_bucket import TokenBucket
-from broker.requests.responses import RequestContext
+from broker.requests.responses import READ_NOTHING, RequestContext
 from cluster.seams import Buffer
 from cluster.security.principals import name_of
 from cluster.wire.messages.fetch import NEW_SESSION_EPOCH, NO_SESSION, FetchRequest, FetchResponse
@@ -73,7 +73,7 @@ class RequestThrottle:
                 if request.session_epoch <= NEW_SESSION_EPOCH:
                     return FetchResponse()
                 # The session needs the changes in the request.
-                request.max_wait_ms = request.max_bytes = 0
+                request.max_wait_ms, request.max_bytes = 0, READ_NOTHING
             # Limit a fetch to one second's quota. The response still holds whole batches.
             request.max_bytes = min(request.max_bytes, max(int(buckets.fetch.rate), 1))
         elif isinstance(request, ShareFetchRequest) and buckets.fetch is not None:

@@ -26,8 +26,8 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
     },
     "Coordinator": {"_reply_count": lambda it: it._reply_count},
     "VerificationQueue": {"_waiting_bytes": lambda it: it._waiting_bytes},
-    "FetchSessions": {
-        "_partition_count": lambda it: it._partition_count - sum(len(each.partitions) for each in it._sessions.values())
+    "_Share": {
+        "partition_count": lambda it: it.partition_count - sum(len(each.partitions) for each in it.sessions.values())
     },
     "History": {
         "_event_count": lambda it: it._event_count - sum(block.event_count for block in it._blocks),

@@ -2,7 +2,8 @@
 
 Versions 4-18.
 - A request waits until `min_bytes` are available or `max_wait_ms` has passed. An error or a log divergence is returned
-  at once. Size limits are soft: batches are never split, and the first one is always returned (KIP-74).
+  at once. So are records that more follow, which a size limit or the end of a segment has left unread.
+- Size limits are soft: batches are never split, and the first one is always returned (KIP-74).
 - Consumers read up to the high watermark. With read_committed they read up to the last stable offset, and get the list
   of aborted transactions (KIP-98).
 - v7 adds fetch sessions (KIP-227). `sessions` has put the due partitions into the request before it gets here.
@@ -35,7 +36,7 @@ from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 from broker.requests.registry import serves
-from broker.requests.responses import DeferredResponse, HandlerResult, RequestContext
+from broker.requests.responses import READ_NOTHING, DeferredResponse, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.seams import Buffer, Clock, Payload, Timer, WouldBlock
@@ -220,7 +221,9 @@ class _Fetch(DeferredResponse[FetchResponse]):
         "_bytes_left",
         "_changed",
         "_context",
+        "_has_backlog",
         "_is_expired",
+        "_is_throttled",
         "_loading",
         "_loop",
         "_may_wait",
@@ -255,6 +258,9 @@ class _Fetch(DeferredResponse[FetchResponse]):
         self._min_bytes = min(request.min_bytes, self._bytes_left)
         self._size = 0
         self._must_respond = self._is_expired = False
+        #: Whether records were read, and more are ready. Waiting for `min_bytes` would then only slow the consumer.
+        self._has_backlog = False
+        self._is_throttled = request.max_bytes == READ_NOTHING
         self._may_wait = request.max_wait_ms > 0
         #: Partitions whose next records are being loaded, each with whether a response may be sent without them.
         self._loading: dict[_PartitionFetch, bool] = {}
@@ -281,7 +287,8 @@ class _Fetch(DeferredResponse[FetchResponse]):
             return True
         min_bytes = max(self._min_bytes, 1) if self._loading else self._min_bytes
         is_empty = self._session is None and not any(part for _, part in self._topics)
-        return (self._is_expired or self._size >= min_bytes or is_empty) and not self.needs_the_disk
+        has_enough = self._size >= min_bytes or self._has_backlog
+        return (self._is_expired or has_enough or is_empty) and not self.needs_the_disk
 
     @property
     def _current_session(self) -> FetchSession | None:
@@ -342,10 +349,14 @@ class _Fetch(DeferredResponse[FetchResponse]):
         if request.last_fetched_epoch >= 0 and _diverges(partition, request, data):
             part.is_done = True
             return
-        if self._read_committed:
-            limit = data.last_stable_offset
+        if not self._is_throttled:
+            limit = data.last_stable_offset if self._read_committed else limit
+            self._read_records(part, partition, limit)
+            self._has_backlog |= self._size > 0 and part.next_offset < limit
+
+    def _read_records(self, part: _PartitionFetch, partition: Partition, limit: int) -> None:
         first = self._size == 0
-        capacity = min(self._bytes_left, max(request.partition_max_bytes, 0) - part.size)
+        capacity = min(self._bytes_left, max(part.request.partition_max_bytes, 0) - part.size)
         if capacity <= 0 and not first:
             return
         found = self._api.read(partition, part.next_offset, max(capacity, 0), limit, first)

@@ -3,9 +3,13 @@
 A partition of a session is *due* or *idle*. Each request reads the due ones, which pass the guard as if the client had
 named them. One that is read to its end becomes idle, and costs nothing until its replica or the client changes it. Only
 a partition that the guard has let through becomes idle, and all are due again when metadata such as an ACL changes.
+
+A partition goes behind the other due ones when the client moves its offset, and not when it is read, because a quota
+may withhold what was read. When the cache is full, the user who has most of it gives sessions up to the others.
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
@@ -34,6 +38,8 @@ from cluster.wire.schema import Api
 
 #: The partitions of all sessions together.
 PARTITIONS_MAX: Final = 200_000
+#: A session ends when more of its partitions fail, because each small request would get all their errors again.
+FAILED_PARTITIONS_MAX: Final = 1000
 #: A session that was not used for this long is dropped when another one is requested.
 UNUSED_MS_MAX: Final = 120_000
 #: Idle partitions are read this often, for the changes that wake no fetch, such as a log start offset after retention.
@@ -43,7 +49,7 @@ RECHECK_MS: Final = 10_000
 class SessionPartition:
     """One partition of a session. It watches its replica while it is idle."""
 
-    __slots__ = ("_reported", "_session", "_watched", "request", "topic", "topic_id", "was_leader")
+    __slots__ = ("_reported", "_session", "_watched", "is_readable", "request", "topic", "topic_id", "was_leader")
 
     def __init__(self, session: "FetchSession", topic: FetchTopic, request: FetchPartition) -> None:
         self._session = session
@@ -52,20 +58,18 @@ class SessionPartition:
         self._watched: Partition | None = None
         #: Whether this broker led the partition when it became idle.
         self.was_leader = False
+        #: Whether the last request that it was due in has passed the guard and has read it without an error.
+        self.is_readable = False
         #: The offsets in the last response that had this partition.
         self._reported: tuple[int, int, int] | None = None
 
     def on_read(self, data: PartitionData, exhausted: Partition | None) -> bool:
         """Return whether `data` is news to the client. `exhausted` is the replica, if it has nothing left to read."""
-        due = self._session.due
+        self.is_readable = not data.error_code
         if exhausted is not None:
-            due.pop(self, None)
+            self._session.due.pop(self, None)
             self._watched, self.was_leader = exhausted, isinstance(exhausted.role, LeaderRole)
             exhausted.watchers[self] = None
-        elif data.records:
-            # The others go first next time, in case the response was full.
-            due.pop(self, None)
-            due[self] = None
         before, self._reported = self._reported, (data.high_watermark, data.last_stable_offset, data.log_start_offset)
         return before != self._reported or bool(data.records)
 
@@ -97,6 +101,7 @@ class FetchSession:
         self.session_id = session_id
         #: What ACLs depend on. The session outlives its connection, but no other client may use it.
         self.owner = context.principal, context.host
+        self.principal = context.principal
         self.uses_ids = context.api_version >= FIRST_VERSION_BY_ID
         #: The epoch that the next request must have; None once the session is closed.
         self.next_epoch: int | None = NEW_SESSION_EPOCH
@@ -124,6 +129,9 @@ class FetchSession:
                 known = self.partitions.get(key)
                 if known is None:
                     known = self.partitions[key] = SessionPartition(self, topic, item)
+                elif item.fetch_offset != known.request.fetch_offset:
+                    # It has had its turn, and the next response may be full before it reaches all partitions.
+                    self.due.pop(known, None)
                 known.request = item
                 known.unwatch()
                 self.due[known] = None
@@ -134,7 +142,12 @@ class FetchSession:
                     known.unwatch()
                     self.due.pop(known, None)
 
-    def due_topics(self) -> list[FetchTopic]:
+    @property
+    def has_too_many_failures(self) -> bool:
+        due = self.due
+        return len(due) > FAILED_PARTITIONS_MAX and sum(not each.is_readable for each in due) > FAILED_PARTITIONS_MAX
+
+    def begin_read(self) -> list[FetchTopic]:
         """Return the due partitions in their order, for which a topic may occur more than once."""
         topics: list[FetchTopic] = []
         items: list[FetchPartition] = []
@@ -143,6 +156,7 @@ class FetchSession:
                 items = []
                 topics.append(FetchTopic(topic=each.topic, topic_id=each.topic_id, partitions=items))
             items.append(each.request)
+            each.is_readable = False
         return topics
 
     def close(self) -> None:
@@ -151,6 +165,15 @@ class FetchSession:
         self.partitions.clear()
         self.due.clear()
         self.next_epoch = self.on_wake = None
+
+
+@dataclass(slots=True)
+class _Share:
+    """The sessions of one user, or of all."""
+
+    #: The least recently used session comes first.
+    sessions: dict[int, FetchSession] = field(default_factory=dict)
+    partition_count: int = 0
 
 
 class FetchSessions:
@@ -163,9 +186,9 @@ class FetchSessions:
         self._images = images
         self._clock = clock
         self._sessions_max = sessions_max
-        #: The least recently used session comes first.
-        self._sessions: dict[int, FetchSession] = {}
-        self._partition_count = 0
+        self._all = _Share()
+        #: By principal, for the users that have sessions.
+        self._shares: dict[str, _Share] = {}
         #: It starts at the time, so that a restarted broker does not repeat the ids that clients still have.
         self._last_id = clock.wall_ms()
 
@@ -174,11 +197,11 @@ class FetchSessions:
         return partial(self._serve, handle) if api is FETCH else handle
 
     def find(self, session_id: int) -> FetchSession | None:
-        return self._sessions.get(session_id)
+        return self._all.sessions.get(session_id)
 
     def _serve(self, handle: Handle, request: FetchRequest, context: RequestContext) -> HandlerResult[FetchResponse]:
         """Pass on a request with the due partitions and the id of their session, or a request without a session."""
-        session = self._sessions.get(request.session_id)
+        session = self.find(request.session_id)
         if session is not None and session.owner != (context.principal, context.host):
             session = None
         if request.session_epoch <= NEW_SESSION_EPOCH:
@@ -189,13 +212,14 @@ class FetchSessions:
             return FetchResponse(error_code=code)
         request.session_id = NO_SESSION
         if session is not None:
-            self._partition_count -= len(session.partitions)
+            count_before = len(session.partitions)
             session.update(request, self._images.image.offset, self._clock.now_ms())
-            self._partition_count += len(session.partitions)
-            request.topics = session.due_topics()
+            for share in (self._all, self._shares[session.principal]):
+                share.partition_count += len(session.partitions) - count_before
+                share.sessions[session.session_id] = share.sessions.pop(session.session_id)
+            request.topics = session.begin_read()
             if session.partitions:
                 request.session_id = session.session_id
-                self._sessions[session.session_id] = self._sessions.pop(session.session_id)
             else:
                 self._close(session)
         result = handle(request, context)
@@ -211,36 +235,55 @@ class FetchSessions:
             return ErrorCode.INVALID_FETCH_SESSION_EPOCH
         if session.uses_ids != (context.api_version >= FIRST_VERSION_BY_ID):
             return ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
-        if not self._has_room_for(request):
+        if session.has_too_many_failures or not self._make_room(request, context.principal, 0):
             self._close(session)
             return ErrorCode.FETCH_SESSION_ID_NOT_FOUND
         return ErrorCode.NONE
 
-    def _has_room_for(self, request: FetchRequest) -> bool:
-        """Return whether the partitions fit even if all are new. An illegal name may be very long."""
-        count = self._partition_count
+    def _make_room(self, request: FetchRequest, principal: str, new_sessions: int) -> bool:
+        """Return whether the sessions fit, and the partitions even if all are new. An illegal name may be very long.
+
+        Closes sessions of users who have more than `principal` would have.
+        """
+        new_partitions = 0
         for topic in request.topics:
             if topic.topic and not is_legal_name(topic.topic):
                 return False
-            count += len(topic.partitions)
-        return count <= PARTITIONS_MAX
+            new_partitions += len(topic.partitions)
+        while len(self._all.sessions) + new_sessions > self._sessions_max:
+            if not self._evict(lambda share: len(share.sessions), principal, new_sessions):
+                return False
+        while self._all.partition_count + new_partitions > PARTITIONS_MAX:
+            if not self._evict(lambda share: share.partition_count, principal, new_partitions):
+                return False
+        return True
+
+    def _evict(self, size_of: Callable[[_Share], int], principal: str, added: int) -> bool:
+        """Close the oldest session of the largest share, if that exceeds the share of `principal` with `added`."""
+        largest = max(self._shares.values(), key=size_of, default=_Share())
+        if size_of(largest) <= size_of(self._shares.get(principal, _Share())) + added:
+            return False
+        self._close(next(iter(largest.sessions.values())))
+        return True
 
     def _open(self, request: FetchRequest, context: RequestContext) -> FetchSession | None:
-        # Differs from Kafka, where a larger session also evicts one that is in use.
-        unused_since_ms = self._clock.now_ms() - UNUSED_MS_MAX
-        while self._sessions and (oldest := next(iter(self._sessions.values()))).used_ms <= unused_since_ms:
+        # Differs from Kafka, where a larger session evicts one that is in use, whoever has it.
+        sessions, unused_since_ms = self._all.sessions, self._clock.now_ms() - UNUSED_MS_MAX
+        while sessions and (oldest := next(iter(sessions.values()))).used_ms <= unused_since_ms:
             self._close(oldest)
         self._last_id = self._last_id % SESSION_NUMBER_MAX + 1
-        if (
-            len(self._sessions) >= self._sessions_max
-            or self._last_id in self._sessions
-            or not self._has_room_for(request)
-        ):
+        if self._last_id in sessions or not self._make_room(request, context.principal, 1):
             return None
-        session = self._sessions[self._last_id] = FetchSession(self._last_id, context)
+        session = FetchSession(self._last_id, context)
+        for share in (self._all, self._shares.setdefault(session.principal, _Share())):
+            share.sessions[session.session_id] = session
         return session
 
     def _close(self, session: FetchSession) -> None:
-        del self._sessions[session.session_id]
-        self._partition_count -= len(session.partitions)
+        own = self._shares[session.principal]
+        for share in (self._all, own):
+            del share.sessions[session.session_id]
+            share.partition_count -= len(session.partitions)
+        if not own.sessions:
+            del self._shares[session.principal]
         session.close()

@@ -256,6 +256,18 @@ async def test_a_fetch_waits_for_min_bytes_over_all_its_partitions(tmp_path: Pat
     assert [offsets(data) for data in partitions_of(waiting.response)] == [[0, 1], [0]]
 
 
+@pytest.mark.parametrize(
+    ("limits", "config"),
+    [({"partition_max_bytes": 100}, None), ({"max_bytes": 100}, None), ({}, LogConfig(segment_bytes=100))],
+    ids=["the limit of the partition", "the limit of the response", "the end of a segment"],
+)
+def test_a_backlog_does_not_wait_for_min_bytes_that_whole_batches_cannot_fill(tmp_path, limits, config):
+    broker = broker_with(tmp_path, config=config)
+    put(broker, "a", "b", "c")
+    response = broker.ask(fetch_request(0, max_wait_ms=500, min_bytes=100, **limits), 12)
+    assert offsets(response.responses[0].partitions[0]) == [0]
+
+
 @on_loop
 async def test_available_records_are_returned_after_max_wait(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)

@@ -5,16 +5,18 @@ from dataclasses import replace
 
 import pytest
 
-from broker.api.fetch.sessions import PARTITIONS_MAX, UNUSED_MS_MAX
+from broker.api.fetch.sessions import FAILED_PARTITIONS_MAX, PARTITIONS_MAX, UNUSED_MS_MAX, SessionPartition
+from broker.api.fetch.sessions import FetchSession as BrokerSession
 from broker.quotas.client_quotas import ClientBuckets, ClientQuotas
 from broker.quotas.request_throttle import RequestThrottle
 from broker.quotas.token_bucket import TokenBucket
+from broker.requests.responses import RequestContext
 from client.consumer.fetch_session import FetchSession
 from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType
-from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
+from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, PartitionData
 from tests.unit.broker.api.fetch.test_fetch import broker_with, fetch_request, offsets, put
-from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
+from tests.unit.broker.api.guards.guarded import AUTHORIZER, GuardedBroker, entry
 from tests.unit.broker.api.rig import Broker, partition_image, turn
 from tests.unit.broker.network.wire_rig import on_loop
 
@@ -76,13 +78,78 @@ async def test_a_fetch_that_was_overtaken_leaves_the_session_to_the_later_one(tm
     assert (contents(first.response), contents(second.response)) == ({}, {0: [0]})
 
 
-def test_partitions_take_turns_in_full_responses(tmp_path):
-    broker = broker_with(tmp_path, partitions=3)
-    for number in range(3):
-        put(broker, "a", partition=number)
-    session_id = opened(broker, 0, 0, 0, max_bytes=1)
-    served = [list(contents(broker.ask(follow_up(session_id, epoch, max_bytes=1), 12))) for epoch in (1, 2, 3)]
-    assert served == [[1], [2], [0]]
+@pytest.mark.parametrize("withheld", ["never", "at the request", "at the response"])
+@pytest.mark.parametrize("partitions", [2, 3])
+def test_partitions_take_turns_in_full_responses_even_if_a_quota_withholds_every_other(tmp_path, partitions, withheld):
+    broker, positions = broker_with(tmp_path, partitions=partitions), [0] * partitions
+    for number in range(partitions):
+        put(broker, *"abcdefgh", partition=number)
+    throttle, exceeded = RequestThrottle(ClientQuotas()), ClientBuckets(fetch=TokenBucket(1))
+    exceeded.fetch.use(1000, 0)
+    session = FetchSession(partitions_min=1)
+
+    def fetch(how):
+        full = fetch_request(*positions, max_bytes=1)
+        request = session.shorten(full)
+        if how == "at the request":
+            assert throttle.on_request(request, 10, exceeded, 0) is None
+        response = broker.ask(request, 12)
+        if how == "at the request":
+            assert not any(contents(response).values()), "a throttled fetch reads nothing"
+        if how != "never":
+            throttle.on_response(response, exceeded, 0)
+        session.complete(full, response)
+        for number, read in contents(response).items():
+            positions[number] += len(read)
+
+    for _ in range(2 * partitions):
+        fetch("never")
+        if withheld != "never":
+            fetch(withheld)
+    assert positions == [2] * partitions
+
+
+def opened_by(broker, who, partitions=1):
+    return broker.call_as(who, fetch_request(*[0] * partitions, session_epoch=0), 12).session_id
+
+
+def is_open(broker, who, session_id):
+    return not broker.call_as(who, follow_up(session_id, 1), 12).error_code
+
+
+@on_loop
+async def test_users_share_the_slots_of_a_full_cache_evenly(tmp_path):
+    broker = GuardedBroker(tmp_path, ["t"], {"max.incremental.fetch.session.cache.slots": "6"})
+    sessions = {who: [opened_by(broker, who) for _ in range(9)] for who in ("alice", "bob", "carol")}
+    assert [sum(is_open(broker, who, each) for each in ids) for who, ids in sessions.items()] == [2, 2, 2]
+
+
+@on_loop
+async def test_a_user_with_all_partitions_of_the_cache_makes_room_for_another(tmp_path, monkeypatch):
+    monkeypatch.setattr("broker.api.fetch.sessions.PARTITIONS_MAX", 10)
+    broker = GuardedBroker(tmp_path, ["t"], {})
+    large = opened_by(broker, "alice", 10)
+    assert large
+    assert not opened_by(broker, "alice")
+    small = opened_by(broker, "bob")
+    assert not opened_by(broker, "alice", 10)
+    assert (is_open(broker, "alice", large), is_open(broker, "bob", small)) == (False, True)
+
+
+@pytest.mark.parametrize("settings", [AUTHORIZER, {}], ids=["denied", "unknown"])
+@on_loop
+async def test_a_session_with_many_partitions_that_fail_is_not_kept(tmp_path, settings):
+    broker = GuardedBroker(tmp_path, [], settings)
+    await broker.start()
+    assert is_open(broker, "alice", opened_by(broker, "alice", FAILED_PARTITIONS_MAX))
+    assert not is_open(broker, "alice", opened_by(broker, "alice", FAILED_PARTITIONS_MAX + 1))
+
+
+def test_a_session_reports_a_last_stable_offset_that_moves_alone():
+    session = BrokerSession(1, RequestContext(12, None, "PLAINTEXT", "client"))
+    partition = SessionPartition(session, FetchTopic(topic="t"), FetchPartition())
+    reads = [PartitionData(high_watermark=9, last_stable_offset=stable, log_start_offset=0) for stable in (3, 3, 9)]
+    assert [partition.on_read(data, None) for data in reads] == [True, False, True]
 
 
 def test_a_wrong_id_epoch_or_version_is_refused_and_changes_nothing(tmp_path):
