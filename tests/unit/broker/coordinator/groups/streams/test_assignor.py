@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,6 +12,12 @@ from broker.coordinator.groups.streams.tasks import Task, Tasks
 PROCESSES = st.dictionaries(st.sampled_from("abcdefg"), st.sampled_from("PQRS"), min_size=1)
 TASK_COUNTS = st.dictionaries(st.sampled_from("012"), st.integers(1, 9))
 STATEFUL = {"0", "1"}
+
+
+def assert_balanced(result, counts):
+    for names in (*({name} for name in counts), STATEFUL, counts):
+        loads = [sum(task.subtopology in names for task in each.active) for each in result.values()]
+        assert max(loads) - min(loads) <= 1, names
 
 
 @given(PROCESSES, PROCESSES, TASK_COUNTS, TASK_COUNTS, st.integers(0, 2))
@@ -23,16 +30,27 @@ def test_every_task_is_active_once_has_its_standbys_and_is_in_no_process_twice(b
     assert Counter(task for each in result.values() for task in each.standby) == expected
     placed = [(after[member], task) for member, each in result.items() for task in (*each.active, *each.standby)]
     assert len(placed) == len(set(placed))
-    loads = [len(each.active) for each in result.values()]
-    assert max(loads) - min(loads) <= 1
+    assert_balanced(result, counts)
+
+
+@pytest.mark.parametrize("subtopologies", range(2, 7))
+@pytest.mark.parametrize("partitions", [1, 5, 24])
+def test_each_subtopology_is_balanced_after_starts_joins_and_losses(subtopologies, partitions):
+    counts, result = {str(name): partitions for name in range(subtopologies)}, {}
+    for size in (*range(1, 9), *range(7, 0, -1)):
+        processes = {f"member-{number}": f"process-{number}" for number in range(size)}
+        assert_balanced(assign(processes, counts, STATEFUL, 1, {}), counts)
+        result = assign(processes, counts, STATEFUL, 1, result)
+        assert_balanced(result, counts)
 
 
 @given(PROCESSES, TASK_COUNTS)
-def test_a_new_member_takes_only_its_share_and_nothing_else_moves(processes, counts):
+def test_a_new_member_takes_its_share_and_little_else_moves(processes, counts):
     before = assign(processes, counts, STATEFUL, 0, {})
     assert assign(processes, counts, STATEFUL, 0, before) == before
     after = assign(processes | {"new": "N"}, counts, STATEFUL, 0, before)
-    assert all(after[member].active <= before[member].active for member in processes)
+    # The balance of a subtopology can require an exchange between two other members.
+    assert sum(len(after[member].active - before[member].active) for member in processes) <= max(len(counts) - 1, 0)
 
 
 def test_the_task_of_a_lost_member_goes_to_its_standby():
