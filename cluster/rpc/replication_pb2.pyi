@@ -144,6 +144,10 @@ class Refusal(_message.Message):
     high_watermark: int
     def __init__(self, handle: _Optional[int] = ..., error_code: _Optional[int] = ..., diverging: bool = ..., diverging_epoch: _Optional[int] = ..., diverging_end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., producers: _Optional[bytes] = ..., cause: _Optional[_Union[Refusal.Cause, str]] = ..., segment_base_offsets: _Optional[_Iterable[int]] = ..., epochs: _Optional[_Iterable[_Union[Span, _Mapping]]] = ..., high_watermark: _Optional[int] = ...) -> None: ...
 
+class ReadViewRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class BrokerView(_message.Message):
     __slots__ = ("broker_id", "wall_ms", "metadata_offset", "settings")
     class SettingsEntry(_message.Message):

@@ -44,7 +44,7 @@ def test_a_value_survives_the_round_trip(cls: type[Any], data: st.DataObject) ->
 def test_every_message_except_lists_and_unions_has_a_class() -> None:
     named = {cls.__name__ for cls in value_classes()}
     rest = set(controller_pb2.DESCRIPTOR.message_types_by_name) - named
-    assert rest == {"Int32List", "MetadataRecord", "Command", "CommandResult", "SubmitOutcome"}
+    assert rest == {"Empty", "Int32List", "MetadataRecord", "Command", "CommandResult", "SubmitOutcome"}
 
 
 @given(st.binary(max_size=200))
