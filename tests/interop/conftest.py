@@ -11,6 +11,7 @@ from confluent_kafka.admin import AdminClient
 
 from tests.e2e.harness import running_cluster
 from tests.interop.interface import TIMEOUT_S
+from tests.interop.retries import is_known_failure
 from tests.interop.runs import Read, Target, Written, read_all, write_all
 
 # This helper module has assertions too; show their operands when they fail.
@@ -20,8 +21,26 @@ pytest.register_assert_rewrite("tests.interop.members")
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "long: takes minutes, and is excluded by PICK='not long'")
     config.addinivalue_line(
-        "markers", "retry(cause): can fail because of a third-party client; .ci/run retries it once"
+        "markers", "retry(cause, text): .ci/run retries it once if a third-party client fails with this text"
     )
+    config.addinivalue_line("markers", "may_hang(cause): .ci/run retries it once if a third-party client hangs")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item, call):
+    report = yield
+    # The traceback is left out, because its source lines may name the error that the test expects.
+    if report.failed and call.excinfo is not None:
+        text = "\n".join((call.excinfo.exconly(), report.capstdout, report.capstderr, report.caplog))
+        report.is_known_failure = is_known_failure(item.iter_markers("retry"), text)
+    return report
+
+
+def pytest_terminal_summary(terminalreporter):
+    """Name the failures that `.ci/run` may retry."""
+    for report in (*terminalreporter.getreports("failed"), *terminalreporter.getreports("error")):
+        if getattr(report, "is_known_failure", False):
+            terminalreporter.write_line(f"KNOWN {report.nodeid}")
 
 
 @pytest.fixture(scope="session")
