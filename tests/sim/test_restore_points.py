@@ -5,6 +5,7 @@ import random
 
 import pytest
 
+from broker.replication.partition import Partition
 from broker.tiering.points.member import PointMember
 from broker.tiering.service import Tiering
 from client.offsets import OffsetAndMetadata
@@ -183,6 +184,26 @@ def test_a_point_has_the_records_of_a_topic_whose_tiering_has_not_begun(monkeypa
         patch.setattr(Tiering, "_begin", lambda *_: asyncio.sleep(0))
         objects = lost_after(story, {"blumfeld.remote.upload.max.lag.ms": "1000"})
     restored(objects, check)
+
+
+def test_a_point_has_no_record_above_the_high_watermark():
+    async def story(lab):
+        await lab.create(remote_storage_enable=False)
+        await lab.write(range(4))
+        await next_point(lab)
+        leader = lab.state().leader
+        partition = lab.world.machines[leader].running["broker"].server._replicas.partition("t", 0)
+        with pytest.MonkeyPatch.context() as patch:
+            # The restore point sees a high watermark that stands still, as if the followers were slow.
+            patch.setattr(
+                Partition, "high_watermark", property(lambda each: 4 if each is partition else each.log.high_watermark)
+            )
+            await lab.write(range(4, 6))
+            await asyncio.sleep(5)
+            assert {log.end_offset for log in newest_point(lab.store.objects).logs.values()} == {4}
+        await lab.until(lambda: {log.end_offset for log in newest_point(lab.store.objects).logs.values()} == {6})
+
+    lost_after(story)
 
 
 def test_a_copy_follows_the_changes_and_shrinks_with_its_log():
