@@ -44,6 +44,19 @@ _PROBE_TIMEOUT_S: Final = 0.5
 HELP_OPTIONS: Final = {"help_option_names": ["-h", "--help"]}
 
 
+class ClusterDirectory(click.Path):
+    """The type of a required option that names the directory of a local cluster."""
+
+    def __init__(self) -> None:
+        super().__init__(path_type=Path)
+
+    def get_missing_message(self, *_: object, **__: object) -> str:
+        return (
+            "This command works on a cluster of `blumfeld up`, and needs its directory. "
+            "For containers, use `docker compose kill`, `stop`, `start`, `pause` or `down` instead."
+        )
+
+
 def parse_duration(ctx: click.Context, param: click.Parameter, value: str) -> int:
     """Click callback that converts a duration option to milliseconds."""
     parsed = duration_ms(value)

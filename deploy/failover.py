@@ -68,7 +68,13 @@ def run(bootstrap: str, compose_command: Sequence[str]) -> None:
         stall_s = longest_stall_s(load, killed_at)
         log(f"writes continue: {len(load.times)} acknowledged; the longest stall of a partition was {stall_s:.2f} s")
         assert stall_s < STALL_MAX_S
-        wait_for(lambda: console.get("overview")["nodes"][VICTIM - 1]["broker"] == "down" or None, "update of the page")
+        # The console lists no nodes until it has read the cluster once.
+        wait_for(
+            lambda: (
+                any(each["broker"] == "down" for each in console.get("overview")["nodes"][VICTIM - 1 : VICTIM]) or None
+            ),
+            "update of the page",
+        )
         titles = [event["title"] for event in console.get("overview")["events"]]
         assert any(f"broker {VICTIM} was fenced" in title for title in titles), titles
         log("the console shows the failover and its cause")

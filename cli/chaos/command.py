@@ -10,7 +10,7 @@ import click
 
 from cli.failures import EXIT_INTERRUPTED
 from cli.nodes.errors import reporting_errors
-from cli.options import HELP_OPTIONS, parse_duration
+from cli.options import HELP_OPTIONS, ClusterDirectory, parse_duration
 from testkit.local import faults
 from testkit.local.chaos import REMEDIES, schedule
 from testkit.local.cluster import ClusterError, LocalCluster, load
@@ -21,7 +21,7 @@ from tools.local_cluster import DIRECTORY_VARIABLE
 @click.option(
     "--dir",
     "directory",
-    type=click.Path(path_type=Path),
+    type=ClusterDirectory(),
     required=True,
     envvar=DIRECTORY_VARIABLE,
     show_envvar=True,

@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 import click
 
 from cli.nodes.errors import reporting_errors
-from cli.options import reduce_replicas_option, throttle_option
+from cli.options import ClusterDirectory, reduce_replicas_option, throttle_option
 from tools.local_cluster import DIRECTORY_VARIABLE
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -236,7 +236,7 @@ def demo(port: int | None) -> None:
 
 
 @click.command()
-@click.option("--dir", "directory", type=PATH, required=True, help="The cluster's directory.")
+@click.option("--dir", "directory", type=ClusterDirectory(), required=True, help="The cluster's directory.")
 def down(directory: Path) -> None:
     """Stop every node of a local cluster and keep its data."""
     from testkit.local.cluster import load, stop_all
@@ -267,7 +267,7 @@ _NODE_ID = click.argument("node_id", metavar="N", type=int)
 directory_option = click.option(
     "--dir",
     "directory",
-    type=PATH,
+    type=ClusterDirectory(),
     envvar=DIRECTORY_VARIABLE,
     show_envvar=True,
     required=True,

@@ -538,7 +538,11 @@ class Connection:
         if self._settings_work:
             return "", BROKER_UNREACHABLE_ADVICE
         if not self._versions and self._settings.tls is None:
-            return "; this port may require TLS", "set security.protocol=SSL, or SASL_SSL to log in as well"
+            # A container's published port accepts connections, and closes them, before the broker listens.
+            return (
+                "; the broker may still be starting, or this port may require TLS",
+                "try again in a moment; for TLS, set security.protocol=SSL, or SASL_SSL to log in as well",
+            )
         if not self._versions:
             return (
                 "; the broker may require a client certificate or not trust this one",

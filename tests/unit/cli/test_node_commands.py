@@ -33,3 +33,8 @@ def test_salvage_names_a_file_that_it_cannot_read(tmp_path: Path) -> None:
     journal = tmp_path / "__cluster_metadata" / "raft" / "journal"
     journal.mkdir(parents=True)
     assert f"{journal}: Is a directory" in CliRunner().invoke(main, ["salvage", "show", str(tmp_path)]).stderr
+
+
+@pytest.mark.parametrize("command", ["node kill 2", "down", "chaos"])
+def test_a_command_for_local_clusters_says_what_to_do_with_containers(command: str) -> None:
+    assert "docker compose kill" in CliRunner().invoke(main, command.split(), env={"BLUMFELD_DIR": None}).stderr

@@ -121,8 +121,8 @@ def test_a_silent_close_after_the_handshake_suggests_a_client_certificate() -> N
         ask(server(wants_certificates=True), {**BELIEVING, "default.api.timeout.ms": 500})
 
 
-def test_a_silent_close_on_a_plaintext_connection_suggests_tls() -> None:
-    with pytest.raises(ClientError, match=r"this port may require TLS.* -> set security.protocol=SSL"):
+def test_a_silent_close_on_a_plaintext_connection_suggests_a_start_or_tls() -> None:
+    with pytest.raises(ClientError, match=r"still be starting, or this port may require TLS.* security.protocol=SSL"):
         ask(server(), {"security.protocol": "PLAINTEXT", "default.api.timeout.ms": 500})
 
 
