@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from broker.agreement.clock import AgreedClock
-from broker.agreement.witnesses import SAME_VALUE_CURE, Witnesses
+from broker.agreement.witnesses import Witnesses
 from broker.api.admin.store_renewals import StoreReader
 from broker.api.assembly import build_apis
 from broker.api.coordinator_setup import BrokerCoordinators
@@ -24,7 +24,7 @@ from broker.maintenance.deleted_records import DeletedRecords
 from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.maintenance.log_maintenance import LogMaintenance
 from broker.maintenance.moved_logs import retire_moved_logs
-from broker.maintenance.overdue import Notice, find_overdue
+from broker.maintenance.notices import find_notices
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.metadata.controller_link import ControllerLink
@@ -54,6 +54,7 @@ from broker.replication.leader_streams import LeaderStreams
 from broker.replication.manager import ReplicaManager
 from broker.replication.move_throttles import MoveThrottles
 from broker.replication.readiness import out_of_sync
+from broker.replication.streamless import StreamlessBrokers
 from broker.replication.throttles import Throttles
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.latencies import RequestLatencies
@@ -68,7 +69,6 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
 from cluster.net.identity import CertificateExpiry
 from cluster.seams import Clock, Disk, Net, Rng, Spawner, Unreadable
-from cluster.tasks.steps import Steps
 
 log = logging.getLogger(__name__)
 
@@ -415,6 +415,7 @@ class BrokerServer:
             on_image=lambda new, old: apply_image(new),
             logs=replicas.leaderless,
             is_short_of_space=lambda: maintenance.is_short_of_space,
+            unreachable_brokers=lambda: witnesses.unreachable,
         )
         failover = FailoverTracker(clock, link, lambda ms: link.wait_offset(link.image.offset + 1, ms))
         followers.watch(failover)
@@ -433,7 +434,7 @@ class BrokerServer:
             expiry_wall_ms=witnesses.expiry_wall_ms,
         )
         replicas.on_replica_opened.append(coordinators.find_leaderships)
-        LeaderStreams(
+        leader_streams = LeaderStreams(
             net=self._net,
             clock=clock,
             spawner=self._spawner,
@@ -445,7 +446,8 @@ class BrokerServer:
             on_storage_error=self._on_storage_error,
             throttles=self._throttle_buckets,
             followers_serve_reads=self._properties.string("replica.selector.class") == RACK_AWARE,
-        ).watch(failover)
+        )
+        leader_streams.watch(failover)
         coordinator_apis = ApiTable(coordinators.handlers)
         redirects = Redirects(
             isolation=Isolation(replicas.leaders),
@@ -479,12 +481,19 @@ class BrokerServer:
             tiering=self._tiering,
             store_wait_ms=lambda: self._live.integer("remote.fetch.max.wait.ms"),
             host_clock=clock.host,
-            notices=lambda: self._notices(replicas, witnesses),
+            notices=lambda: find_notices(config.node_id, replicas, witnesses, self._live, clock.wall_ms()),
         )
         self._offset_reports = OffsetReports(
             net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=coordinator_apis
         )
-        isr_updater = IsrUpdater(broker_id=config.node_id, replicas=replicas, controller=link, clock=clock)
+        streamless = StreamlessBrokers(leader_streams.has_stream, self._properties.integer("broker.session.timeout.ms"))
+        isr_updater = IsrUpdater(
+            broker_id=config.node_id,
+            replicas=replicas,
+            controller=link,
+            clock=clock,
+            streamless=lambda: streamless.find(replicas.image, link.heartbeat_overdue_ms(), clock.now_ms()),
+        )
         self._maintenance = maintenance = LogMaintenance(
             logs=logs,
             replicas=replicas,
@@ -540,11 +549,6 @@ class BrokerServer:
             apis=self._table,
             coordinator_apis=coordinator_apis,
         )
-
-    def _notices(self, replicas: ReplicaManager, witnesses: Witnesses) -> Steps[list[Notice]]:
-        broker_id, wall_ms = self._config.node_id, self._clock.wall_ms()
-        overdue = yield from find_overdue(broker_id, replicas.partitions(), witnesses, self._live, wall_ms)
-        return [*(Notice(text, SAME_VALUE_CURE) for text in witnesses.differences()), *overdue]
 
     def _dynamic_configs(self) -> Mapping[str, str]:
         """Return the dynamic configs of this broker."""

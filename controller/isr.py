@@ -4,7 +4,8 @@ A proposal is accepted only from the current incarnation of the current leader, 
 partition epoch. A retry of a proposal that was already applied returns the current state. A replica can join the ISR
 only if its broker is unfenced, not shutting down, and still the incarnation that the leader saw catching up.
 
-Differs from Kafka: a leader whose log lacks records may propose an ISR without itself, and so hand over.
+Differs from Kafka: a leader whose log lacks records, or which its followers cannot reach, may propose an ISR without
+itself, and so hand over.
 
 Source: KIP-497, KIP-704, KIP-841, KIP-903.
 """
@@ -63,7 +64,7 @@ def _alter(
         # A leader that is shutting down hands over as soon as another replica has caught up.
         target = tuple(member for member in isr if member != leader)
     request = PartitionChangeRequest(
-        _describe_change(leader, partition, isr), isr=target, recovery_state=item.recovery_state
+        _describe_change(leader, item, partition, isr), isr=target, recovery_state=item.recovery_state
     )
     record = changes.change(topic, item.partition, request)
     if record is None:
@@ -119,9 +120,10 @@ def _check_eligibility(
     return ErrorCode.NONE
 
 
-def _describe_change(leader: int, partition: PartitionImage, isr: tuple[int, ...]) -> str:
+def _describe_change(leader: int, item: PartitionAlteration, partition: PartitionImage, isr: tuple[int, ...]) -> str:
     if leader not in isr:
-        return f"leader {leader} handed over, because its log lacks records"
+        cause = "its followers cannot reach it" if item.is_unreachable else "its log lacks records"
+        return f"leader {leader} handed over, because {cause}"
     joined = [f"broker {member}" for member in isr if member not in partition.isr]
     left = [f"broker {member}" for member in partition.isr if member not in isr]
     changes = []

@@ -75,6 +75,12 @@ class Proposer:
             self._in_flight -= 1
         return codec(AppliedCommand).decode(result)
 
+    def allows_unclean_elections(self) -> bool:
+        """Return the default of unclean.leader.election.enable. One voter's file cannot accept a loss of records."""
+        quorum = self._quorum
+        is_refused = any(map(quorum.refuses_unclean_elections, quorum.voter_ids))
+        return self._defaults.unclean_leader_election_enable and not is_refused
+
     def _stamp(self) -> Stamp:
         defaults = self._defaults
         return Stamp(
@@ -83,7 +89,7 @@ class Proposer:
             num_partitions=defaults.num_partitions,
             default_replication_factor=defaults.default_replication_factor,
             min_insync_replicas=defaults.min_insync_replicas,
-            unclean_leader_election_enable=defaults.unclean_leader_election_enable,
+            unclean_leader_election_enable=self.allows_unclean_elections(),
             balance_enable=defaults.balance_enable,
             rules=self._agreed_rules(),
         )

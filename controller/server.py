@@ -93,10 +93,11 @@ class ControllerServer:
         self._rebalancer = Rebalancer(clock, proposer, rebalance_settings(config))
         self._history = HistoryService(machine.history, net, clock)
         self._unclean_elections = UncleanElections(
-            clock, proposer, allowed_by_default=defaults.unclean_leader_election_enable
+            clock, proposer, allowed_by_default=proposer.allows_unclean_elections
         )
         self._replica_balancer = ReplicaBalancer(clock, proposer, config.properties)
         self._sessions.heartbeat_listeners += [
+            self._rebalancer.on_heartbeat,
             self._unclean_elections.on_heartbeat,
             self._replica_balancer.on_heartbeat,
         ]
@@ -185,7 +186,11 @@ def stamp_defaults(config: NodeConfig) -> StampDefaults:
 
 def raft_settings(config: NodeConfig, *, is_new: bool) -> RaftSettings:
     # A broker on the same hung disk needs an active controller to hand over its leaderships, so give way earlier.
-    return RaftSettings(initial=is_new, disk_timeout_ms=config.properties.integer("blumfeld.disk.timeout.ms") // 2)
+    return RaftSettings(
+        initial=is_new,
+        disk_timeout_ms=config.properties.integer("blumfeld.disk.timeout.ms") // 2,
+        refuses_unclean_elections=not config.properties.boolean("unclean.leader.election.enable"),
+    )
 
 
 def liveness_settings(config: NodeConfig) -> LivenessSettings:

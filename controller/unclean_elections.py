@@ -6,7 +6,7 @@ absent replica can have more records. `controller/elections.py` checks the repor
 """
 
 import logging
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -43,9 +43,9 @@ _WAITING: Final = (
 
 
 class UncleanElections:
-    """Has no reports unless this controller is active. `allowed_by_default` is the node's static setting."""
+    """Has no reports unless this controller is active. `allowed_by_default` reads the controllers' files."""
 
-    def __init__(self, clock: Clock, proposer: Proposer, *, allowed_by_default: bool) -> None:
+    def __init__(self, clock: Clock, proposer: Proposer, *, allowed_by_default: Callable[[], bool]) -> None:
         self._clock = clock
         self._proposer = proposer
         self._allowed_by_default = allowed_by_default
@@ -124,7 +124,7 @@ class UncleanElections:
             elif not has_active_candidate:
                 # The whole cluster may be stopping, which must not cause an unclean election.
                 continue
-            elif unclean_election_allowed(image, topic.name, self._allowed_by_default):
+            elif unclean_election_allowed(image, topic.name, self._allowed_by_default()):
                 ends_ms = self._electable_since_ms[key] + MISSING_REPLICAS_WAIT_MS
                 if len(candidates) < len(partition.replicas) and now_ms < ends_ms:
                     wait_ends_ms.append(ends_ms)

@@ -67,6 +67,10 @@ class Witnesses:
         self._readings: dict[int, _Reading] = {}
         #: The brokers of the last round. None until a round has ended.
         self._asked: object = None
+        #: For each unfenced broker that has not responded in the last round, since when that is so.
+        self._silent_since_ms: dict[int, int] = {}
+        #: Those among them that have been silent for longer than a witness counts.
+        self.unreachable: tuple[int, ...] = ()
         self._skewed: set[int] = set()
         self._differences: list[str] = []
         self._wakeup = Wakeup()
@@ -143,9 +147,11 @@ class Witnesses:
             await self._wakeup.wait_at_most(self._clock, INTERVAL_MS)
             brokers = self._image().brokers
             if self._broker_id in brokers:
+                began_ms = self._clock.now_ms()
                 await asyncio.gather(*map(self._ask, self._askable()))
                 self._asked = brokers
                 self._on_round()
+                self._find_unreachable(began_ms)
                 await self._clock.sleep_ms(PAUSE_MS)
 
     def _askable(self) -> list[BrokerImage]:
@@ -183,6 +189,13 @@ class Witnesses:
         for text in self._differences:
             if text not in logged:
                 log.warning("%s -> %s", text, SAME_VALUE_CURE)
+
+    def _find_unreachable(self, round_ms: int) -> None:
+        heard = {broker_id for broker_id, each in self._readings.items() if each.read_ms >= round_ms}
+        silent = [each.broker_id for each in self._askable() if not each.fenced and each.broker_id not in heard]
+        self._silent_since_ms = {each: self._silent_since_ms.get(each, round_ms) for each in silent}
+        since_ms = self._clock.now_ms() - WITNESS_MS
+        self.unreachable = tuple(sorted(each for each, ms in self._silent_since_ms.items() if ms < since_ms))
 
     def _log_skew(self, broker_id: int, skew_ms: int) -> None:
         if abs(skew_ms) <= SKEW_MS_MAX:

@@ -44,6 +44,7 @@ class ControllerLink:
         on_image: Callable[[MetadataImage, MetadataImage], None],
         logs: LogReports,
         is_short_of_space: Callable[[], bool],
+        unreachable_brokers: Callable[[], tuple[int, ...]] = tuple,
     ) -> None:
         self._spawner = spawner
         self._context = context = LinkContext(
@@ -52,7 +53,9 @@ class ControllerLink:
         self._discovery = ControllerDiscovery(context)
         self._watch = MetadataWatch(context, self._discovery, on_image)
         self._submitter = CommandSubmitter(context, self._discovery, self._watch)
-        self._session = BrokerSession(context, self._discovery, self._watch, self._submitter, logs, is_short_of_space)
+        self._session = BrokerSession(
+            context, self._discovery, self._watch, self._submitter, logs, is_short_of_space, unreachable_brokers
+        )
         self._tasks: list[Task] = []
 
     @property

@@ -6,6 +6,7 @@ a type. Broker ids are sorted. Sources: KIP-497, KIP-841, KIP-903, KIP-966.
 """
 
 from collections.abc import Iterable
+from typing import Final, NamedTuple
 
 from cluster.metadata.image import PartitionImage
 from cluster.structures.value_class import value_class
@@ -64,6 +65,17 @@ class PendingShrink:
 
 
 IsrState = CommittedIsr | PendingExpand | PendingShrink
+
+
+class Streamless(NamedTuple):
+    """The brokers that the controllers take for alive, but that have no replication stream to this broker."""
+
+    brokers: frozenset[int]
+    #: If such a broker has been disconnected since this time, it would have been fenced by now if it were dead.
+    alive_since_ms: int
+
+
+NO_STREAMLESS: Final = Streamless(frozenset(), 0)
 
 
 def committed_epoch(isr: IsrState) -> int:

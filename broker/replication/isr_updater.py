@@ -5,8 +5,10 @@ the responses. One command is in flight at a time, with the changes of many part
 """
 
 import logging
+from collections.abc import Callable
 
 from broker.metadata.commands import Commands
+from broker.replication.isr import NO_STREAMLESS, Streamless
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from cluster.errors import KafkaError
@@ -31,7 +33,16 @@ RETRY_MS = 200
 
 
 class IsrUpdater:
-    def __init__(self, *, broker_id: int, replicas: ReplicaManager, controller: Commands, clock: Clock) -> None:
+    def __init__(
+        self,
+        *,
+        broker_id: int,
+        replicas: ReplicaManager,
+        controller: Commands,
+        clock: Clock,
+        streamless: Callable[[], Streamless] = lambda: NO_STREAMLESS,
+    ) -> None:
+        self._streamless = streamless
         self._broker_id = broker_id
         self._replicas = replicas
         self._controller = controller
@@ -64,10 +75,12 @@ class IsrUpdater:
         now_ms = self._clock.now_ms()
         image = self._replicas.image
         epochs = {broker.broker_id: broker.broker_epoch for broker in image.brokers.values()}
-        proposals = []
+        proposals, streamless = [], self._streamless()
         # Idle partitions need no ISR change.
         for partition in tuple(self._replicas.active_partitions.partitions):
-            proposal = partition.decide_isr(now_ms, lambda broker, epoch: _joinable(image, broker, epoch), epochs)
+            proposal = partition.decide_isr(
+                now_ms, lambda broker, epoch: _joinable(image, broker, epoch), epochs, streamless
+            )
             if proposal is not None:
                 proposals.append((partition, proposal))
                 if len(proposals) == CHANGES_MAX:

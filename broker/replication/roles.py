@@ -16,6 +16,7 @@ from broker.replication.isr import (
     IsrState,
     PendingExpand,
     PendingShrink,
+    Streamless,
     may_join,
 )
 from cluster.errors import ErrorCode, KafkaError
@@ -279,20 +280,29 @@ class LeaderRole:
         limit_ms: int,
         joinable: Callable[[int, int], bool],
         broker_epochs: Mapping[int, int],
+        streamless: Streamless,
+        min_isr: int,
     ) -> PartitionAlteration | None:
-        """See `Partition.decide_isr`. A follower lags if it was last caught up before `limit_ms`."""
+        """See `Partition.decide_isr`. A follower lags if it was last caught up before `limit_ms`.
+
+        Differs from Kafka, whose leader removes the live followers that cannot reach it, and then refuses all writes.
+        """
         if not isinstance(self.isr, CommittedIsr):
             return self.proposal
         committed = self.isr
         pending: PendingExpand | PendingShrink
         joining = self._joining(committed, joinable, log.high_watermark, limit_ms)
         hands_over, self.hands_over = self.hands_over, False
-        if hands_over and len(committed.isr) > 1:
+        needed = self._needed_without_stream(committed, streamless, min_isr)
+        is_unreachable = bool(needed) and max(needed.values()) <= streamless.alive_since_ms
+        if (hands_over or is_unreachable) and len(committed.isr) > 1:
             pending = PendingShrink(committed=committed, leaving=(self.broker_id,))
         elif joining is not None:
             pending = PendingExpand(committed=committed, joining=joining)
         else:
-            leaving = self._leaving(committed, log.log_end_offset, limit_ms)
+            leaving = tuple(
+                each for each in self._leaving(committed, log.log_end_offset, limit_ms) if each not in needed
+            )
             if not leaving:
                 return None
             pending = PendingShrink(committed=committed, leaving=leaving)
@@ -307,8 +317,18 @@ class LeaderRole:
                 IsrMember(broker_id=broker, broker_epoch=self._epoch_of(broker, broker_epochs))
                 for broker in pending.proposed
             ),
+            is_unreachable=is_unreachable,
         )
         return self.proposal
+
+    def _needed_without_stream(self, committed: CommittedIsr, streamless: Streamless, min_isr: int) -> dict[int, int]:
+        """Return since when each live ISR member has had no stream, if writes are impossible without those members."""
+        since_ms = {
+            broker: progress.disconnected_since_ms
+            for broker, progress in self.followers.items()
+            if progress.disconnected_since_ms is not None and broker in streamless.brokers and broker in committed.isr
+        }
+        return since_ms if len(committed.isr) - len(since_ms) < min_isr else {}
 
     def _joining(
         self, committed: CommittedIsr, joinable: Callable[[int, int], bool], high_watermark: int, limit_ms: int

@@ -97,7 +97,7 @@ OWN_KEYS: Final[Mapping[str, str]] = {
         leader.imbalance.per.broker.percentage blumfeld.balance.enable blumfeld.balance.settle.ms
         blumfeld.balance.replace.after.ms blumfeld.balance.moves.max
     """,
-    "The active controller uses its value.": "unclean.leader.election.enable",
+    "The key is true only if no other voter announces that its file has false.": "unclean.leader.election.enable",
     "The key says how this replica stores records that the other replicas or the object store have as well.": """
         compression.type compression.gzip.level compression.lz4.level compression.zstd.level log.roll.ms log.roll.hours
         log.index.interval.bytes log.index.size.max.bytes log.flush.interval.messages log.flush.interval.ms

@@ -247,6 +247,8 @@ class PartitionAlteration:
     partition_epoch: int
     isr: tuple[IsrMember, ...]
     recovery_state: RecoveryState = RecoveryState.RECOVERED
+    #: Whether the leader leaves the ISR because its followers cannot reach it.
+    is_unreachable: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

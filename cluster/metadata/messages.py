@@ -102,6 +102,8 @@ class Heartbeat:
     logs: tuple[LogReport, ...] = ()
     #: Whether its disk is full or nearly full, so that automatic balancing must not add to it.
     is_short_of_space: bool = False
+    #: The unfenced brokers whose port this broker cannot reach, and which must therefore get no leadership back.
+    unreachable_brokers: tuple[int, ...] = ()
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

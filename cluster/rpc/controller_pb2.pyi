@@ -776,20 +776,22 @@ class IsrMember(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ...) -> None: ...
 
 class PartitionAlteration(_message.Message):
-    __slots__ = ("topic_id", "partition", "leader_epoch", "partition_epoch", "isr", "recovery_state")
+    __slots__ = ("topic_id", "partition", "leader_epoch", "partition_epoch", "isr", "recovery_state", "is_unreachable")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     PARTITION_EPOCH_FIELD_NUMBER: _ClassVar[int]
     ISR_FIELD_NUMBER: _ClassVar[int]
     RECOVERY_STATE_FIELD_NUMBER: _ClassVar[int]
+    IS_UNREACHABLE_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     leader_epoch: int
     partition_epoch: int
     isr: _containers.RepeatedCompositeFieldContainer[IsrMember]
     recovery_state: int
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., isr: _Optional[_Iterable[_Union[IsrMember, _Mapping]]] = ..., recovery_state: _Optional[int] = ...) -> None: ...
+    is_unreachable: bool
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., isr: _Optional[_Iterable[_Union[IsrMember, _Mapping]]] = ..., recovery_state: _Optional[int] = ..., is_unreachable: bool = ...) -> None: ...
 
 class AlterPartitions(_message.Message):
     __slots__ = ("broker_id", "broker_epoch", "partitions")
@@ -1456,7 +1458,7 @@ class WatchChunk(_message.Message):
     def __init__(self, data: _Optional[bytes] = ..., last: bool = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "applied_offset", "wants_shutdown", "logs", "is_short_of_space")
+    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "applied_offset", "wants_shutdown", "logs", "is_short_of_space", "unreachable_brokers")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -1464,6 +1466,7 @@ class Heartbeat(_message.Message):
     WANTS_SHUTDOWN_FIELD_NUMBER: _ClassVar[int]
     LOGS_FIELD_NUMBER: _ClassVar[int]
     IS_SHORT_OF_SPACE_FIELD_NUMBER: _ClassVar[int]
+    UNREACHABLE_BROKERS_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     incarnation_id: bytes
     broker_epoch: int
@@ -1471,7 +1474,8 @@ class Heartbeat(_message.Message):
     wants_shutdown: bool
     logs: _containers.RepeatedCompositeFieldContainer[LogReport]
     is_short_of_space: bool
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: bool = ..., logs: _Optional[_Iterable[_Union[LogReport, _Mapping]]] = ..., is_short_of_space: bool = ...) -> None: ...
+    unreachable_brokers: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: bool = ..., logs: _Optional[_Iterable[_Union[LogReport, _Mapping]]] = ..., is_short_of_space: bool = ..., unreachable_brokers: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class HeartbeatAnswer(_message.Message):
     __slots__ = ("registered", "fenced", "shutdown_allowed", "controllers")

@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1f\x62lumfeld/cluster/rpc/raft.proto\x12\rblumfeld.raft\"\x80\x01\n\x05\x46rame\x12(\n\x08messages\x18\x01 \x03(\x0b\x32\x16.blumfeld.raft.Message\x12\x10\n\x08\x66ounding\x18\x02 \x01(\x0c\x12.\n\x08greeting\x18\x03 \x01(\x0b\x32\x17.blumfeld.raft.GreetingH\x00\x88\x01\x01\x42\x0b\n\t_greeting\"]\n\x08Greeting\x12\x13\n\x0breceiver_id\x18\x01 \x01(\x05\x12\x0c\n\x04host\x18\x02 \x01(\t\x12\x0c\n\x04port\x18\x03 \x01(\x05\x12\x11\n\tvoter_ids\x18\x04 \x03(\x05\x12\r\n\x05rules\x18\x05 \x01(\x05\"5\n\x06Voters\x12+\n\x06voters\x18\x01 \x03(\x0b\x32\x1b.blumfeld.raft.VoterAddress\"6\n\x0cVoterAddress\x12\n\n\x02id\x18\x01 \x01(\x05\x12\x0c\n\x04host\x18\x02 \x01(\t\x12\x0c\n\x04port\x18\x03 \x01(\x05\"\xf6\x03\n\x07Message\x12*\n\x08pre_vote\x18\x01 \x01(\x0b\x32\x16.blumfeld.raft.PreVoteH\x00\x12;\n\x11pre_vote_response\x18\x02 \x01(\x0b\x32\x1e.blumfeld.raft.PreVoteResponseH\x00\x12\x32\n\x0crequest_vote\x18\x03 \x01(\x0b\x32\x1a.blumfeld.raft.RequestVoteH\x00\x12\x34\n\rresponse_vote\x18\x04 \x01(\x0b\x32\x1b.blumfeld.raft.ResponseVoteH\x00\x12\x36\n\x0e\x61ppend_entries\x18\x05 \x01(\x0b\x32\x1c.blumfeld.raft.AppendEntriesH\x00\x12\x36\n\x0esnapshot_chunk\x18\x06 \x01(\x0b\x32\x1c.blumfeld.raft.SnapshotChunkH\x00\x12\x33\n\rnext_node_idx\x18\x07 \x01(\x0b\x32\x1a.blumfeld.raft.NextNodeIdxH\x00\x12\x30\n\x0btimeout_now\x18\x08 \x01(\x0b\x32\x19.blumfeld.raft.TimeoutNowH\x00\x12\x39\n\x10waiting_for_disk\x18\t \x01(\x0b\x32\x1d.blumfeld.raft.WaitingForDiskH\x00\x42\x06\n\x04\x62ody\"F\n\x07PreVote\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x02 \x01(\x04\x12\x15\n\rlast_log_term\x18\x03 \x01(\x04\"H\n\x0fPreVoteResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07granted\x18\x02 \x01(\x08\x12\x16\n\x0elast_log_index\x18\x03 \x01(\x04\"J\n\x0bRequestVote\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x02 \x01(\x04\x12\x15\n\rlast_log_term\x18\x03 \x01(\x04\"\x1c\n\x0cResponseVote\x12\x0c\n\x04term\x18\x01 \x01(\x04\"&\n\x05\x45ntry\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07\x63ommand\x18\x02 \x01(\x0c\"\xbb\x01\n\rAppendEntries\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\x02 \x01(\x04\x12\x16\n\x0eprev_log_index\x18\x03 \x01(\x04\x12\x15\n\rprev_log_term\x18\x04 \x01(\x04\x12%\n\x07\x65ntries\x18\x05 \x03(\x0b\x32\x14.blumfeld.raft.Entry\x12\x16\n\x0eobserver_index\x18\x06 \x01(\x04\x12\x18\n\x10\x63ommand_checksum\x18\x07 \x01(\x07\"\x86\x01\n\rSnapshotChunk\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\x02 \x01(\x04\x12\x12\n\nlast_index\x18\x03 \x01(\x04\x12\x11\n\tlast_term\x18\x04 \x01(\x04\x12\x0e\n\x06offset\x18\x05 \x01(\x04\x12\x0c\n\x04size\x18\x06 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x07 \x01(\x0c\"{\n\x0bNextNodeIdx\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x12\n\nnext_index\x18\x02 \x01(\x04\x12\x0f\n\x07success\x18\x03 \x01(\x08\x12\r\n\x05reset\x18\x04 \x01(\x08\x12\x10\n\x08observer\x18\x05 \x01(\x08\x12\x18\n\x10restart_snapshot\x18\x06 \x01(\x08\"\x1a\n\nTimeoutNow\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x10\n\x0eWaitingForDisk2@\n\x04Raft\x12\x38\n\x06Stream\x12\x14.blumfeld.raft.Frame\x1a\x14.blumfeld.raft.Frame(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1f\x62lumfeld/cluster/rpc/raft.proto\x12\rblumfeld.raft\"\x80\x01\n\x05\x46rame\x12(\n\x08messages\x18\x01 \x03(\x0b\x32\x16.blumfeld.raft.Message\x12\x10\n\x08\x66ounding\x18\x02 \x01(\x0c\x12.\n\x08greeting\x18\x03 \x01(\x0b\x32\x17.blumfeld.raft.GreetingH\x00\x88\x01\x01\x42\x0b\n\t_greeting\"\x80\x01\n\x08Greeting\x12\x13\n\x0breceiver_id\x18\x01 \x01(\x05\x12\x0c\n\x04host\x18\x02 \x01(\t\x12\x0c\n\x04port\x18\x03 \x01(\x05\x12\x11\n\tvoter_ids\x18\x04 \x03(\x05\x12\r\n\x05rules\x18\x05 \x01(\x05\x12!\n\x19refuses_unclean_elections\x18\x06 \x01(\x08\"5\n\x06Voters\x12+\n\x06voters\x18\x01 \x03(\x0b\x32\x1b.blumfeld.raft.VoterAddress\"6\n\x0cVoterAddress\x12\n\n\x02id\x18\x01 \x01(\x05\x12\x0c\n\x04host\x18\x02 \x01(\t\x12\x0c\n\x04port\x18\x03 \x01(\x05\"\xf6\x03\n\x07Message\x12*\n\x08pre_vote\x18\x01 \x01(\x0b\x32\x16.blumfeld.raft.PreVoteH\x00\x12;\n\x11pre_vote_response\x18\x02 \x01(\x0b\x32\x1e.blumfeld.raft.PreVoteResponseH\x00\x12\x32\n\x0crequest_vote\x18\x03 \x01(\x0b\x32\x1a.blumfeld.raft.RequestVoteH\x00\x12\x34\n\rresponse_vote\x18\x04 \x01(\x0b\x32\x1b.blumfeld.raft.ResponseVoteH\x00\x12\x36\n\x0e\x61ppend_entries\x18\x05 \x01(\x0b\x32\x1c.blumfeld.raft.AppendEntriesH\x00\x12\x36\n\x0esnapshot_chunk\x18\x06 \x01(\x0b\x32\x1c.blumfeld.raft.SnapshotChunkH\x00\x12\x33\n\rnext_node_idx\x18\x07 \x01(\x0b\x32\x1a.blumfeld.raft.NextNodeIdxH\x00\x12\x30\n\x0btimeout_now\x18\x08 \x01(\x0b\x32\x19.blumfeld.raft.TimeoutNowH\x00\x12\x39\n\x10waiting_for_disk\x18\t \x01(\x0b\x32\x1d.blumfeld.raft.WaitingForDiskH\x00\x42\x06\n\x04\x62ody\"F\n\x07PreVote\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x02 \x01(\x04\x12\x15\n\rlast_log_term\x18\x03 \x01(\x04\"H\n\x0fPreVoteResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07granted\x18\x02 \x01(\x08\x12\x16\n\x0elast_log_index\x18\x03 \x01(\x04\"J\n\x0bRequestVote\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x02 \x01(\x04\x12\x15\n\rlast_log_term\x18\x03 \x01(\x04\"\x1c\n\x0cResponseVote\x12\x0c\n\x04term\x18\x01 \x01(\x04\"&\n\x05\x45ntry\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07\x63ommand\x18\x02 \x01(\x0c\"\xbb\x01\n\rAppendEntries\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\x02 \x01(\x04\x12\x16\n\x0eprev_log_index\x18\x03 \x01(\x04\x12\x15\n\rprev_log_term\x18\x04 \x01(\x04\x12%\n\x07\x65ntries\x18\x05 \x03(\x0b\x32\x14.blumfeld.raft.Entry\x12\x16\n\x0eobserver_index\x18\x06 \x01(\x04\x12\x18\n\x10\x63ommand_checksum\x18\x07 \x01(\x07\"\x86\x01\n\rSnapshotChunk\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\x02 \x01(\x04\x12\x12\n\nlast_index\x18\x03 \x01(\x04\x12\x11\n\tlast_term\x18\x04 \x01(\x04\x12\x0e\n\x06offset\x18\x05 \x01(\x04\x12\x0c\n\x04size\x18\x06 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x07 \x01(\x0c\"{\n\x0bNextNodeIdx\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x12\n\nnext_index\x18\x02 \x01(\x04\x12\x0f\n\x07success\x18\x03 \x01(\x08\x12\r\n\x05reset\x18\x04 \x01(\x08\x12\x10\n\x08observer\x18\x05 \x01(\x08\x12\x18\n\x10restart_snapshot\x18\x06 \x01(\x08\"\x1a\n\nTimeoutNow\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x10\n\x0eWaitingForDisk2@\n\x04Raft\x12\x38\n\x06Stream\x12\x14.blumfeld.raft.Frame\x1a\x14.blumfeld.raft.Frame(\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -23,34 +23,34 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   DESCRIPTOR._options = None
   _globals['_FRAME']._serialized_start=51
   _globals['_FRAME']._serialized_end=179
-  _globals['_GREETING']._serialized_start=181
-  _globals['_GREETING']._serialized_end=274
-  _globals['_VOTERS']._serialized_start=276
-  _globals['_VOTERS']._serialized_end=329
-  _globals['_VOTERADDRESS']._serialized_start=331
-  _globals['_VOTERADDRESS']._serialized_end=385
-  _globals['_MESSAGE']._serialized_start=388
-  _globals['_MESSAGE']._serialized_end=890
-  _globals['_PREVOTE']._serialized_start=892
-  _globals['_PREVOTE']._serialized_end=962
-  _globals['_PREVOTERESPONSE']._serialized_start=964
-  _globals['_PREVOTERESPONSE']._serialized_end=1036
-  _globals['_REQUESTVOTE']._serialized_start=1038
-  _globals['_REQUESTVOTE']._serialized_end=1112
-  _globals['_RESPONSEVOTE']._serialized_start=1114
-  _globals['_RESPONSEVOTE']._serialized_end=1142
-  _globals['_ENTRY']._serialized_start=1144
-  _globals['_ENTRY']._serialized_end=1182
-  _globals['_APPENDENTRIES']._serialized_start=1185
-  _globals['_APPENDENTRIES']._serialized_end=1372
-  _globals['_SNAPSHOTCHUNK']._serialized_start=1375
-  _globals['_SNAPSHOTCHUNK']._serialized_end=1509
-  _globals['_NEXTNODEIDX']._serialized_start=1511
-  _globals['_NEXTNODEIDX']._serialized_end=1634
-  _globals['_TIMEOUTNOW']._serialized_start=1636
-  _globals['_TIMEOUTNOW']._serialized_end=1662
-  _globals['_WAITINGFORDISK']._serialized_start=1664
-  _globals['_WAITINGFORDISK']._serialized_end=1680
-  _globals['_RAFT']._serialized_start=1682
-  _globals['_RAFT']._serialized_end=1746
+  _globals['_GREETING']._serialized_start=182
+  _globals['_GREETING']._serialized_end=310
+  _globals['_VOTERS']._serialized_start=312
+  _globals['_VOTERS']._serialized_end=365
+  _globals['_VOTERADDRESS']._serialized_start=367
+  _globals['_VOTERADDRESS']._serialized_end=421
+  _globals['_MESSAGE']._serialized_start=424
+  _globals['_MESSAGE']._serialized_end=926
+  _globals['_PREVOTE']._serialized_start=928
+  _globals['_PREVOTE']._serialized_end=998
+  _globals['_PREVOTERESPONSE']._serialized_start=1000
+  _globals['_PREVOTERESPONSE']._serialized_end=1072
+  _globals['_REQUESTVOTE']._serialized_start=1074
+  _globals['_REQUESTVOTE']._serialized_end=1148
+  _globals['_RESPONSEVOTE']._serialized_start=1150
+  _globals['_RESPONSEVOTE']._serialized_end=1178
+  _globals['_ENTRY']._serialized_start=1180
+  _globals['_ENTRY']._serialized_end=1218
+  _globals['_APPENDENTRIES']._serialized_start=1221
+  _globals['_APPENDENTRIES']._serialized_end=1408
+  _globals['_SNAPSHOTCHUNK']._serialized_start=1411
+  _globals['_SNAPSHOTCHUNK']._serialized_end=1545
+  _globals['_NEXTNODEIDX']._serialized_start=1547
+  _globals['_NEXTNODEIDX']._serialized_end=1670
+  _globals['_TIMEOUTNOW']._serialized_start=1672
+  _globals['_TIMEOUTNOW']._serialized_end=1698
+  _globals['_WAITINGFORDISK']._serialized_start=1700
+  _globals['_WAITINGFORDISK']._serialized_end=1716
+  _globals['_RAFT']._serialized_start=1718
+  _globals['_RAFT']._serialized_end=1782
 # @@protoc_insertion_point(module_scope)

@@ -16,18 +16,20 @@ class Frame(_message.Message):
     def __init__(self, messages: _Optional[_Iterable[_Union[Message, _Mapping]]] = ..., founding: _Optional[bytes] = ..., greeting: _Optional[_Union[Greeting, _Mapping]] = ...) -> None: ...
 
 class Greeting(_message.Message):
-    __slots__ = ("receiver_id", "host", "port", "voter_ids", "rules")
+    __slots__ = ("receiver_id", "host", "port", "voter_ids", "rules", "refuses_unclean_elections")
     RECEIVER_ID_FIELD_NUMBER: _ClassVar[int]
     HOST_FIELD_NUMBER: _ClassVar[int]
     PORT_FIELD_NUMBER: _ClassVar[int]
     VOTER_IDS_FIELD_NUMBER: _ClassVar[int]
     RULES_FIELD_NUMBER: _ClassVar[int]
+    REFUSES_UNCLEAN_ELECTIONS_FIELD_NUMBER: _ClassVar[int]
     receiver_id: int
     host: str
     port: int
     voter_ids: _containers.RepeatedScalarFieldContainer[int]
     rules: int
-    def __init__(self, receiver_id: _Optional[int] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., voter_ids: _Optional[_Iterable[int]] = ..., rules: _Optional[int] = ...) -> None: ...
+    refuses_unclean_elections: bool
+    def __init__(self, receiver_id: _Optional[int] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., voter_ids: _Optional[_Iterable[int]] = ..., rules: _Optional[int] = ..., refuses_unclean_elections: bool = ...) -> None: ...
 
 class Voters(_message.Message):
     __slots__ = ("voters",)

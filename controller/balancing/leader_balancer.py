@@ -5,12 +5,14 @@ it is not idle until the next periodic pass. `preferred_leaders.py` selects the 
 
 A process that loses its lease repeatedly gets its leaderships back later each time, because every such failure
 interrupts them for seconds. A restarted broker begins afresh. Only the active controller remembers the failures.
+A broker that another broker cannot reach gets no leaderships back while that lasts.
 """
 
 import logging
 
 from cluster.metadata.commands import ElectionType, ElectLeaders
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.messages import Heartbeat
 from cluster.seams import Clock, NotLeader, UnknownOutcome
 from cluster.structures.value_class import value_class
 from cluster.tasks.backoff import exponential_ms
@@ -53,6 +55,8 @@ class Rebalancer:
         self._failures: dict[int, tuple[int, int]] = {}
         #: The time before which a broker gets no leaderships back.
         self._held_until_ms: dict[int, int] = {}
+        #: For each broker, the brokers that its last heartbeat has named as unreachable.
+        self._unreachable: dict[int, tuple[int, ...]] = {}
 
     def activate(self, image: MetadataImage) -> None:
         self._image = image
@@ -82,6 +86,11 @@ class Rebalancer:
             elif was_active and broker.fenced:
                 # A controlled shutdown makes a broker inactive before it is fenced, and so does not count.
                 self._failures[broker_id] = self._clock.now_ms(), self._recent_failures(broker_id) + 1
+
+    def on_heartbeat(self, heartbeat: Heartbeat) -> None:
+        if not set(self._unreachable.get(heartbeat.broker_id, ())) <= set(heartbeat.unreachable_brokers):
+            self._quick_passes_left = self._settings.quick_passes
+        self._unreachable[heartbeat.broker_id] = heartbeat.unreachable_brokers
 
     def _recent_failures(self, broker_id: int) -> int:
         failed_ms, failures = self._failures.get(broker_id, (0, 0))
@@ -117,7 +126,8 @@ class Rebalancer:
                 await self._run_pass(image, 0, "a broker or the active controller has recently come into service")
 
     async def _run_pass(self, image: MetadataImage, percentage: int, trigger: str) -> None:
-        partitions = partitions_to_move(image, percentage, self._held_until_ms)
+        reports = [self._unreachable.get(each.broker_id, ()) for each in image.brokers.values() if each.active]
+        partitions = partitions_to_move(image, percentage, set(self._held_until_ms).union(*reports))
         if not partitions:
             return
         log.info("moving %d partitions to their preferred leaders: %s", len(partitions), trigger)

@@ -152,6 +152,9 @@ class PySyncObjQuorum:
     def announced_rules(self, node_id: int) -> int | None:
         return self._transport.announced_rules(node_id)
 
+    def refuses_unclean_elections(self, node_id: int) -> bool:
+        return self._transport.refuses_unclean_elections(node_id)
+
     def set_contacts(self, contacts: Mapping[int, Endpoint]) -> None:
         self._transport.set_contacts(contacts)
 

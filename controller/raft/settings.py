@@ -19,6 +19,8 @@ class RaftSettings:
     directory: str = "raft"
     #: The newest version of the state machine's rules, which this voter announces to its peers.
     rules: int = CURRENT.rules
+    #: Whether this voter's file forbids unclean elections by default. That is announced too.
+    refuses_unclean_elections: bool = False
 
     append_entries_period_ms: int = 100
     election_timeout_min_ms: int = 1000

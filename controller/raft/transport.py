@@ -79,6 +79,7 @@ class _Inbox:
         self.greeting: Greeting | None = None
         #: The rules that the peer announced on its last stream. None before its first.
         self.rules: int | None = None
+        self.refuses_unclean_elections = False
         #: Schedules the warnings about refused streams.
         self.refusals = WarningSchedule()
 
@@ -189,6 +190,10 @@ class StreamTransport:
         inbox = self._inboxes.get(peer)
         return None if inbox is None else inbox.rules
 
+    def refuses_unclean_elections(self, peer: int) -> bool:
+        """See `Quorum.refuses_unclean_elections`."""
+        return peer in self._inboxes and self._inboxes[peer].refuses_unclean_elections
+
     def addresses(self) -> dict[int, Endpoint]:
         """Return the best known address of this node and of each peer, sorted by id."""
         candidates = {peer: self._candidates(peer) for peer in sorted({self._node_id, *self._links})}
@@ -226,7 +231,12 @@ class StreamTransport:
     def _greeting_frame(self, peer: int) -> bytes:
         own = self._configured[self._node_id]
         greeting = Greeting(
-            receiver_id=peer, host=own.host, port=own.port, voter_ids=self._voters.ids, rules=self._settings.rules
+            receiver_id=peer,
+            host=own.host,
+            port=own.port,
+            voter_ids=self._voters.ids,
+            rules=self._settings.rules,
+            refuses_unclean_elections=self._settings.refuses_unclean_elections,
         )
         return Frame(founding=self._founding_id, greeting=greeting).SerializeToString()
 
@@ -330,6 +340,7 @@ class StreamTransport:
             if not self._accepts(peer, inbox, frame):
                 return
             inbox.rules = frame.greeting.rules
+            inbox.refuses_unclean_elections = frame.greeting.refuses_unclean_elections
             self._update_links()
             if peer in self._links:
                 # The peer is up, so reconnect to it without waiting.

@@ -28,9 +28,12 @@ class Cut:
     source: int
     target: int
     ports: tuple[int, ...] = ()
+    #: Whether packets from those ports still pass, so that `target` can use them on `source`.
+    only_to_ports: bool = False
 
     def rule(self) -> list[str]:
-        of_ports = ["-p", "tcp", "-m", "multiport", "--ports", ",".join(map(str, self.ports))] if self.ports else []
+        side = "--dports" if self.only_to_ports else "--ports"
+        of_ports = ["-p", "tcp", "-m", "multiport", side, ",".join(map(str, self.ports))] if self.ports else []
         return ["INPUT", "-s", address(self.source), *of_ports, "-j", "DROP"]
 
 

@@ -5,8 +5,9 @@ import asyncio
 import pytest
 
 from cluster.config.keys import BROKER_KEYS
-from tests.chaos.lab import Lab
+from tests.chaos.lab import NODE_PORT, Lab
 from tests.chaos.machine import run
+from tests.chaos.network import Cut
 from tests.guarantees import rows
 
 SMOKE = (rows.all_nodes_lose_power_with_flushing, rows.two_nodes_lose_power)
@@ -47,6 +48,11 @@ class Site:
     def cut_off(self, node):
         for other in set(rows.NODES) - {node}:
             self._lab.network.cut_pair(node, other)
+
+    def hide_port(self, node):
+        self._lab.network.cut(
+            *(Cut(other, node, (NODE_PORT,), only_to_ports=True) for other in set(rows.NODES) - {node})
+        )
 
     def shift_clock(self, node, skew_ms):
         self._lab.intercepts[node].jump_clock(skew_ms)

@@ -141,6 +141,19 @@ async def one_file_has_wrong_settings(site):
     await application.check()
 
 
+async def one_port_is_hidden_from_the_other_nodes(site):
+    application = await started(site)
+    site.hide_port(1)
+    await asyncio.sleep(3 * SLOW_START_S)
+    await application.progress()
+    # The preferred leader is in sync again, and would get its partitions back within this time.
+    await asyncio.sleep(2 * SLOW_START_S)
+    health = await check_health(application.admin, 10_000)
+    assert {each.leader_id for each in health.partitions} == {2, 3}
+    assert any("broker 2 cannot reach broker 1" in each for each in health.warnings()), health.warnings()
+    await application.check()
+
+
 async def a_disk_has_a_foreign_folder(site):
     application = await started(site)
     await site.down({1: "stop"})
@@ -162,5 +175,6 @@ ROWS = (
     one_clock_is_days_ahead,
     one_clock_is_days_behind,
     one_file_has_wrong_settings,
+    one_port_is_hidden_from_the_other_nodes,
     a_disk_has_a_foreign_folder,
 )

@@ -163,3 +163,21 @@ def test_one_wrong_value_does_no_harm(name, value, role, monkeypatch):
 
 def test_every_agreed_key_has_a_wrong_value():
     assert AGREED_KEYS.keys() <= {name for name, _ in WRONG_VALUES}
+
+
+@pytest.mark.parametrize(("nodes", "has_leader"), [((1,), False), ((2,), False), ((3,), False), ((1, 2, 3), True)])
+def test_one_controllers_file_causes_no_unclean_election(nodes, has_leader):
+    async def story(lab):
+        await lab.create(remote_storage_enable=False, replicas=2, min_insync_replicas=1)
+        leader, follower = lab.state().replicas
+        await lab.stop(follower)
+        await lab.write(range(2))
+        await lab.stop(leader)
+        lab.start(follower)
+        await asyncio.sleep(20)
+        assert (lab.state().leader == follower) == has_leader
+
+    lab = Lab()
+    for node in nodes:
+        give(lab.world, node, {"unclean.leader.election.enable": "true"})
+    lab.run(story)

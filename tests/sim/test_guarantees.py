@@ -68,6 +68,10 @@ class Site(StoryCluster):
             self.world.network.cut(*link)
         return links
 
+    def hide_port(self, node):
+        for other in set(NODES) - {node}:
+            self.world.network.hide(f"node-{other}", self.image.brokers[node].node_endpoint)
+
     def shift_clock(self, node, skew_ms):
         set_clock(self.world.machines[node], skew_ms)
 

@@ -9,6 +9,7 @@ import contextvars
 import random
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 from cluster.ids import Endpoint
@@ -64,6 +65,8 @@ class End:
         self._last_s = 0.0
         self._stalled: list[Callable[[], None]] = []
         self._deaf = False
+        #: The endpoint that this side has connected to. None on the side that accepted.
+        self.target: Endpoint | None = None
 
     def send(self, payload: Any, size: int) -> None:
         """Send `payload` after all earlier ones."""
@@ -169,6 +172,7 @@ class Network:
         self._loop = loop
         self._random = random.Random(seed)
         self._cuts: dict[tuple[str, str], int] = {}
+        self._hidden: set[tuple[str, Endpoint]] = set()
         self._dark: set[str] = set()
         self._ends: dict[End, None] = {}
         #: The processes whose death the network is notified of.
@@ -192,6 +196,14 @@ class Network:
         for end in tuple(self._ends):
             if end.is_stalled and (end.machine, end.peer.machine) == (source, target):
                 self.at(self.now_s() + self._random.uniform(*_RETRANSMIT_S), end.flush)
+
+    def hide(self, source: str, target: Endpoint) -> None:
+        """Drop for good what `source` sends to one port. Its connections to that port break."""
+        self._hidden.add((source, target))
+        for end in tuple(self._ends):
+            if (end.machine, end.target) == (source, target):
+                for side in (end, end.peer):
+                    self.at(self.now_s() + KEEPALIVE_S, partial(side.fail, "the port is hidden"))
 
     def is_cut(self, source: str, target: str) -> bool:
         return (source, target) in self._cuts
@@ -229,7 +241,7 @@ class Network:
         """
         near = End(self, process, keepalive=keepalive)
         far = End(self, None, keepalive=keepalive)
-        near.peer, far.peer = far, near
+        near.peer, far.peer, near.target = far, near, target
         self._register(near)
         far.machine = target.host
         self.at(self.now_s() + self.delay(), lambda: self._on_connect(near, far, target, hello, size))
@@ -248,6 +260,8 @@ class Network:
 
     def _on_connect(self, near: End, far: End, target: Endpoint, hello: Any, size: int) -> None:
         if self.is_cut(near.machine, target.host) or not self.has_power(target.host) or near.broken:
+            return
+        if (near.machine, target) in self._hidden:
             return
         listener = self.listeners.get(target)
         if listener is None or not listener.process.alive:

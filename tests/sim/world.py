@@ -202,6 +202,7 @@ class World:
                 retained_entries=5,
                 scrub_interval_ms=5000,
                 append_entries_period_ms=self.scenario.raft_heartbeat_ms,
+                refuses_unclean_elections=not config.properties.boolean("unclean.leader.election.enable"),
             )
             return PySyncObjQuorum(node, config.voters, net, disk, clock, rng, spawner, observed, settings)
 

@@ -17,7 +17,7 @@ without its size and its stray logs, because asking for them could block the eve
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
-from broker.maintenance.overdue import Notice
+from broker.maintenance.notices import Notice
 from broker.maintenance.repair.loop import LogRepair
 from broker.replication.leaderless import LeaderlessLogs
 from broker.replication.lookup import ReplicaLookup

@@ -57,9 +57,11 @@ class BrokerSession:
         submitter: CommandSubmitter,
         logs: LogReports,
         is_short_of_space: Callable[[], bool],
+        unreachable_brokers: Callable[[], tuple[int, ...]],
     ) -> None:
         self._logs = logs
         self._is_short_of_space = is_short_of_space
+        self._unreachable_brokers = unreachable_brokers
         self._context = context
         self._clock = context.clock
         self._settings = context.settings
@@ -159,6 +161,7 @@ class BrokerSession:
             applied_offset=self._watch.image.offset,
             wants_shutdown=self.wants_shutdown,
             is_short_of_space=self._is_short_of_space(),
+            unreachable_brokers=self._unreachable_brokers(),
         )
 
     async def _wait_until_heartbeat_due(self, sent: Heartbeat, incoming: "asyncio.Task[bytes]") -> None:

@@ -253,6 +253,9 @@ class FakeQuorum:
     def announced_address(self, node_id):
         return None
 
+    def refuses_unclean_elections(self, node_id):
+        return False
+
     def announced_rules(self, node_id):
         return CURRENT.rules
 

@@ -128,7 +128,7 @@ def test_an_automatic_election_waits_a_moment_for_a_better_replica(returns_in_ti
         world.do(command)
         elections.on_image(world.image)
 
-    elections = UncleanElections(LoopClock(), SimpleNamespace(propose=propose), allowed_by_default=False)
+    elections = UncleanElections(LoopClock(), SimpleNamespace(propose=propose), allowed_by_default=lambda: False)
 
     def bring_back(broker, end_offset):
         world.unfence(broker)

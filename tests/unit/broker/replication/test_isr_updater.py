@@ -25,7 +25,7 @@ class ProposingPartition:
         self.partition = number
         self.answers = []
 
-    def decide_isr(self, now_ms, joinable, epochs):
+    def decide_isr(self, now_ms, joinable, epochs, streamless):
         if self.answers:
             return None
         return PartitionAlteration(

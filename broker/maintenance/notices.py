@@ -1,4 +1,4 @@
-"""Finds the logs whose retention or compaction is late, and says why. No I/O.
+"""What a broker warns the operator of: blocked links, differing settings, overdue retention and compaction. No I/O.
 
 Deadlines count from the arrival of records here, which is never too early, so a report is never a false alarm.
 """
@@ -6,9 +6,10 @@ Deadlines count from the arrival of records here, which is never too early, so a
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-from broker.agreement.witnesses import Witnesses
+from broker.agreement.witnesses import SAME_VALUE_CURE, Witnesses
 from broker.log.arrivals import arrived_by
 from broker.log.partition_log import PartitionLog
+from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from cluster.config.properties import BrokerProperties
 from cluster.tasks.steps import Budget, Steps
@@ -35,7 +36,23 @@ _DISABLED: Final = Notice("log.cleaner.enable is false", "remove that line, and 
 _UNKNOWN: Final = Notice("of a cause that is unknown here", "see the broker's log, and the free space of its disk")
 
 
-def find_overdue(
+def find_notices(
+    broker_id: int, replicas: ReplicaManager, witnesses: Witnesses, properties: BrokerProperties, wall_ms: int
+) -> Steps[list[Notice]]:
+    links = [
+        Notice(
+            f"broker {broker_id} cannot reach broker {each} at {broker.node_endpoint}, although both are in service",
+            f"check the firewalls between the two machines, and the address that broker {each} advertises",
+        )
+        for each in witnesses.unreachable
+        if (broker := replicas.image.brokers.get(each)) is not None and not broker.fenced
+    ]
+    differences = [Notice(text, SAME_VALUE_CURE) for text in witnesses.differences()]
+    overdue = yield from _find_overdue(broker_id, replicas.partitions(), witnesses, properties, wall_ms)
+    return [*links, *differences, *overdue]
+
+
+def _find_overdue(
     broker_id: int, partitions: Iterable[Partition], witnesses: Witnesses, properties: BrokerProperties, wall_ms: int
 ) -> Steps[list[Notice]]:
     """Return one notice for each kind of work and each cause."""
