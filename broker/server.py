@@ -5,6 +5,7 @@ the metadata, then accept clients. Shutdown: hand over the leaderships, close th
 then write the clean-shutdown marker.
 """
 
+import asyncio
 import errno
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
@@ -140,6 +141,8 @@ class BrokerServer:
         self._reserve = DiskReserve(disk, self._properties.integer("blumfeld.disk.reserve.bytes"))
         self.disk_watchdog = DiskWatchdog(disk, clock, self._properties.integer("blumfeld.disk.timeout.ms"))
         self._is_waiting_for_space = False
+        self._stopping: asyncio.Future[None] | None = None
+        self._restarting: asyncio.Future[None] | None = None
         self._link_settings = LinkSettings(
             heartbeat_interval_ms=self._properties.integer("broker.heartbeat.interval.ms")
         )
@@ -251,6 +254,11 @@ class BrokerServer:
 
     async def stop(self) -> None:
         """Hand over the leaderships, close the connections and flush the logs. Works at any point during `start`."""
+        if self._stopping is None:
+            self._stopping = asyncio.ensure_future(self._stop())
+        await self._stopping
+
+    async def _stop(self) -> None:
         link, replicas, logs = self._link, self._replicas, self._logs
         is_controlled = self._properties.boolean("controlled.shutdown.enable")
         if (
@@ -617,8 +625,8 @@ class BrokerServer:
             self._is_waiting_for_space = True
             self._reserve.release()
             log.error(
-                "the disk of the log directory is full (%s): appends are refused until you delete a topic or records, "
-                "shorten a retention or enlarge the disk",
+                "the disk of the log directory is full (%s): appends are refused until compaction or retention frees "
+                "space, or you delete a topic or records, shorten a retention or enlarge the disk",
                 error,
             )
             self._spawner.spawn(self._wait_for_space(), "full-disk")
@@ -631,9 +639,20 @@ class BrokerServer:
         """
         link = self._images()
         await self._stand_by_until(lambda: link.is_fenced_for_good or self._reserve.has_space_to_resume())
-        await self._hand_over_and_restart(
-            "it was fenced while its disk was full" if link.is_fenced_for_good else "the disk has free space again"
-        )
+        reason = "it was fenced while its disk was full" if link.is_fenced_for_good else "the disk has free space again"
+        # Stopping cancels the spawner's tasks, so this task is not one of them.
+        self._restarting = asyncio.ensure_future(self._stop_and_restart(reason))
+
+    async def _stop_and_restart(self, reason: str) -> None:
+        """Stop cleanly. After a crash, a partition that only this broker had in sync would wait for the others."""
+        if self._stopping is not None:
+            return
+        try:
+            await self.stop()
+        except OSError as error:
+            reason += f", and its logs could not be flushed: {error}"
+        finally:
+            self._restart(reason)
 
     async def _watch_disk(self) -> None:
         """Leave the service while the disk hangs, as with a full disk."""
@@ -644,7 +663,9 @@ class BrokerServer:
             self.disk_watchdog.timeout_ms // 1000,
         )
         await self._stand_by_until(lambda: not self.disk_watchdog.is_hung)
-        await self._hand_over_and_restart("the disk responds again")
+        if not (link := self._images()).is_fenced:
+            await link.shut_down(HAND_OVER_MS)
+        self._restart("the disk responds again")
 
     async def _stand_by_until(self, can_resume: Callable[[], bool]) -> None:
         link = self._images()
@@ -652,13 +673,6 @@ class BrokerServer:
             if not link.is_fenced:
                 await link.shut_down(HAND_OVER_MS)
             await self._clock.sleep_ms(DISK_RETRY_MS)
-
-    async def _hand_over_and_restart(self, reason: str) -> None:
-        """Hand over the leaderships, then end the process so that the node starts a new one."""
-        link = self._images()
-        if not link.is_fenced:
-            await link.shut_down(HAND_OVER_MS)
-        self._restart(reason)
 
 
 def _endpoint_of(image: MetadataImage, broker_id: int) -> Endpoint | None:

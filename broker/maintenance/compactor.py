@@ -2,6 +2,10 @@
 
 On a busy disk, a short pass spends most of its time waiting for syncs. So a few short passes run together: one works
 while the others wait for the disk. Together they get the memory and the share of the event loop of a single pass.
+
+A pass writes new segments before it frees the old ones, and may use half of the free space for that. So an active
+segment is rolled before it outgrows the free space. While the disk is short of space, the log with the most dirty bytes
+is compacted first, whatever its dirty ratio, and with its active segment.
 """
 
 import asyncio
@@ -39,6 +43,10 @@ PASSES_MAX = 3
 #: The most that a short pass reads. This also limits the disk space for its new segments.
 SHORT_PASS_BYTES = 128 * 2**20
 
+#: While the disk is short of space but not full, a log is due at this dirty ratio, and with at least this many bytes.
+SHORT_DIRTY_RATIO = 0.1
+ROLL_BYTES_MIN = 64 * 1024
+
 #: See `Compactor.request`.
 RequestCompaction = Callable[[Partition, int], int]
 
@@ -68,6 +76,12 @@ class Compactor:
         self._properties = properties
         #: The logs whose compaction has failed unexpectedly, each with the time of its next attempt.
         self._failed: dict[PartitionLog, int] = {}
+        #: The logs whose last pass has freed nothing for lack of space, each with the free bytes of that time.
+        self._too_large: dict[PartitionLog, int] = {}
+        self._free_bytes = LONG_MAX
+        #: The free bytes when the logs were last looked at, or 0.
+        self._checked_free_bytes = 0
+        self._is_short_of_space = False
         self._requested: dict[Partition, int] = {}
         self._wakeup = Wakeup()
         self._pacer = SharedPacer(clock)
@@ -82,21 +96,28 @@ class Compactor:
             self._wakeup.set()
         return reached
 
+    def on_space(self, free_bytes: int, *, is_short: bool) -> None:
+        """Take a new measurement of the disk."""
+        # One more check follows each large change, because the next may leave no room for a pass.
+        if is_short or 4 * free_bytes < 3 * self._checked_free_bytes:
+            self._wakeup.set()
+        self._free_bytes, self._is_short_of_space = free_bytes, is_short
+
     async def run(self) -> None:
         while self._properties.boolean("log.cleaner.enable"):
             map_bytes = self._properties.integer("log.cleaner.dedupe.buffer.size")
             if (requested := await self._next_requested()) is not None:
-                completed = [await self._compact(*requested, map_bytes)]
+                completed = [await self._compact(requested, map_bytes, 1)]
             else:
                 chosen = await self._dirtiest(map_bytes)
                 completed = await asyncio.gather(
-                    *(self._compact_if_due(each, map_bytes // len(chosen)) for each in chosen)
+                    *(self._compact_if_due(each, map_bytes, len(chosen)) for each in chosen)
                 )
             if not completed or not all(completed):
                 await self._wakeup.wait_at_most(self._clock, self._properties.integer("log.cleaner.backoff.ms"))
 
     async def _next_requested(self) -> _Due | None:
-        while self._requested and not self._replicas.is_disk_full:
+        while self._requested:
             partition, offset = self._requested.popitem()
             if partition.log not in self._failed and (due := await self._due_part(partition, offset)):
                 return due
@@ -107,36 +128,48 @@ class Compactor:
         due: list[_Due] = []
         pacer, now_ms = Pacer(self._clock), self._clock.now_ms()
         self._failed = {each: retry_ms for each, retry_ms in self._failed.items() if retry_ms > now_ms}
+        free_bytes = self._free_bytes
+        self._checked_free_bytes = 0 if free_bytes == LONG_MAX else free_bytes
+        self._too_large = {
+            each: then
+            for each, then in self._too_large.items()
+            if 4 * abs(free_bytes - then) <= then and not each.closed
+        }
         for partition in self._replicas.partitions():
-            if _may_be_due(partition.log) and partition.log not in self._failed:
+            if self._may_be_due(partition.log):
                 found = await self._due_part(partition)
                 due += [] if found is None else [found]
                 await pacer.step()
+        if self._is_short_of_space:
+            return [each.partition for each in sorted(due, key=lambda each: -each.dirty.dirty_bytes)[:1]]
         due = sorted(due, key=lambda each: -each.dirty.ratio)[:PASSES_MAX]
         if not all(_is_short(each.dirty, map_bytes // len(due)) for each in due):
             del due[1:]
         return [each.partition for each in due]
 
-    async def _compact_if_due(self, partition: Partition, map_bytes: int) -> bool:
+    def _may_be_due(self, each: PartitionLog) -> bool:
+        if not each.config.compacted or each in self._failed or each in self._too_large:
+            return False
+        return len(each.segments) > 1 or _has_deadline(each) or self._must_roll_for_space(each)
+
+    def _must_roll_for_space(self, each: PartitionLog) -> bool:
+        size = each.segments.active.size
+        if size < ROLL_BYTES_MIN:
+            return False
+        return 4 * size > self._free_bytes or (self._is_short_of_space and size >= SHORT_DIRTY_RATIO * each.size_bytes)
+
+    async def _compact_if_due(self, partition: Partition, map_bytes: int, passes: int) -> bool:
         # The log may have changed while the others were looked at.
         due = await self._due_part(partition)
-        return due is not None and await self._compact(*due, map_bytes)
+        return due is not None and await self._compact(due, map_bytes, passes)
 
     async def _due_part(self, partition: Partition, requested: int = 0) -> _Due | None:
         if (time := self._witnesses.time_for(partition.image)) is None:
             return None
         try:
-            each = partition.log
-            if (
-                requested
-                and _may_compact(partition)
-                and each.segments.active.base_offset < requested <= each.log_end_offset
-            ):
-                each.roll()
-            elif _has_deadline(each) and _may_compact(partition):
-                ageing.note_arrivals(each, time)
-                ageing.roll_if_old(each, time)
-            return await when_cached(self._logs.files, partial(_due_part, partition, time, requested))
+            if _may_compact(partition):
+                self._roll_if_due(partition.log, time, requested)
+            return await when_cached(self._logs.files, partial(self._find_due, partition, time, requested))
         except OSError as error:
             self._replicas.on_storage_error(error)
         except AssertionError:
@@ -145,13 +178,34 @@ class Compactor:
             self._on_unexpected_error(partition.log)
         return None
 
-    async def _compact(self, partition: Partition, dirty: DirtyPart, time: AgreedTime, map_bytes: int) -> bool:
-        """Compact one log, and return whether the compaction completed."""
-        if self._replicas.is_disk_full:
-            return False
-        partition_log = partition.log
-        latest = OffsetMap.of_size(map_bytes)
-        compaction = CompactionPass(partition_log, dirty, latest, time, partition.purge_limit)
+    def _roll_if_due(self, each: PartitionLog, time: AgreedTime, requested: int) -> None:
+        if each.segments.active.base_offset < requested <= each.log_end_offset or self._must_roll_for_space(each):
+            each.roll()
+        elif _has_deadline(each):
+            ageing.note_arrivals(each, time)
+            ageing.roll_if_old(each, time)
+
+    def _find_due(self, partition: Partition, time: AgreedTime, requested: int) -> _Due | None:
+        if not _may_compact(partition):
+            return None
+        each, is_short = partition.log, self._is_short_of_space
+        # Full disks stop replication, so the end of the newest segment may never be committed.
+        dirty = dirty_part_of(
+            each, now_ms=time.earliest_ms, high_watermark=each.high_watermark, within_segments=is_short
+        )
+        if dirty is None:
+            return None
+        frees_space = is_short and (self._replicas.is_disk_full or dirty.ratio >= SHORT_DIRTY_RATIO)
+        return _Due(partition, dirty, time) if requested or frees_space or dirty.is_due(each.config) else None
+
+    async def _compact(self, due: _Due, map_bytes: int, passes: int) -> bool:
+        """Compact one log beside `passes` - 1 others, and return whether another pass may follow at once."""
+        partition, dirty, time = due
+        partition_log, free_bytes = partition.log, self._free_bytes
+        latest = OffsetMap.of_size(map_bytes // passes)
+        compaction = CompactionPass(
+            partition_log, dirty, latest, time, partition.purge_limit, free_bytes // 2 // passes
+        )
         started_ms, steps = self._clock.now_ms(), compaction.steps()
         try:
             while (sync := await self._pacer.run_until_wait(steps)) is not None:
@@ -170,6 +224,15 @@ class Compactor:
             return False
         finally:
             compaction.abandon()
+        if compaction.lacked_space:
+            if compaction.bytes_written >= compaction.bytes_before:
+                self._too_large[partition_log] = free_bytes
+                log.warning(
+                    "%s: compaction waits: the live records of a segment need more than half of the %d free bytes",
+                    partition_log.partition,
+                    free_bytes,
+                )
+            return False
         log.info(
             "%s: compacted up to offset %d, %d of %d bytes are left, %d keys in %d ms",
             partition_log.partition,
@@ -179,7 +242,8 @@ class Compactor:
             len(latest),
             self._clock.now_ms() - started_ms,
         )
-        return True
+        # The old segments are freed, and the disk is measured again, within a second.
+        return not self._is_short_of_space
 
     def _on_failure(self, partition_log: PartitionLog, error: OSError) -> None:
         if error.errno in FULL:
@@ -199,10 +263,6 @@ def _is_short(dirty: DirtyPart, map_bytes: int) -> bool:
     return keys_max * ENTRY_BYTES <= map_bytes and dirty.clean_bytes + dirty.dirty_bytes <= SHORT_PASS_BYTES
 
 
-def _may_be_due(each: PartitionLog) -> bool:
-    return each.config.compacted and (len(each.segments) > 1 or _has_deadline(each))
-
-
 def _has_deadline(each: PartitionLog) -> bool:
     """Return whether the active segment has records that max.compaction.lag.ms applies to."""
     return each.config.max_compaction_lag_ms != LONG_MAX and each.segments.active.size > 0
@@ -214,11 +274,3 @@ def _may_compact(partition: Partition) -> bool:
         return False
     # A broker's default policy can ask to compact a tiered log. The uploaded records would outlive their tombstones.
     return partition.tiers.remote is None and not partition.is_being_copied
-
-
-def _due_part(partition: Partition, time: AgreedTime, requested: int) -> _Due | None:
-    if not _may_compact(partition):
-        return None
-    each = partition.log
-    dirty = dirty_part_of(each, now_ms=time.earliest_ms, high_watermark=partition.high_watermark)
-    return _Due(partition, dirty, time) if dirty is not None and (requested or dirty.is_due(each.config)) else None

@@ -216,9 +216,9 @@ class LogMaintenance:
         while True:
             await self._clock.sleep_ms(TICK_MS)
             try:
-                self.is_short_of_space = self._replicas.is_disk_full or is_nearly_full(
-                    disk.free_bytes(), disk.size_bytes()
-                )
+                free_bytes = disk.free_bytes()
+                self.is_short_of_space = self._replicas.is_disk_full or is_nearly_full(free_bytes, disk.size_bytes())
+                self.compactor.on_space(free_bytes, is_short=self.is_short_of_space)
             except OSError as error:
                 self._replicas.on_storage_error(error)
             pacer = Pacer(self._clock)

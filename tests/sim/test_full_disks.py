@@ -1,4 +1,4 @@
-"""While all brokers run, full disks leave no partition without a leader, and so records can be deleted."""
+"""While all brokers run, full disks leave no partition without a leader, and compaction frees them."""
 
 import asyncio
 import errno
@@ -8,6 +8,7 @@ import pytest
 
 from client.admin.admin import HIGH_WATERMARK, NewTopic
 from client.admin.cluster import ElectionType
+from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
 from tests.guarantees.rows import NODES, started
@@ -89,3 +90,68 @@ def test_writes_resume_after_a_crash_of_two_brokers_while_the_disk_of_the_third_
         await application.check()
 
     Site(seed=2, failing="brokers").run(story)
+
+
+def test_a_leader_that_restarts_with_free_space_does_not_wait_for_a_stopped_replica():
+    async def story(site):
+        await fill_disks(site)
+        await site.down({2: "stop"})
+        for machine in site.world.machines.values():
+            machine.media["broker"].health.capacity = None
+        await site.until(lambda: set(state(site).isr) == {1, 3})
+
+    Site(seed=2, failing="brokers").run(story)
+
+
+async def overwrite(site, rounds, keys, *, first_key=0, topic=KEY.topic):
+    """Write 10 KB for each key in each round, and return the last values."""
+    latest = {}
+    async with site.client(Producer, delivery_timeout_ms=120_000) as producer:
+        for number in range(rounds):
+            for key in range(first_key, first_key + keys):
+                latest[b"%d" % key] = b"%010000d" % number
+                await producer.send(topic, latest[b"%d" % key], key=b"%d" % key)
+            await producer.flush()
+    return latest
+
+
+async def latest_values(site, key=KEY):
+    async with site.client(Consumer, auto_offset_reset="earliest") as consumer:
+        consumer.assign([key])
+        end_offset, latest = (await consumer.end_offsets([key]))[key], {}
+        while await consumer.position(key) < end_offset:
+            latest |= {each.key: each.value for each in await consumer.poll(100)}
+    return latest
+
+
+def small_disks(size_bytes):
+    site = Site(seed=2)
+    for machine in site.world.machines.values():
+        machine.media["broker"].health.capacity, machine.disk_trouble_until_s = size_bytes, math.inf
+    return site
+
+
+async def create_compacted(site, name=KEY.topic):
+    configs = {"cleanup.policy": "compact"}
+    await site.admin.create_topic(NewTopic(name=name, partitions=1, replication_factor=3, configs=configs))
+
+
+def test_disks_that_a_compacted_topic_fills_free_themselves():
+    async def story(site):
+        await create_compacted(site)
+        latest = await overwrite(site, 150, 30)
+        assert site.world.observer.coverage["fail-stops"], "no disk was full"
+        assert await latest_values(site) == latest
+
+    small_disks(16 * 2**20).run(story)
+
+
+def test_a_segment_whose_live_records_do_not_fit_holds_up_no_other_compaction():
+    async def story(site):
+        await create_compacted(site)
+        distinct = await overwrite(site, 1, 900)
+        await asyncio.sleep(20)
+        latest = await overwrite(site, 100, 10, first_key=900)
+        assert await latest_values(site) == distinct | latest
+
+    small_disks(16 * 2**20).run(story)

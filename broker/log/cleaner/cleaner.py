@@ -28,7 +28,9 @@ from cluster.records.record import records_payload
 from cluster.seams import Buffer
 
 
-def dirty_part_of(log: PartitionLog, *, now_ms: int, high_watermark: int) -> DirtyPart | None:
+def dirty_part_of(
+    log: PartitionLog, *, now_ms: int, high_watermark: int, within_segments: bool = False
+) -> DirtyPart | None:
     """Return the part of `log` that may be compacted now, or None. `now_ms` is wall time."""
     start_offset = log.clean_end_offset
     return find_dirty_part(
@@ -37,6 +39,7 @@ def dirty_part_of(log: PartitionLog, *, now_ms: int, high_watermark: int) -> Dir
         now_ms=now_ms,
         start_offset=start_offset if log.log_start_offset <= start_offset <= log.log_end_offset else 0,
         stable_offset=log.last_stable_offset(high_watermark),
+        within_segments=within_segments,
     )
 
 
@@ -80,11 +83,20 @@ def _ends_in_empty_batch(log: PartitionLog, segment: Segment) -> bool:
 class CompactionPass:
     """One compaction pass over `dirty`. `latest` is an empty offset map, whose capacity limits how far the pass
     gets. Tombstones and markers from `purge_limit` on are kept, because a follower still has to fetch them.
+
+    No new segment takes more than `space_bytes`. A segment of which more would remain is left as it is.
     """
 
     def __init__(
-        self, log: PartitionLog, dirty: DirtyPart, latest: OffsetMap, time: AgreedTime, purge_limit: int = LONG_MAX
+        self,
+        log: PartitionLog,
+        dirty: DirtyPart,
+        latest: OffsetMap,
+        time: AgreedTime,
+        purge_limit: int = LONG_MAX,
+        space_bytes: int = LONG_MAX,
     ) -> None:
+        self._space_bytes = space_bytes
         self._purge_limit = purge_limit
         self._log = log
         self._dirty = dirty
@@ -97,6 +109,8 @@ class CompactionPass:
         self.bytes_written = 0
         #: Whether all of `dirty`, or as much as fit the map, has been compacted.
         self.completed = False
+        #: Whether a segment was left for lack of space. The log then stays dirty.
+        self.lacked_space = False
 
     def steps(self) -> Iterator[Step]:
         """Compact in steps. The caller may do anything between two steps.
@@ -131,14 +145,16 @@ class CompactionPass:
             delete_retention_ms=log.config.delete_retention_ms,
             # A log that is being fetched anew must keep the purge of its leader.
             purge_limit=self._purge_limit if log.log_end_offset >= log.purge.offset else 0,
+            stable_offset=self._dirty.end_offset,
         )
         info = [each._replace(index_bytes=segment.index_file_bytes) for segment, each in selected]
         at = 0
-        for count in group_segments(info, log.config):
+        for count in group_segments(info, log.config, self._space_bytes):
             old = selected[at : at + count]
             yield from self._replace([segment for segment, _ in old], old[-1][1].next_offset, rewriter)
             at += count
-        log.set_clean_end(end_offset)
+        if not self.lacked_space:
+            log.set_clean_end(end_offset)
 
     # --- Building the offset map
 
@@ -154,13 +170,13 @@ class CompactionPass:
                 header, data, _ = item
                 if header.last_offset < start_offset:
                     continue
-                if latest.full:
+                if latest.full or header.next_offset > self._dirty.end_offset:
                     return
                 if not header.is_control and not transactions.on_data(header):
                     yield from self._map_keys(header, data)
                 latest.end_offset = header.next_offset
             # A segment that was copied from a compacted replica may end in a gap, and would stay dirty for ever.
-            latest.end_offset = info.next_offset
+            latest.end_offset = min(info.next_offset, self._dirty.end_offset)
 
     def _map_keys(self, header: BatchHeader, data: Buffer) -> Iterator[Step]:
         try:
@@ -176,8 +192,7 @@ class CompactionPass:
         """Merge the segments `old`, which end at `end_offset`, into one, and swap it in."""
         log = self._log
         self._writer = writer = log.stage_segment(old[0].base_offset)
-        self.bytes_before += sum(segment.size for segment in old)
-        last = log.last_segment_with_batches
+        last, fits = log.last_segment_with_batches, True
         for segment in old:
             for item in self._read_batches(segment):
                 if isinstance(item, Damage):
@@ -187,10 +202,18 @@ class CompactionPass:
                     kept = yield from rewriter.rewrite(item.data, item.header, is_last=is_last)
                     for aborted in rewriter.take_aborted():
                         writer.segment.txn_index.append(aborted)
-                    if kept is not None and (due := writer.add(kept)) is not None:
+                    # The rewriter must see the remaining batches even if they are not written.
+                    fits = fits and (kept is None or writer.size + len(kept) <= self._space_bytes)
+                    if fits and kept is not None and (due := writer.add(kept)) is not None:
                         yield due
                 else:
                     yield item
+        if not fits:
+            self.lacked_space = True
+            rewriter.stop_purging()
+            self.abandon()
+            return
+        self.bytes_before += sum(segment.size for segment in old)
         yield from writer.finish(end_offset)
         self.bytes_written += writer.size
         purge = log.purge

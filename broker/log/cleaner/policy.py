@@ -29,7 +29,7 @@ class DirtyPart(NamedTuple):
     """The part of a log that may be compacted now. It may start within a segment."""
 
     start_offset: int
-    #: Exclusive, and always a segment boundary.
+    #: Exclusive. It is a segment boundary unless the disk is short of space.
     end_offset: int
     clean_bytes: int
     dirty_bytes: int
@@ -45,12 +45,19 @@ class DirtyPart(NamedTuple):
 
 
 def find_dirty_part(
-    segments: Sequence[SealedSegment], config: LogConfig, *, now_ms: int, start_offset: int, stable_offset: int
+    segments: Sequence[SealedSegment],
+    config: LogConfig,
+    *,
+    now_ms: int,
+    start_offset: int,
+    stable_offset: int,
+    within_segments: bool = False,
 ) -> DirtyPart | None:
     """Return the part of the sealed `segments` that may be compacted, or None.
 
     `start_offset` is where the last compaction ended. Records at or above `stable_offset` are excluded, as they may be
-    unreplicated or in open transactions. So are records younger than min.compaction.lag.ms.
+    unreplicated or in open transactions. So are records younger than min.compaction.lag.ms. With `within_segments`, the
+    part may end in the segment that has `stable_offset`, whose other records are then copied unchanged.
     """
     clean_bytes = dirty_bytes = 0
     end_offset = start_offset
@@ -61,10 +68,11 @@ def find_dirty_part(
             overdue = overdue or segment.ends_in_empty_batch
             continue
         is_young = config.min_compaction_lag_ms > 0 and segment.max_timestamp > now_ms - config.min_compaction_lag_ms
-        if is_young or segment.next_offset > stable_offset:
+        has_stable_part = within_segments and max(segment.base_offset, start_offset) < stable_offset
+        if is_young or (segment.next_offset > stable_offset and not has_stable_part):
             break
         dirty_bytes += segment.size
-        end_offset = segment.next_offset
+        end_offset = min(segment.next_offset, stable_offset)
         if config.max_compaction_lag_ms != LONG_MAX and segment.first_timestamp != NO_TIMESTAMP:
             overdue = overdue or now_ms - segment.first_timestamp > config.max_compaction_lag_ms
     if not dirty_bytes and not overdue:
@@ -72,14 +80,14 @@ def find_dirty_part(
     return DirtyPart(start_offset, end_offset, clean_bytes, dirty_bytes, overdue)
 
 
-def group_segments(segments: Sequence[SealedSegment], config: LogConfig) -> list[int]:
-    """Return the sizes of the groups of adjacent segments to merge. Each group fits in one segment."""
+def group_segments(segments: Sequence[SealedSegment], config: LogConfig, size_max: int) -> list[int]:
+    """Return the sizes of the groups of adjacent segments to merge. Each fits in one segment, and in `size_max`."""
     counts: list[int] = []
     size = index_bytes = base_offset = 0
     for segment in segments:
         if (
             counts
-            and size + segment.size <= config.segment_bytes
+            and size + segment.size <= min(config.segment_bytes, size_max)
             and index_bytes + segment.index_bytes <= config.segment_index_bytes
             and segment.next_offset - 1 - base_offset <= RELATIVE_MAX
         ):

@@ -41,7 +41,7 @@ def is_last_of_producer(producers: Mapping[int, ProducerEntry], header: BatchHea
 class Rewriter:
     """Rewrites the batches of one pass over a log. `producers` is the log's producer state.
 
-    Tombstones and markers are removed only below `purge_limit`.
+    Tombstones and markers are removed only below `purge_limit`. Batches that reach `stable_offset` stay as they are.
     """
 
     def __init__(
@@ -53,7 +53,9 @@ class Rewriter:
         time: AgreedTime,
         delete_retention_ms: int,
         purge_limit: int,
+        stable_offset: int,
     ) -> None:
+        self._stable_offset = stable_offset
         self._latest = latest
         self._transactions = transactions
         self._producers = producers
@@ -71,11 +73,18 @@ class Rewriter:
         aborted, self._aborted = self._aborted, []
         return aborted
 
+    def stop_purging(self) -> None:
+        """Keep all further tombstones and markers, because earlier records that they cancel stay in the log."""
+        self._purge_limit = 0
+
     def rewrite(self, data: Buffer, header: BatchHeader, *, is_last: bool) -> Rewritten:
         """Return what remains of the verified batch `data`, which is `data` itself if nothing changes.
 
         `is_last` marks the last batch of the log. It defines the log end offset, so it is kept.
         """
+        if header.next_offset > self._stable_offset:
+            self._track(header)
+            return data
         must_keep = is_last or is_last_of_producer(self._producers, header)
         if header.is_control:
             result = self._rewrite_control(data, header)
@@ -87,6 +96,12 @@ class Rewriter:
         if result is not data and header.record_count and self._is_past_horizon(header):
             self.purged_until = header.next_offset
         return result
+
+    def _track(self, header: BatchHeader) -> None:
+        if not header.is_control:
+            self._transactions.on_data(header)
+        elif (aborted := self._transactions.on_marker(header)[1]) is not None:
+            self._aborted.append(aborted)
 
     def _is_past_horizon(self, header: BatchHeader) -> bool:
         is_due = header.has_delete_horizon and self._now_ms >= header.base_timestamp

@@ -1,0 +1,71 @@
+"""Compaction on a disk that is short of space: it ends within a segment, and leaves the segments that do not fit."""
+
+import random
+
+import pytest
+
+from broker.log.append.validator import AppendOrigin
+from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
+from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.retention import AgreedTime
+from cluster.records.record import ControlType
+from tests.unit.broker.log.cleaner.compacted import carry_out, config, final_state, keyed, visible_records
+from tests.unit.broker.log.logs import NOW, Broker, marker
+
+
+def write_randomly(log, rng):
+    """Write values and tombstones of few keys, some in transactions of two producers."""
+    sequences, is_open = {1: 0, 2: 0}, set()
+    for number in range(80):
+        pair, producer = (b"%d" % rng.randrange(12), rng.choice((None, b"%d" % number))), rng.choice((0, 1, 2))
+        if not producer:
+            log.append_as_leader(keyed(pair), 0, NOW)
+        elif producer in is_open and rng.random() < 0.5:
+            is_open.remove(producer)
+            outcome = rng.choice((ControlType.COMMIT, ControlType.ABORT))
+            log.append_as_leader(marker(producer, outcome), 0, NOW, origin=AppendOrigin.COORDINATOR)
+        else:
+            batch = keyed(pair, producer_id=producer, sequence=sequences[producer], transactional=True)
+            log.append_as_leader(batch, 0, NOW, transaction_verified=True)
+            sequences[producer] += 1
+            is_open.add(producer)
+    log.roll()
+
+
+def compact(log, now_ms, space_bytes):
+    if dirty := dirty_part_of(log, now_ms=now_ms, high_watermark=log.high_watermark, within_segments=True):
+        cleaning = CompactionPass(log, dirty, OffsetMap(100), AgreedTime(now_ms, now_ms), space_bytes=space_bytes)
+        for step in cleaning.steps():
+            carry_out(log.files.disk, step)
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_no_pass_changes_the_latest_values_or_the_records_that_are_not_stable(tmp_path, seed):
+    rng = random.Random(seed)
+    log = Broker(tmp_path, config(segment_bytes=rng.choice((800, 3000, 10**6)))).log
+    write_randomly(log, rng)
+    state, size = final_state(log), log.size_bytes
+    for turn, high_watermark in enumerate(sorted(rng.sample(range(log.log_end_offset + 1), 5))):
+        log.on_high_watermark(high_watermark)
+        stable_offset = log.last_stable_offset(high_watermark)
+        tail = [each for each in visible_records(log) if each.offset >= stable_offset]
+        compact(log, NOW + 2000 * turn, rng.choice((200, 500, 10**6)))
+        assert final_state(log) == state
+        assert [each for each in visible_records(log) if each.offset >= stable_offset] == tail
+        assert log.clean_end_offset <= stable_offset
+    log.on_high_watermark(log.log_end_offset)
+    compact(log, NOW + 20_000, 10**6)
+    assert (final_state(log), log.size_bytes < size) == (state, True)
+
+
+def test_a_tombstone_stays_while_a_segment_that_does_not_fit_has_its_value(tmp_path):
+    log = Broker(tmp_path, config(segment_bytes=10**6)).log
+    log.append_as_leader(keyed((b"large", bytes(1000)), (b"deleted", b"value")), 0, NOW)
+    log.roll()
+    log.append_as_leader(keyed((b"deleted", None)), 0, NOW)
+    log.append_as_leader(keyed((b"last", b"value")), 0, NOW)
+    log.roll()
+    log.on_high_watermark(log.log_end_offset)
+    for now_ms in (NOW, NOW + 5000):
+        compact(log, now_ms, 500)
+    assert (b"deleted" in final_state(log), log.clean_end_offset) == (False, 0)
