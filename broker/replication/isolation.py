@@ -1,4 +1,4 @@
-"""Finds the partitions whose leadership this broker may have lost without being told. No I/O.
+"""Tells whether this broker's metadata may be stale, and which leaderships it may have lost unnoticed. No I/O.
 
 A broker learns of an election from the controllers, or when its followers unsubscribe. Once it hears from neither, it
 is either cut off and already replaced, or the only survivor, and it cannot tell which. It therefore keeps serving reads

@@ -1,6 +1,6 @@
 """A client that sends requests of several APIs on one connection without waiting for the responses.
 
-S28: no response shows an older state than an earlier response on the same connection. The state is a partition's high
+S28: no response shows an older state than an earlier response of the same pipeline. The state is a partition's high
 watermark within one leader epoch, its leader epoch, and the committed offset of the client's own group.
 """
 
