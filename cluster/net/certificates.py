@@ -117,10 +117,6 @@ class RenewableCertificates:
         self.current()
         return self._expiries
 
-    def first_expiry(self) -> CertificateExpiry:
-        """Return when peers begin to refuse the current certificate."""
-        return min(self.expiries())
-
     def _state(self) -> list[tuple[int, int, int] | None]:
         """Return a fingerprint that changes whenever one of the files changes."""
         stores = (self.stores.key_store, self.stores.trust_store)

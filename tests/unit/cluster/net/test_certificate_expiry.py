@@ -24,6 +24,6 @@ def test_former_and_unrelated_authorities_do_not_count(tmp_path, monkeypatch, ca
         certificate_authority.make_certificates(
             trust_store, {node_id: key_store}, "127.0.0.1", keep_trusted=node_id == 1
         )
-    expiry = RenewableCertificates(stores, 1).first_expiry()
+    expiry = min(RenewableCertificates(stores, 1).expiries())
     assert round((expiry.at_ms / 1000 - time.time()) / 86400) == 20
     assert expiry.description.endswith(str(getattr(stores, store)))
