@@ -1,8 +1,8 @@
 """Data and an object store of release 7c1be59 stay fully readable.
 
 `format6` is a local cluster of that release, killed. `events` is flushed. The 50 segments of `tiered` are only in the
-store, where they give its manifest pages. The store also has restore points, with a group's offsets and a copy of the
-compacted topic `users`. Never regenerate it: add another directory for another format.
+store, where they give its manifest pages. The store also has restore points, with a group's offsets and a snapshot of
+the compacted topic `users`. Never regenerate it: add another directory for another format.
 """
 
 import shutil
@@ -25,7 +25,7 @@ def check_restore(store, directory, expected, *options):
     settings = {"blumfeld.remote.storage.url": store.as_uri(), "log.cleaner.backoff.ms": "3600000"}
     with running_cluster(directory, nodes=1, settings=settings) as cluster:
         run_command(cluster, "restore", store.as_uri(), *options)
-        # The copy in the store was begun before the compaction.
+        # The topic snapshot was begun before the compaction.
         check_records(cluster, expected | {"users": ["0 a=1", "1 b=1", *expected["users"]]})
         assert run_command(cluster, "consume", "tiered", "--group", "billing", "-n", "1") == "7\n"
         assert append(cluster, "orders", "more") == 1

@@ -18,12 +18,16 @@ def test_a_cluster_with_certificates_fails_over_and_rejects_untrusted_nodes(tmp_
             wait_for(lambda: len(load.times) > before + 500 or None, "writes going on")
         load.check()
 
-        # The node restarts with a certificate of the same name from another CA.
+        # The node restarts with a certificate of the same name from another CA, which only that node trusts.
         with running_cluster(tmp_path / "theirs", tls=True) as other_cluster:
             foreign = other_cluster.node(leader).directory / "node.pem"
             own = cluster.node(leader).directory / "node.pem"
             kept = own.read_bytes()
             shutil.copyfile(foreign, own)
+        trusted = tmp_path / "both.pem"
+        trusted.write_bytes(b"".join((tmp_path / each / "ca.pem").read_bytes() for each in ("ours", "theirs")))
+        with cluster.node(leader).properties_file.open("a") as settings:
+            settings.write(f"ssl.truststore.location={trusted}\n")
         log_file = cluster.node(leader).log_file
         logged = len(log_file.read_text())
         start_node(cluster.node(leader))
