@@ -87,4 +87,5 @@ def parts_of(server: object) -> Iterator[object]:
 def _leads_on(part: object) -> bool:
     if isinstance(part, FunctionType):
         return part.__module__.startswith(_OURS)
-    return type(part) in (dict, list, set, tuple, *_PLUMBING) or type(part).__module__.startswith(_OURS)
+    # The type of a compiled function has a descriptor in place of the name of its module.
+    return type(part) in (dict, list, set, tuple, *_PLUMBING) or str(type(part).__module__).startswith(_OURS)
