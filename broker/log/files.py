@@ -151,6 +151,10 @@ class FileCache:
         """Wait for all deferred changes in `directory`. Raises OSError and WouldBlock."""
         self._settle(directory, list(self._changes.get(directory, ())))
 
+    def require_settled(self, directory: str) -> None:
+        """Like `settle`, but always raise WouldBlock instead of waiting."""
+        self.without_blocking(lambda: self.settle(directory))
+
     def settle_ignoring_vanished(self, directory: str) -> None:
         """Like `settle`, but a change whose file or directory has vanished does not count as failed."""
         while directory in self._changes:
@@ -185,3 +189,14 @@ class FileCache:
             job.finish()
         except LeftBehind as error:
             self.left_behind.append(error)
+
+
+def waiting(call: Callable[[], ResultT]) -> ResultT:
+    """Return the result of `call`, and block for each job that it raises in WouldBlock. Raises OSError."""
+    while True:
+        try:
+            return call()
+        except WouldBlock as blocked:
+            # The next call reports a failure of the job, if that matters.
+            with suppress(OSError):
+                blocked.job.finish()

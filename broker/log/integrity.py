@@ -46,7 +46,7 @@ def lacks_derived_state(log: PartitionLog) -> bool:
     return not log.knows_producers or any(segment.txn_index.checksum is None for segment in log.segments)
 
 
-def restore_derived_state(log: PartitionLog, *, may_block: bool = False) -> Iterator[Step]:
+def restore_derived_state(log: PartitionLog) -> Iterator[Step]:
     """Replay batches for the unknown indexes of aborted transactions, and for an unknown producer state.
 
     What depends on unavailable offsets stays unknown. Raises LogCorrupt at damage that is not recorded yet.
@@ -55,10 +55,10 @@ def restore_derived_state(log: PartitionLog, *, may_block: bool = False) -> Iter
     found: list[tuple[Segment, list[AbortedTxn]]] = []
     for segment in [each for each in log.segments if each.txn_index.checksum is None]:
         replay = log.replay_towards(segment.base_offset, replay)
-        yield from replay.run(segment.base_offset, may_block=may_block)
+        yield from replay.run(segment.base_offset)
         replay.aborted = []
         while replay.offset < segment.next_offset:
-            yield from replay.run(segment.next_offset, may_block=may_block)
+            yield from replay.run(segment.next_offset)
         if replay.is_complete:
             found.append((segment, replay.aborted))
     # All at once: a later snapshot does not know a transaction that a repair has brought back.
@@ -67,5 +67,5 @@ def restore_derived_state(log: PartitionLog, *, may_block: bool = False) -> Iter
     if not log.knows_producers:
         replay = log.replay_towards(log.log_end_offset, replay)
         while replay.offset < log.log_end_offset:
-            yield from replay.run(log.log_end_offset, may_block=may_block)
+            yield from replay.run(log.log_end_offset)
         log.adopt_producers(replay)

@@ -273,4 +273,4 @@ def _may_compact(partition: Partition) -> bool:
     if each.closed or partition.role is None or each.damage() or each.to_remove or lacks_derived_state(each):
         return False
     # A broker's default policy can ask to compact a tiered log. The uploaded records would outlive their tombstones.
-    return partition.tiers.remote is None and not partition.is_being_copied
+    return partition.tiers.remote is None and not partition.tiers.is_in_snapshot

@@ -280,7 +280,7 @@ class LogMaintenance:
 
 
 def _apply_retention(partition: Partition, time: AgreedTime | None) -> None:
-    if partition.is_being_copied and partition.tiers.remote is None:
+    if partition.tiers.is_in_snapshot and partition.tiers.remote is None:
         return
     if time is not None:
         partition.apply_retention(time)

@@ -62,7 +62,12 @@ def _find_overdue(
     budget = Budget()
     for partition in partitions:
         log, state = partition.log, partition.image
-        if state is not None and not log.closed and partition.tiers.remote is None and not partition.is_being_copied:
+        if (
+            state is not None
+            and not log.closed
+            and partition.tiers.remote is None
+            and not partition.tiers.is_in_snapshot
+        ):
             kinds = ["retention"] * (state.leader == broker_id and _is_past_retention(log, retention_ms))
             kinds += ["compaction"] * _is_past_compaction_lag(log, compaction_ms)
             for kind in kinds:

@@ -10,7 +10,6 @@ from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
-from broker.replication.roles import LeaderRole
 from broker.replication.traffic import TrafficByTopic
 from broker.requests.latencies import RequestLatencies
 from cluster.diagnostics.metrics import Metric, Series, counter, gauge
@@ -69,12 +68,13 @@ def _leader_metrics(partitions: list[Partition]) -> Iterator[Metric]:
     replica_counts: list[Series] = []
     under_replicated_count = under_min_isr_count = at_min_isr_count = lag_max = 0
     for partition in partitions:
-        role, image = partition.role, partition.image
-        if not isinstance(role, LeaderRole) or image is None:
+        leadership, image = partition.leadership, partition.image
+        if leadership is None or image is None:
             continue
+        role = leadership.role
         # Without an active controller, the ISR keeps members that are gone.
         in_sync = len(image.isr) - role.disconnected
-        is_under_min, is_at_min = int(in_sync < partition.min_isr), int(in_sync == partition.min_isr)
+        is_under_min, is_at_min = int(in_sync < leadership.min_isr), int(in_sync == leadership.min_isr)
         under_replicated_count += in_sync < len(image.replicas) - len(image.adding_replicas)
         under_min_isr_count += is_under_min
         at_min_isr_count += is_at_min

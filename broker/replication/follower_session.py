@@ -11,6 +11,7 @@ from broker.log.deletion import delete, reasons
 from broker.log.epochs import EpochEnd
 from broker.log.producers.snapshot import parse_snapshot
 from broker.log.producers.state import ProducerStates
+from broker.replication import imported_start
 from broker.replication.frames import (
     FrameError,
     PartitionPart,
@@ -169,6 +170,8 @@ class FollowerSession:
                 partition.append_from_leader(batches[:0], high_watermark, log_start)
                 raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk is full")
             partition.append_from_leader(batches, high_watermark, log_start)
+            if partition.log.unconfirmed_start_offset:
+                imported_start.forget(partition.log)
         except KafkaError as error:
             # Unsubscribe only this partition. The others on the stream are not affected.
             self.unfollow(partition.key)
@@ -315,7 +318,7 @@ class FollowerSession:
             return
         purge = purge_in(refusal.removals)
         producers = _producers_in(refusal) if offset == refusal.log_start_offset else None
-        delete.all_records(partition.log, offset, reason, may_block=False, purge=purge, producers=producers)
+        delete.all_records(partition.log, offset, reason, purge=purge, producers=producers)
         self.follow(partition)
 
 

@@ -39,4 +39,5 @@ class GroupCommit:
                 await self._clock.sleep_ms(RETRY_MS)
                 continue
             for partition in dirty:
-                partition.on_durable()
+                if partition.leadership is not None:
+                    partition.leadership.on_durable()

@@ -4,8 +4,11 @@ A follower forgets such a claim, and takes its leader's start. A leader applies 
 follower confirm it, or at once if it is the only replica. Call these functions only for a log that has a claim.
 """
 
+from functools import partial
+
 from broker.log.deletion import delete
 from broker.log.deletion.reasons import ConfirmedByFollower, ImportedStart
+from broker.log.files import waiting
 from broker.log.partition_log import PartitionLog
 from broker.replication.roles import LeaderRole
 from cluster.metadata.image import PartitionImage
@@ -25,7 +28,7 @@ def on_leading(log: PartitionLog, image: PartitionImage) -> None:
 def trust(log: PartitionLog) -> None:
     """Apply the claim, and set the records below it aside. Blocks."""
     if (offset := log.unconfirmed_start_offset) > log.log_end_offset:
-        delete.all_records(log, offset, ImportedStart(), may_block=True)
+        waiting(partial(delete.all_records, log, offset, ImportedStart()))
     else:
         delete.before(log, offset, ImportedStart())
     forget(log)

@@ -44,10 +44,10 @@ class Isolation:
             candidates = [partition for partition in self.partitions if partition.is_isolated]
         isolated = dict.fromkeys(filter(_has_lost_its_followers, candidates))
         for partition in self.partitions:
-            if partition not in isolated:
-                partition.set_isolated(on=False)
+            if partition not in isolated and partition.leadership is not None:
+                partition.leadership.set_isolated(on=False)
         for partition in isolated:
-            partition.set_isolated(on=True)
+            partition.leading().set_isolated(on=True)
         self.partitions = list(isolated)
         self.may_be_stale = now_ms < self._caught_up_at_ms
         self.is_cut_off = bool(isolated) or heartbeat_overdue_ms >= CUT_OFF_MS

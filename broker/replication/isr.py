@@ -83,15 +83,15 @@ def committed_epoch(isr: IsrState) -> int:
     return isr.partition_epoch if isinstance(isr, CommittedIsr) else isr.committed.partition_epoch
 
 
-def counted_replicas(image: PartitionImage, isr: IsrState | None) -> int:
-    """Return the number of replicas at which min.insync.replicas is capped. `isr` is None on a follower.
+def counted_replicas(image: PartitionImage, isr: IsrState) -> int:
+    """Return the number of replicas at which min.insync.replicas is capped.
 
     Differs from Kafka: a replica that a reassignment adds counts only while it is in the ISR or the ELR. Otherwise a
     partition with one replica would refuse acks=all for as long as it is copied. ELR members count because the
     controller relies on the high watermark standing still while there are any (KIP-966). An image that is older than
     the leader's ISR may lack such members, so all its replicas count.
     """
-    if isr is not None and committed_epoch(isr) > image.partition_epoch:
+    if committed_epoch(isr) > image.partition_epoch:
         return len(image.replicas)
     return len(image.replicas) - sum(
         each not in image.isr and each not in image.last_eligible for each in image.adding_replicas

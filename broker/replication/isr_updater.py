@@ -1,6 +1,6 @@
 """Updates the ISR of every partition that this broker leads, and times out waiting produce requests.
 
-This is the I/O shell around `Partition.decide_isr`: it reads the clock, sends proposals to the controller and applies
+This is the I/O shell around `Leadership.decide_isr`: it reads the clock, sends proposals to the controller and applies
 the responses. One command is in flight at a time, with the changes of many partitions.
 """
 
@@ -9,8 +9,8 @@ from collections.abc import Callable
 
 from broker.metadata.commands import Commands
 from broker.replication.isr import NO_STREAMLESS, Streamless
+from broker.replication.leadership import Leadership
 from broker.replication.manager import ReplicaManager
-from broker.replication.partition import Partition
 from cluster.errors import KafkaError
 from cluster.metadata.commands import AlterPartitions, PartitionAlteration
 from cluster.metadata.image import MetadataImage
@@ -63,7 +63,7 @@ class IsrUpdater:
         start_ms = self._clock.now_ms()
         while True:
             start_ms = await self._sleep_after_work(start_ms)
-            self._replicas.active_partitions.tick(start_ms)
+            self._replicas.active_leaderships.tick(start_ms)
 
     async def _sleep_after_work(self, start_ms: int) -> int:
         """Sleep in proportion to the work that began at `start_ms`, and return the time afterwards."""
@@ -71,23 +71,23 @@ class IsrUpdater:
         await self._clock.sleep_ms(max(TICK_MS, SLEEP_FACTOR * elapsed_ms))
         return self._clock.now_ms()
 
-    def _decide(self) -> list[tuple[Partition, PartitionAlteration]]:
+    def _decide(self) -> list[tuple[Leadership, PartitionAlteration]]:
         now_ms = self._clock.now_ms()
         image = self._replicas.image
         epochs = {broker.broker_id: broker.broker_epoch for broker in image.brokers.values()}
         proposals, streamless = [], self._streamless()
         # Idle partitions need no ISR change.
-        for partition in tuple(self._replicas.active_partitions.partitions):
-            proposal = partition.decide_isr(
+        for leadership in tuple(self._replicas.active_leaderships.leaderships):
+            proposal = leadership.decide_isr(
                 now_ms, lambda broker, epoch: _joinable(image, broker, epoch), epochs, streamless
             )
             if proposal is not None:
-                proposals.append((partition, proposal))
+                proposals.append((leadership, proposal))
                 if len(proposals) == CHANGES_MAX:
                     break
         return proposals
 
-    async def _propose(self, proposals: list[tuple[Partition, PartitionAlteration]]) -> None:
+    async def _propose(self, proposals: list[tuple[Leadership, PartitionAlteration]]) -> None:
         """Send the proposals once. Any that get no response stay pending and are proposed again."""
         command = AlterPartitions(
             broker_id=self._broker_id,
@@ -100,11 +100,11 @@ class IsrUpdater:
             log.warning("%d ISR changes are still pending: %s", len(proposals), error)
             await self._clock.sleep_ms(RETRY_MS)
             return
-        for (partition, proposal), response in zip(proposals, result.partitions, strict=True):
-            partition.on_isr_response(proposal, response)
-        for (partition, proposal), response in zip(proposals[:CHANGES_LOGGED_MAX], result.partitions, strict=False):
+        for (leadership, proposal), response in zip(proposals, result.partitions, strict=True):
+            leadership.on_isr_response(proposal, response)
+        for (leadership, proposal), response in zip(proposals[:CHANGES_LOGGED_MAX], result.partitions, strict=False):
             isr = [member.broker_id for member in proposal.isr]
-            log.info("%s-%d: ISR %s proposed, %s", partition.topic, partition.partition, isr, response.error_code.name)
+            log.info("%s: ISR %s proposed, %s", leadership.log.partition, isr, response.error_code.name)
         if len(proposals) > CHANGES_LOGGED_MAX:
             log.info("the controller responded to %d more ISR changes", len(proposals) - CHANGES_LOGGED_MAX)
 

@@ -66,6 +66,7 @@ class Subscription:
         "high_watermark_sent",
         "in_flight_bytes",
         "is_loading",
+        "leadership",
         "log_start_sent",
         "next_offset",
         "partition",
@@ -84,8 +85,9 @@ class Subscription:
         self.session = session
         self.handle = handle
         self.partition = partition
-        #: A subscription ends with this role.
-        self.role = partition.leader_role()
+        #: A subscription ends with this leadership.
+        self.leadership = partition.leading()
+        self.role = self.leadership.role
         #: The first offset that has not been sent.
         self.next_offset = next_offset
         #: The batches that the log had at the time of subscribing are verified before they are sent. A follower
@@ -295,7 +297,7 @@ class LeaderSession:
             self._refuse(metadata_refusal(request.handle, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
             return
         try:
-            role = partition.leader_role(request.leader_epoch)
+            role = partition.leading(request.leader_epoch).role
         except KafkaError as error:
             self._refuse(metadata_refusal(request.handle, error.code))
             return
@@ -320,7 +322,7 @@ class LeaderSession:
         subscription = Subscription(self, request.handle, partition, request.end_offset, purge)
         self._subscriptions[request.handle] = subscription
         partition.watchers[subscription] = None
-        partition.on_follower_end_offset(self.broker_id, self.broker_epoch, request.acked_offset, now_ms)
+        subscription.leadership.on_follower_end_offset(self.broker_id, self.broker_epoch, request.acked_offset, now_ms)
         subscription.role.on_followed(self.broker_id, subscription.request_echo)
         subscription.on_append()
 
@@ -360,7 +362,7 @@ class LeaderSession:
             return
         partition = subscription.partition
         if not any(isinstance(w, Subscription) and w.session.broker_id == self.broker_id for w in partition.watchers):
-            partition.on_follower_disconnected(self.broker_id, self.broker_epoch, now_ms)
+            subscription.leadership.on_follower_disconnected(self.broker_id, self.broker_epoch, now_ms)
 
     def _drop(self, handle: int) -> Subscription | None:
         """Remove the subscription and return it, or None if there is none."""
@@ -385,7 +387,7 @@ class LeaderSession:
             if end_offset > subscription.next_offset:
                 raise FrameError(f"offset {end_offset} is acknowledged, but only {subscription.next_offset} was sent")
             self._release(subscription.acknowledged(end_offset, self._window, now_ms))
-            subscription.partition.on_follower_end_offset(self.broker_id, self.broker_epoch, end_offset, now_ms)
+            subscription.leadership.on_follower_end_offset(self.broker_id, self.broker_epoch, end_offset, now_ms)
 
     def _release(self, size: int) -> None:
         """Release `size` bytes from the in-flight window."""

@@ -1,6 +1,6 @@
 """The roles of a replica. A leader's has its followers, its ISR and the requests that wait. No I/O.
 
-`Partition` reports the events that concern the log, and a follower's `Subscription` those of its stream.
+`Leadership` reports the events that concern the log, and a follower's `Subscription` those of its stream.
 """
 
 from bisect import insort
@@ -175,7 +175,7 @@ class LeaderRole:
     # Checks of the leadership.
 
     def confirm(self, deadline_ms: int, complete: Callable[[ErrorCode], None]) -> None:
-        """See `Partition.confirm_leadership`."""
+        """See `Leadership.confirm`."""
         confirmation = Confirmation(deadline_ms, complete, dict.fromkeys(self.isr.maximal))
         self.confirmations.append(confirmation)
         for broker, progress in self.followers.items():
@@ -283,7 +283,7 @@ class LeaderRole:
         streamless: Streamless,
         min_isr: int,
     ) -> PartitionAlteration | None:
-        """See `Partition.decide_isr`. A follower lags if it was last caught up before `limit_ms`.
+        """See `Leadership.decide_isr`. A follower lags if it was last caught up before `limit_ms`.
 
         Differs from Kafka, whose leader removes the live followers that cannot reach it, and then refuses all writes.
         """

@@ -11,12 +11,13 @@ from broker.log.read.lookup import TimestampOffset
 from broker.log.remote.reader import Objects, RemoteReader
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
+from cluster.metadata.image import PartitionImage
 from cluster.metadata.remote_log import RemoteLog
 from cluster.records.batch import NO_TIMESTAMP
 
 
 class Tiers:
-    __slots__ = ("_key", "_log", "_objects", "remote")
+    __slots__ = ("_key", "_log", "_objects", "is_in_snapshot", "remote")
 
     def __init__(self, key: TopicIdPartition, log: PartitionLog, objects: Objects | None) -> None:
         self._key = key
@@ -24,6 +25,11 @@ class Tiers:
         self._objects = objects
         #: None unless the partition is tiered.
         self.remote: RemoteLog | None = None
+        #: Whether a snapshot of the log is being written to the object store. Compaction and retention wait for that.
+        self.is_in_snapshot = False
+
+    def on_image(self, image: PartitionImage) -> None:
+        self.remote = image.remote if image.is_tiered else None
 
     @property
     def start_offset(self) -> int:

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from broker.agreement.settings import AgreedSettings
 from broker.log.config import CleanupPolicy, LogConfig
-from broker.replication.partition import ReplicationConfig
+from broker.replication.config import ReplicationConfig
 from cluster.config.keys import INTERNAL_SEGMENT_BYTES, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError, Value

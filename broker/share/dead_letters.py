@@ -149,7 +149,7 @@ class DeadLetterWriter:
 
     def _read_batch(self, source: Partition, offset: int) -> dict[int, Record]:
         """Return the records of the batch that contains `offset`, by offset. It may have been deleted."""
-        source.leader_role()
+        source.leading()
         if not source.tiers.start_offset <= offset < source.log.log_end_offset:
             return {}
         data = self._read_log(lambda: source.tiers.holding(offset).read(offset, 0, source.log.log_end_offset)).data

@@ -106,7 +106,7 @@ class SharePartition:
     ) -> None:
         self.group_id = group_id
         self.partition = partition
-        self.leader_epoch = partition.leader_role().leader_epoch
+        self.leader_epoch = partition.leading().role.leader_epoch
         self._services = services
         self._on_closed = on_closed
         #: None until the state is loaded.

@@ -122,7 +122,7 @@ class ShareSessions:
 
     def led_partition(self, key: TopicIdPartition) -> Partition:
         partition = self._replicas.partition_by_id(*key)
-        partition.leader_role()
+        partition.leading()
         return partition
 
     def find(self, group_id: str, key: TopicIdPartition) -> SharePartition | None:

@@ -22,7 +22,7 @@ def alteration(
     return RemoteLogAlteration(
         topic_id=partition.topic_id,
         partition=partition.partition,
-        leader_epoch=partition.leader_role().leader_epoch,
+        leader_epoch=partition.leading().role.leader_epoch,
         start_offset=start_offset,
         uploaded=uploaded,
         sequence=sequence,

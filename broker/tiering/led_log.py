@@ -28,7 +28,7 @@ class LedLog:
 
     def __init__(self, partition: Partition, directory: str, bucket: Bucket, marks: StoreMarks) -> None:
         self.partition = partition
-        self.role = partition.leader_role()
+        self.role = partition.leading().role
         self.directory = directory
         self.bucket = bucket
         self.marks = marks

@@ -164,7 +164,7 @@ class StateExport:
 
     async def _export_schemas(self, image: MetadataImage) -> None:
         for partition in self._led(image, SCHEMAS)[:1]:
-            role, end_offset = partition.leader_role(), partition.log.last_stable_offset(partition.high_watermark)
+            role, end_offset = partition.leading().role, partition.log.last_stable_offset(partition.high_watermark)
             version = role.leader_epoch * _OFFSETS_PER_EPOCH + end_offset
             is_new = version != self._written.get(names.SCHEMAS) and end_offset >= role.epoch_start_offset
             if is_new and partition.tiers.remote is None and partition.partition == 0:
@@ -172,7 +172,7 @@ class StateExport:
 
     async def _batches_of(self, partition: Partition, role: LeaderRole, end_offset: int) -> bytes:
         def read() -> tuple[bytes, int]:
-            partition.leader_role(role.leader_epoch)
+            partition.leading(role.leader_epoch)
             found = partition.log.read(offset, _READ_BYTES, end_offset)
             return found.data, found.next_offset if found.data else end_offset
 
@@ -189,7 +189,7 @@ class StateExport:
         now_ms, led = self._clock.now_ms(), self._led(image, CONSUMER_OFFSETS)
         if now_ms < self._groups_due_ms or not led:
             return
-        epochs = {each: each.leader_role().leader_epoch for each in led}
+        epochs = {each: each.leading().role.leader_epoch for each in led}
         by_partition: dict[int, dict[str, SavedGroup]] = {}
         count = len(image.topics[led[0].topic_id].partitions)
         for group_id, group in (
@@ -199,7 +199,7 @@ class StateExport:
         if names.POINTS not in self._written and image.supports(V0_7.level):
             await self._announce_points(image)
         for partition, epoch in epochs.items():
-            partition.leader_role(epoch)
+            partition.leading(epoch)
             directory, body = (
                 f"{names.GROUPS}{partition.partition}/",
                 render_groups(by_partition.get(partition.partition, {})),

@@ -128,6 +128,7 @@ MOVED: Final = {
     "broker.logins": "broker.network.sasl_setup",
     "broker.maintenance.file_watch": "broker.maintenance.repair.file_watch",
     "broker.maintenance.lost_ranges": "broker.maintenance.repair.ranges",
+    "broker.maintenance.peer_clocks": "broker.agreement.witnesses",
     "broker.maintenance.replica_copies": "broker.maintenance.repair.replica_copies",
     "broker.maintenance.scrubber": "broker.maintenance.repair.scrubber",
     "broker.mechanisms": "broker.security.mechanisms",

@@ -18,7 +18,7 @@ from broker.log.opening import importer
 from broker.log.opening.recovery import load_log
 from broker.log.opening.remains import intact_batches
 from broker.log.storage.damage import locate_damage
-from broker.log.storage.steps import Batch, read_batches
+from broker.log.storage.steps import Batch, read_batches, run_blocking
 from cluster.ids import TopicPartition
 from cluster.seams import Disk
 from cluster.storage import read_optional_file
@@ -83,10 +83,12 @@ class StrayLog:
 
     def _recovered(self) -> Iterator[Batch | Unavailable]:
         for segment in self._log.segments:
-            for item in read_batches(segment, self._log.epochs, may_block=True):
+            for item in read_batches(segment, self._log.epochs):
                 if isinstance(item, Batch):
                     yield item
-                elif isinstance(item, Damage) and item.has_offsets:
+                elif not isinstance(item, Damage):
+                    run_blocking([item])
+                elif item.has_offsets:
                     yield Unavailable(item.first_offset, item.next_offset)
 
     def _remains(self) -> Iterator[Batch | Unavailable]:

@@ -618,7 +618,7 @@ class Observer:
         maximal: tuple[int, ...],
     ) -> str:
         """Return the reason why the leader must not have committed with this ISR, or "" if it may."""
-        if len(isr) < leader.partition.min_isr:
+        if len(isr) < leader.partition.leading().min_isr:
             return f"S9: the high watermark of {leader.mirror.where} moved with an ISR of {isr}"
         return next((lack for member in maximal if (lack := self._lack(member, key, leader, committed))), "")
 

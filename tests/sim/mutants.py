@@ -37,6 +37,7 @@ from broker.coordinator.transactions.transaction import State, Transaction
 from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.entry import SegmentEntry
 from broker.log.epochs import LeaderEpochs
+from broker.log.files import waiting
 from broker.log.partition_log import PartitionLog
 from broker.log.producers.state import ProducerEntry, ProducerStates
 from broker.log.read import reader
@@ -49,6 +50,7 @@ from broker.maintenance.repair.sources import Sources
 from broker.replication.follower_session import FollowerSession
 from broker.replication.isr import CommittedIsr, PendingExpand
 from broker.replication.leader_session import LeaderSession
+from broker.replication.leadership import Leadership
 from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 from broker.share.dead_letters import DeadLetterWriter
@@ -212,26 +214,27 @@ def the_high_watermark_waits_for_nobody(patch: Patch) -> None:
     def advanced(_current: int, end_offsets: Iterable[int], _isr_size: int, _min_isr: int) -> int:
         return max(end_offsets)
 
-    patch.setattr("broker.replication.partition.advanced_high_watermark", advanced)
+    patch.setattr("broker.replication.leadership.advanced_high_watermark", advanced)
     patch.setattr(CommittedIsr, "maximal", property(lambda _self: ()))
 
 
 def the_high_watermark_is_one_too_high(patch: Patch) -> None:
-    right = Partition._advance_high_watermark
+    right = Leadership._advance_high_watermark
 
-    def advance(self: Partition, role: LeaderRole) -> None:
-        right(self, role)
-        if role.followers and self.high_watermark < self.log.log_end_offset and len(role.isr.isr) >= self.min_isr:
-            self.log.high_watermark += 1
+    def advance(self: Leadership) -> None:
+        right(self)
+        role, log = self.role, self.log
+        if role.followers and log.high_watermark < log.log_end_offset and len(role.isr.isr) >= self.min_isr:
+            log.high_watermark += 1
 
-    patch.setattr(Partition, "_advance_high_watermark", advance)
+    patch.setattr(Leadership, "_advance_high_watermark", advance)
 
 
 def the_high_watermark_moves_below_min_isr(patch: Patch) -> None:
     def advanced(current: int, end_offsets: Iterable[int], _isr_size: int, _min_isr: int) -> int:
         return max(current, min(end_offsets))
 
-    patch.setattr("broker.replication.partition.advanced_high_watermark", advanced)
+    patch.setattr("broker.replication.leadership.advanced_high_watermark", advanced)
 
 
 def a_joiner_is_not_waited_for(patch: Patch) -> None:
@@ -254,26 +257,26 @@ def _anybody(
 
 
 def any_refusal_ends_a_pending_change(patch: Patch) -> None:
-    right = Partition.on_isr_response
+    right = Leadership.on_isr_response
 
-    def on_answer(self: Partition, proposal: PartitionAlteration, response: AlteredPartition) -> None:
+    def on_answer(self: Leadership, proposal: PartitionAlteration, response: AlteredPartition) -> None:
         role = self.role
-        if isinstance(role, LeaderRole) and not isinstance(role.isr, CommittedIsr) and response.error_code:
+        if not isinstance(role.isr, CommittedIsr) and response.error_code:
             role.isr, role.proposal = role.isr.committed, None
         else:
             right(self, proposal, response)
 
-    patch.setattr(Partition, "on_isr_response", on_answer)
+    patch.setattr(Leadership, "on_isr_response", on_answer)
 
 
 def an_earlier_life_of_a_follower_speaks_for_the_later(patch: Patch) -> None:
-    right = Partition.on_follower_end_offset
+    right = Leadership.on_follower_end_offset
 
-    def on_end_offset(self: Partition, broker_id: int, broker_epoch: int, end_offset: int, now_ms: int) -> None:
-        known = self.role.followers.get(broker_id) if isinstance(self.role, LeaderRole) else None
+    def on_end_offset(self: Leadership, broker_id: int, broker_epoch: int, end_offset: int, now_ms: int) -> None:
+        known = self.role.followers.get(broker_id)
         right(self, broker_id, max(broker_epoch, known.broker_epoch if known else -1), end_offset, now_ms)
 
-    patch.setattr(Partition, "on_follower_end_offset", on_end_offset)
+    patch.setattr(Leadership, "on_follower_end_offset", on_end_offset)
 
 
 # Leaders and followers.
@@ -283,7 +286,7 @@ def an_old_stream_ends_for_the_new_one(patch: Patch) -> None:
     def end(self: LeaderSession, handle: int, now_ms: int) -> None:
         subscription = self._subscriptions[handle]
         self._drop(handle)
-        subscription.partition.on_follower_disconnected(self.broker_id, self.broker_epoch, now_ms)
+        subscription.leadership.on_follower_disconnected(self.broker_id, self.broker_epoch, now_ms)
 
     patch.setattr(LeaderSession, "_end", end)
 
@@ -309,7 +312,7 @@ def followers_cut_at_their_high_watermark(patch: Patch) -> None:
 
     def follow(self: FollowerSession, partition: Partition) -> None:
         if partition.key not in self._by_key and partition.high_watermark < partition.log.log_end_offset:
-            partition.log.truncate_to(partition.high_watermark)
+            waiting(lambda: partition.log.truncate_to(partition.high_watermark))
         right(self, partition)
 
     patch.setattr(FollowerSession, "follow", follow)
@@ -320,15 +323,15 @@ def producers_are_not_cut_with_their_batches(patch: Patch) -> None:
 
 
 def any_leader_epoch_will_do(patch: Patch) -> None:
-    right = Partition.leader_role
-    patch.setattr(Partition, "leader_role", lambda self, _epoch=-1: right(self))
+    right = Partition.leading
+    patch.setattr(Partition, "leading", lambda self, _epoch=-1: right(self))
 
 
 def writes_are_acknowledged_at_once(patch: Patch) -> None:
-    def wait_for(_self: Partition, _end: int, _deadline_ms: int, complete: Callable[[ErrorCode], None]) -> None:
+    def wait_for(_self: Leadership, _end: int, _deadline_ms: int, complete: Callable[[ErrorCode], None]) -> None:
         complete(ErrorCode.NONE)
 
-    patch.setattr(Partition, "wait_for", wait_for)
+    patch.setattr(Leadership, "wait_for", wait_for)
 
 
 def a_leader_that_resigns_acknowledges_what_waits(patch: Patch) -> None:

@@ -64,7 +64,7 @@ def a_log_is_compacted_while_it_is_copied(patch):
 
     def add(self, partition, leader):
         right(self, partition, leader)
-        partition.is_being_copied = False
+        partition.tiers.is_in_snapshot = False
 
     patch.setattr(Cut, "add", add)
 

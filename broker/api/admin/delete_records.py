@@ -80,8 +80,7 @@ class DeleteRecordsApi:
             if item.offset == SUPERSEDED_RECORDS and self._compact is not None and item.compact_below >= 0:
                 reached = self._compact(partition, item.compact_below)
                 return DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=reached)
-            partition.leader_role()
-            partition.check_writable()
+            partition.leading().check_writable()
             if partition.is_isolated:
                 raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another broker may have become the leader")
             if partition.log.config.cleanup_policy == {CleanupPolicy.COMPACT} and not item.even_if_compacted:

@@ -48,7 +48,7 @@ class RestoreBatchesApi:
             if partition.topic in INTERNAL_TOPICS:
                 raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{partition.topic} is written by brokers only")
             if not request.is_mirror:
-                partition.check_writable()
+                partition.leading().check_writable()
             elif not partition.config.is_read_only:
                 raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.topic} is not a read-only mirrored topic")
             elif not records:
@@ -71,7 +71,7 @@ class RestoreBatchesApi:
             return self._with_remote_start(partition, due_offset, finish(ErrorCode.NONE), request.timeout_ms)
         deferred = DeferredResponse[RestoreBatchesResponse]()
         deadline_ms = self._clock.now_ms() + min(request.timeout_ms, TIMEOUT_MS_MAX)
-        partition.wait_for(end_offset, deadline_ms, lambda code: deferred.complete(finish(code)))
+        partition.leading().wait_for(end_offset, deadline_ms, lambda code: deferred.complete(finish(code)))
         return self._with_remote_start(partition, due_offset, deferred, request.timeout_ms)
 
     def _with_remote_start(

@@ -329,11 +329,11 @@ class _Fetch(DeferredResponse[FetchResponse]):
         partition, request, data = part.partition, part.request, part.data
         assert partition is not None, "a partition that was not found is never read"
         if part.needs_leader:
-            partition.leader_role(request.current_leader_epoch)
+            partition.leading(request.current_leader_epoch)
         else:
             partition.any_role(request.current_leader_epoch)
             if self._context.api_version < _FIRST_VERSION_FROM_FOLLOWERS:
-                partition.leader_role()
+                partition.leading()
         log = partition.log
         data.high_watermark = limit = partition.log.high_watermark
         data.last_stable_offset = log.last_stable_offset(limit)

@@ -118,7 +118,7 @@ class OffsetsApi:
         role = partition.any_role(item.current_leader_epoch)
         is_debugging = request.replica_id == DEBUGGING_REPLICA_ID
         if not is_debugging:
-            partition.leader_role()
+            partition.leading()
         read_committed = request.isolation_level == READ_COMMITTED
         log, tiers = partition.log, partition.tiers
         timestamp = item.timestamp
@@ -169,7 +169,7 @@ class OffsetsApi:
         try:
             partition = self._replicas.partition(topic, item.partition)
             partition.any_role(item.current_leader_epoch)
-            partition.leader_role()
+            partition.leading()
         except KafkaError as error:
             return EpochEndOffset(error_code=error.code, partition=item.partition)
         epoch, end_offset = partition.tiers.end_offset_for_epoch(item.leader_epoch)

@@ -24,7 +24,8 @@ from broker.api.produce.verification_queue import VerificationParams, Verificati
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
 from broker.log.append.validator import AppendOrigin
 from broker.metadata.cluster_view import Address, Images, leader_hint
-from broker.replication.partition import ACKS_ALL, ACKS_LEADER, Partition
+from broker.replication.leadership import ACKS_ALL, ACKS_LEADER
+from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import BurstBatches, BurstRejected, CloseConnection, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -175,7 +176,7 @@ class ProduceApi:
         if pending is None or transactional_id is None:
             # Differs from Kafka, which appends the batch. No client sends this, as its transactions could lose records.
             raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, "a transactional batch cannot use acks=0")
-        partition.leader_role()
+        partition.leading()
         partition.log.producers.check_epoch(producer_id, producer_epoch)
         params = VerificationParams(
             TransactionalProducer(transactional_id, producer_id, producer_epoch),

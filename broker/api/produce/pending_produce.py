@@ -3,7 +3,8 @@
 from collections.abc import Callable
 from functools import partial
 
-from broker.replication.partition import ACKS_ALL, Partition
+from broker.replication.leadership import ACKS_ALL
+from broker.replication.partition import Partition
 from broker.requests.responses import DeferredResponse, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.produce import PartitionProduceResponse, ProduceRequest, ProduceResponse
@@ -39,7 +40,8 @@ class PendingProduce(DeferredResponse[ProduceResponse]):
         """Wait for the records up to `end_offset`. Raises KafkaError if the wait has already failed."""
         if self.acks != ACKS_ALL and not partition.config.group_commit:
             return
-        wait = partition.wait_for if self.acks == ACKS_ALL else partition.wait_for_disk
+        leadership = partition.leading()
+        wait = leadership.wait_for if self.acks == ACKS_ALL else leadership.wait_for_disk
         self.outstanding += 1
         try:
             wait(end_offset, self._deadline_ms, partial(self._on_wait_done, response))

@@ -68,7 +68,7 @@ class TxnMarkersApi:
         for (name, number), items in by_partition.items():
             try:
                 partition = self._replicas.partition(name, number)
-                partition.leader_role()
+                partition.leading()
             except KafkaError as error:
                 _set_error((result for _, result in items), error.code)
             else:
@@ -152,7 +152,7 @@ class _PendingMarkers(PendingResponse[WriteTxnMarkersResponse]):
         """Wait for the markers up to `end_offset`. Raises KafkaError if the wait has already failed."""
         self._outstanding += 1
         try:
-            partition.wait_for(end_offset, deadline_ms, partial(self._on_wait_done, tuple(results)))
+            partition.leading().wait_for(end_offset, deadline_ms, partial(self._on_wait_done, tuple(results)))
         except KafkaError:
             self._outstanding -= 1
             raise

@@ -1,8 +1,8 @@
 """Deletes records. No other module may call the methods of a log that do so; `tests/test_tidy.py` checks that.
 
 Each function checks the condition of its reason, sets aside the records that nobody has asked to delete and that may
-have no other copy, changes the log, and reports that to `FileCache.on_deletion`. All raise OSError. With
-`may_block=False` they raise WouldBlock instead of waiting, and no record has changed then.
+have no other copy, changes the log, and reports that to `FileCache.on_deletion`. All raise OSError. Unless a
+function says that it blocks, it raises WouldBlock instead of waiting, and no record has changed then.
 """
 
 from collections.abc import Sequence
@@ -14,7 +14,7 @@ from broker.log.catalog.entry import Purge
 from broker.log.deletion import reasons
 from broker.log.deletion.pieces import holding, left_out_by_repair
 from broker.log.deletion.set_aside import Piece
-from broker.log.files import FileCache
+from broker.log.files import FileCache, waiting
 from broker.log.integrity import size_if_present
 from broker.log.partition_log import PartitionLog
 from broker.log.producers.state import ProducerStates
@@ -29,23 +29,26 @@ class _LogDirectory(Protocol):
 
 
 def before(log: PartitionLog, offset: int, reason: reasons.StartReason) -> bool:
-    """Raise the log start offset to `offset`, and return whether it has moved. The segments below it stay for now."""
+    """Raise the log start offset to `offset`, and return whether it has moved. The segments below it stay for now.
+
+    Only `ImportedStart` blocks.
+    """
     offsets = range(log.log_start_offset, offset)
     if not offsets:
         return False
     _require(reason.allows(log, offset), f"{log} must not start at {offset}: {reason.text}")
-    copy = _set_aside(log, offsets, may_block=True) if isinstance(reason, reasons.ImportedStart) else ""
+    copy = waiting(partial(_set_aside, log, offsets)) if isinstance(reason, reasons.ImportedStart) else ""
     log.increment_log_start_offset(offset)
     _report(log, offsets, reason.text, copy)
     return True
 
 
-def from_offset(log: PartitionLog, offset: int, reason: reasons.TruncationReason, *, may_block: bool) -> None:
+def from_offset(log: PartitionLog, offset: int, reason: reasons.TruncationReason) -> None:
     """Truncate the log. Raises LogCorrupt, and deletes nothing, if batches below `offset` must be repaired first."""
     _require(reason.allows(log, offset), f"{log} must not end at {offset}: {reason.text}")
     offsets = range(max(offset, log.log_start_offset), log.log_end_offset)
-    copy = _set_aside(log, offsets, may_block=may_block)
-    log.truncate_to(offset, may_block=may_block)
+    copy = _set_aside(log, offsets)
+    log.truncate_to(offset)
     _report(log, offsets, reason.text, copy)
 
 
@@ -54,7 +57,6 @@ def all_records(
     offset: int,
     reason: reasons.RestartReason,
     *,
-    may_block: bool,
     purge: Purge | None = None,
     producers: ProducerStates | None = None,
 ) -> None:
@@ -70,8 +72,8 @@ def all_records(
             unique_offset = offsets.start
         case _:
             unique_offset = offsets.stop
-    copy = _set_aside(log, range(max(unique_offset, offsets.start), offsets.stop), may_block=may_block)
-    log.truncate_fully_and_start_at(offset, may_block=may_block, purge=purge, producers=producers)
+    copy = _set_aside(log, range(max(unique_offset, offsets.start), offsets.stop))
+    log.truncate_fully_and_start_at(offset, purge=purge, producers=producers)
     _report(log, offsets, reason.text, copy)
 
 
@@ -84,7 +86,7 @@ def by_replacement(
 ) -> Job[None]:
     """See `PartitionLog.replace_segments`. For a repair, this blocks unless `prepare_repair` has returned."""
     _require(reason.allows(log, old, new), f"{new} must not replace {old} of {log}: {reason.text}")
-    copy = prepare_repair(log, old, reason, may_block=True) if isinstance(reason, reasons.Repaired) else ""
+    copy = waiting(partial(prepare_repair, log, old, reason)) if isinstance(reason, reasons.Repaired) else ""
     replaced = log.replace_segments(old, new, purge)
     if isinstance(reason, reasons.Repaired):
         subject = "the corrupt or given-up bytes" if copy else ""
@@ -97,11 +99,11 @@ def by_replacement(
     return replaced
 
 
-def prepare_repair(log: PartitionLog, old: Sequence[Segment], reason: reasons.Repaired, *, may_block: bool) -> str:
+def prepare_repair(log: PartitionLog, old: Sequence[Segment], reason: reasons.Repaired) -> str:
     """Set aside the bytes that a repair leaves out. Return a sentence about the copy, or nothing without any."""
-    _settle(log, may_block=may_block)
+    log.files.require_settled(log.directory)
     pieces = left_out_by_repair(log, old, reason.given_up)
-    return _copy(log, pieces, sync=True, may_block=may_block) if pieces else ""
+    return _copy(log, pieces, sync=True) if pieces else ""
 
 
 def unsynced_tail(files: FileCache, partition: TopicPartition, segment: Segment, reason: reasons.UnsyncedTail) -> None:
@@ -109,7 +111,7 @@ def unsynced_tail(files: FileCache, partition: TopicPartition, segment: Segment,
     if (size := segment.file.size() - segment.size) > 0:
         _require(reason.allows(segment.next_offset), f"{segment} must not end at {segment.next_offset}: {reason.text}")
         piece = Piece(segment.path(names.LOG_SUFFIX), segment.size, size, segment.next_offset)
-        copy = files.set_aside.copy(partition, None, [piece], sync=True, may_block=True)
+        copy = waiting(partial(files.set_aside.copy, partition, None, [piece], sync=True))
         segment.file.truncate(segment.size)
         _report_subject(files, partition, f"the batches from offset {segment.next_offset} on", reason.text, copy)
 
@@ -124,7 +126,7 @@ def leftover_files(log: PartitionLog, base_offset: int, suffixes: Sequence[str])
         path = f"{log.directory}/{names.segment_file(base_offset, names.LOG_SUFFIX)}"
         if base_offset >= log.log_end_offset and (size := size_if_present(log.files.disk, path)):
             pieces, subject = [Piece(path, 0, size, base_offset)], f"the batches from offset {base_offset} on"
-            copy = log.files.set_aside.copy(log.partition, None, pieces, sync=True, may_block=True)
+            copy = waiting(partial(log.files.set_aside.copy, log.partition, None, pieces, sync=True))
             _report_subject(log.files, log.partition, subject, "they do not continue the log", copy)
     log.remove_files(removal_of(log.directory, base_offset, suffixes))
 
@@ -133,7 +135,7 @@ def prepare_removal(log: PartitionLog) -> None:
     """Set aside the records above the high watermark of a moved log, which its leader lacks. Raises WouldBlock."""
     offsets = range(log.high_watermark, log.log_end_offset)
     cause = "its partition has moved to a leader without them"
-    _report(log, offsets, cause, _set_aside(log, offsets, may_block=False))
+    _report(log, offsets, cause, _set_aside(log, offsets))
 
 
 def whole_log(logs: _LogDirectory, log: PartitionLog, reason: reasons.NoLongerReplica) -> None:
@@ -148,26 +150,18 @@ def _require(is_allowed: bool, refusal: str) -> None:
         raise AssertionError(refusal)
 
 
-def _set_aside(log: PartitionLog, offsets: range, *, may_block: bool) -> str:
+def _set_aside(log: PartitionLog, offsets: range) -> str:
     """Return a sentence about the copy of these offsets, or nothing if there are none."""
     if not offsets:
         return ""
-    _settle(log, may_block=may_block)
+    log.files.require_settled(log.directory)
     # An ordinary failover cuts only records above the high watermark, and must not wait for a sync.
-    return _copy(log, list(holding(log, offsets)), sync=offsets.start < log.high_watermark, may_block=may_block)
+    return _copy(log, list(holding(log, offsets)), sync=offsets.start < log.high_watermark)
 
 
-def _settle(log: PartitionLog, *, may_block: bool) -> None:
-    settle = partial(log.files.settle, log.directory)
-    if may_block:
-        settle()
-    else:
-        log.files.without_blocking(settle)
-
-
-def _copy(log: PartitionLog, pieces: Sequence[Piece], *, sync: bool, may_block: bool) -> str:
+def _copy(log: PartitionLog, pieces: Sequence[Piece], *, sync: bool) -> str:
     version = log.topic_id, log.generation
-    return log.files.set_aside.copy(log.partition, version, pieces, sync=sync, may_block=may_block)
+    return log.files.set_aside.copy(log.partition, version, pieces, sync=sync)
 
 
 def _report(log: PartitionLog, offsets: range, cause: str, copy: str) -> None:

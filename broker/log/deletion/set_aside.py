@@ -62,9 +62,7 @@ class SetAside:
         #: For each partition whose deletion has yet to happen, what was copied, and the job or its result.
         self._copies: dict[TopicPartition, tuple[object, Job[str] | str]] = {}
 
-    def copy(
-        self, partition: TopicPartition, version: object, pieces: Sequence[Piece], *, sync: bool, may_block: bool
-    ) -> str:
+    def copy(self, partition: TopicPartition, version: object, pieces: Sequence[Piece], *, sync: bool) -> str:
         """Return a sentence about the copy. Until `on_deleted`, the same pieces of one `version` are copied only once.
 
         Raises WouldBlock while a job is copying.
@@ -75,7 +73,7 @@ class SetAside:
         if copied != (version, pieces):
             targets = [AsideFile(self._unused_ms(), partition, each.first_offset).path for each in pieces]
             work = partial(_copy_all, self._disk, pieces, targets, self.bytes_max, sync=sync)
-            if may_block or not self.bytes_max or (not sync and sum(each.size for each in pieces) <= CHUNK_BYTES):
+            if not self.bytes_max or (not sync and sum(each.size for each in pieces) <= CHUNK_BYTES):
                 result = work()
                 self._on_copied()
             else:
@@ -84,7 +82,7 @@ class SetAside:
             self._copies[partition] = (version, pieces), result
         if isinstance(result, str):
             return result
-        if not (may_block or result.done()):
+        if not result.done():
             raise WouldBlock(result)
         return result.finish()
 

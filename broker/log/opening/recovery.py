@@ -6,8 +6,8 @@ does not list, and that do not continue the log, are the remains of a removal.
 """
 
 import errno
-from collections.abc import Iterable
 from contextlib import suppress
+from functools import partial
 
 from broker.log import names
 from broker.log.catalog.catalog import Catalog
@@ -16,14 +16,14 @@ from broker.log.checkpoints import render_partition_metadata
 from broker.log.config import LogConfig
 from broker.log.deletion import delete, reasons
 from broker.log.epochs import LeaderEpochs
-from broker.log.files import FileCache
+from broker.log.files import FileCache, waiting
 from broker.log.integrity import lacks_derived_state, restore_derived_state, size_if_present
 from broker.log.partition_log import LogParts, PartitionLog
 from broker.log.storage.damage import locate_damage, locate_lost_end
 from broker.log.storage.scan import LogCorrupt
 from broker.log.storage.segment import Segment
 from broker.log.storage.segments import SegmentList
-from broker.log.storage.steps import Step
+from broker.log.storage.steps import run_blocking
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import HEADER_SIZE
 from cluster.seams import Disk
@@ -82,7 +82,8 @@ def load_log(
         delete.leftover_files(log, base_offset, suffixes)
     if log.log_end_offset < entry.start_offset:
         # The lost tail reached below the log start offset, so no remaining record may be read.
-        delete.all_records(log, entry.start_offset, reasons.Empty(), may_block=True)
+        waiting(partial(delete.all_records, log, entry.start_offset, reasons.Empty()))
+        waiting(log.await_restart)
     if lacks_derived_state(log):
         _restore_derived_state(log)
     if log.segments.active.is_lost:
@@ -96,18 +97,13 @@ def _restore_derived_state(log: PartitionLog) -> None:
     checked: set[str] = set()
     while True:
         try:
-            return _run(restore_derived_state(log, may_block=True))
+            return run_blocking(restore_derived_state(log))
         except LogCorrupt as error:
             segment = log.segment_with(error.path)
             if segment is None or error.path in checked:
                 raise
             checked.add(error.path)
-            _run(locate_damage(segment, log.epochs))
-
-
-def _run(steps: Iterable[Step]) -> None:
-    for _ in steps:
-        pass
+            run_blocking(locate_damage(segment, log.epochs))
 
 
 class _Recovery:
@@ -229,7 +225,7 @@ class _Recovery:
         elif size is None or segment.is_earlier_version(size):
             segment.mark_lost()
         elif is_short:
-            _run(locate_lost_end(segment, self._epochs, size))
+            run_blocking(locate_lost_end(segment, self._epochs, size))
         elif (size > row.size and row.next_offset >= self._recovery_point) or not (is_complete or following is None):
             self._scan(segment, following)
         elif row.gap_index is None:
@@ -249,7 +245,7 @@ class _Recovery:
         try:
             segment.resume(may_be_truncated=may_be_truncated)
         except LogCorrupt:
-            _run(locate_damage(segment, self._epochs))
+            run_blocking(locate_damage(segment, self._epochs))
             segment.resume(may_be_truncated=may_be_truncated)
 
     def _scan(self, segment: Segment, following: int | None) -> None:
@@ -257,7 +253,7 @@ class _Recovery:
         epochs, known_end_offset = self._epochs, self._entry.known_end_offset
         self._scanned.append(segment)
         if not segment.gap_index.is_intact():
-            _run(locate_damage(segment, epochs, 0))
+            run_blocking(locate_damage(segment, epochs, 0))
         segment.gap_index.adopt_file()
         self._resume(segment)
         with suppress(LogCorrupt):

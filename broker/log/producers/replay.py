@@ -35,11 +35,11 @@ class Replay:
         #: False once unavailable offsets were passed over.
         self.is_complete = True
 
-    def run(self, end_offset: int, *, may_block: bool = False) -> Iterator[Step]:
+    def run(self, end_offset: int) -> Iterator[Step]:
         """Apply the batches below `end_offset`. Raises LogCorrupt at damage that is not recorded yet."""
         while self.offset < end_offset:
             segment = self._segments.floor(self.offset)
-            for item in read_batches(segment, self._epochs, self.offset, may_block=may_block):
+            for item in read_batches(segment, self._epochs, self.offset):
                 if isinstance(item, Batch):
                     if self.offset <= item.header.base_offset < end_offset:
                         self.apply(item.header, item.data)

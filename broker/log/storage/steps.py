@@ -1,6 +1,6 @@
 """The steps of long work on a log. The work is a generator that never waits for the disk: it tells its caller to."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from broker.log import names
@@ -35,6 +35,13 @@ class SyncDue:
 Step = SyncDue | None
 
 
+def run_blocking(steps: Iterable[Step]) -> None:
+    """Run steps that only read, and block where they would have their caller wait."""
+    for step in steps:
+        for job in () if step is None else step.jobs:
+            job.finish()
+
+
 def load(segment: Segment, length: int, position: int) -> Iterator[SyncDue]:
     """Have the caller wait until a range of the segment's log file is in the page cache."""
     job = segment.file.load(length, position)
@@ -50,9 +57,7 @@ class Batch(NamedTuple):
     position: int
 
 
-def read_batches(
-    segment: Segment, epochs: LeaderEpochs, from_offset: int = 0, *, may_block: bool = False
-) -> Iterator[Batch | Damage | Step]:
+def read_batches(segment: Segment, epochs: LeaderEpochs, from_offset: int = 0) -> Iterator[Batch | Damage | Step]:
     """Yield the batches of a segment, the known damage among them, and steps. Raises LogCorrupt at other damage.
 
     The first batch is at or somewhat before `from_offset`. Batches that are appended meanwhile are included.
@@ -74,9 +79,9 @@ def read_batches(
             size = header.size
         if at + size > len(chunk):
             length = max(size, min(CHUNK_BYTES, segment.size - position))
-            yield from () if may_block else load(segment, length, position)
+            yield from load(segment, length, position)
             chunk, at = memoryview(read_or_zeros(segment.file, length, position)), 0
-            while not may_block and (job := segment.gap_index.load(position, position + length)) is not None:
+            while (job := segment.gap_index.load(position, position + length)) is not None:
                 yield SyncDue(jobs=(job,))
             gaps = segment.gap_index.between(position, position + length)
             yield None

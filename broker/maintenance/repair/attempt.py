@@ -156,7 +156,7 @@ class RepairAttempt:
     async def _set_aside(self, old: list[Segment], reason: reasons.Repaired, runner: StepRunner) -> None:
         while True:
             try:
-                delete.prepare_repair(self._log, old, reason, may_block=False)
+                delete.prepare_repair(self._log, old, reason)
             except WouldBlock as blocked:
                 await runner.step(SyncDue(jobs=(blocked.job,)))
             else:

@@ -200,7 +200,9 @@ class LogRepair:
         if partition is None or not partition_log.damage() or not self._replicas.image.supports(V0_6.level):
             return
         is_slow = case.hand_over_ms is not None and self._clock.now_ms() >= case.hand_over_ms
-        is_blocking = any(partition.is_awaited_by_followers(each.next_offset) for each in case.without_copy)
+        if (leadership := partition.leadership) is None:
+            return
+        is_blocking = any(leadership.is_awaited_by_followers(each.next_offset) for each in case.without_copy)
         if (is_slow or is_blocking) and self._replicas.hand_over(partition):
             case.hand_over_ms = None
             log.warning("%s: this broker lacks records, and hands the leadership over", partition_log.partition)

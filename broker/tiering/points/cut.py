@@ -64,7 +64,7 @@ class Cut:
             raise PointFailed(f"{log.partition} is being repaired")
         cut = PointLog(start_offset, log.last_stable_offset(log.log_end_offset), log.log_end_offset, leader is None)
         self._pending[key] = _Led(partition, partition.role, log.generation, leader, cut)
-        partition.is_being_copied = cut.is_copy
+        partition.tiers.is_in_snapshot = cut.is_copy
 
     def close(self) -> None:
         for key in list(self._pending):
@@ -72,7 +72,7 @@ class Cut:
 
     def _release(self, key: str) -> None:
         if (led := self._pending.pop(key, None)) is not None:
-            led.partition.is_being_copied = False
+            led.partition.tiers.is_in_snapshot = False
             if led.leader is not None:
                 led.leader.wanted = None
 

@@ -132,5 +132,5 @@ class PointMember:
 
     def _led(self, key: str, epoch: int) -> Partition:
         partition = self._replicas.partition_by_id(*key_of(key))
-        partition.leader_role(epoch)
+        partition.leading(epoch)
         return partition

@@ -17,7 +17,9 @@ from broker.log.read.reader import LogSlice
 from broker.metadata.producer_ids import ProducerIds
 from broker.quotas.client_quotas import ClientQuotas
 from broker.replication import copied_logs
-from broker.replication.partition import ACKS_ALL, Partition, ReplicationConfig
+from broker.replication.config import ReplicationConfig
+from broker.replication.leadership import ACKS_ALL
+from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.registry import ApiTable
@@ -137,10 +139,12 @@ class Replicas:
         transaction_verified: bool = False,
         origin: AppendOrigin = AppendOrigin.CLIENT,
     ) -> AppendInfo:
-        return partition.append(records, acks, wall_ms, transaction_verified=transaction_verified, origin=origin)
+        return partition.leading().append(
+            records, acks, wall_ms, transaction_verified=transaction_verified, origin=origin
+        )
 
     def append_as_coordinator(self, partition: Partition, batches: bytearray | memoryview, wall_ms: int) -> AppendInfo:
-        return partition.append(batches, ACKS_ALL, wall_ms, origin=AppendOrigin.COORDINATOR)
+        return partition.leading().append(batches, ACKS_ALL, wall_ms, origin=AppendOrigin.COORDINATOR)
 
     def follow_log_start(self, partition: Partition, offset: int) -> None:
         copied_logs.follow_log_start(partition, offset)
@@ -390,7 +394,7 @@ def commit(partition: Partition, *, behind: int = 0) -> None:
     role = partition.role
     assert isinstance(role, LeaderRole)
     for follower in tuple(role.followers):
-        partition.on_follower_end_offset(follower, follower * 10, partition.log.log_end_offset - behind, 0)
+        partition.leading().on_follower_end_offset(follower, follower * 10, partition.log.log_end_offset - behind, 0)
 
 
 async def turn() -> None:

@@ -14,7 +14,8 @@ from broker.coordinator.groups.coordinator import GroupCoordinator, group_coordi
 from broker.coordinator.groups.group import GroupConfig, GroupContext
 from broker.log.append.validator import AppendOrigin
 from broker.log.config import CleanupPolicy, LogConfig
-from broker.replication.partition import ACKS_ALL, Partition
+from broker.replication.leadership import ACKS_ALL
+from broker.replication.partition import Partition
 from broker.requests.registry import ApiTable
 from broker.requests.responses import DeferredResponse, RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -56,12 +57,12 @@ class CoordinatorReplicas(Replicas):
         return next((partition for partition in self.found.values() if partition.key == key), None)
 
     def append_as_coordinator(self, partition, batches, wall_ms):
-        return partition.append(batches, ACKS_ALL, wall_ms, origin=AppendOrigin.COORDINATOR)
+        return partition.leading().append(batches, ACKS_ALL, wall_ms, origin=AppendOrigin.COORDINATOR)
 
     def check_append(self, partition: Partition) -> None:
         if self.refusal is not None:
             raise KafkaError(self.refusal)
-        partition.check_append()
+        partition.leading().check_append()
 
 
 class Rig:

@@ -211,7 +211,7 @@ def assert_derived_state_matches_a_rebuild(broker: Broker) -> None:
     assert known == epochs
     segments = log._segments
     replay = Replay(segments, log.epochs, 0, ProducerStates(), segments.first.base_offset)
-    list(replay.run(log.log_end_offset, may_block=True))
+    list(replay.run(log.log_end_offset))
     rebuilt = replay.states
     assert {
         producer_id: (entry.epoch, entry.batches[-1:], entry.coordinator_epoch, entry.txn_first_offset)

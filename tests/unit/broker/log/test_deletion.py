@@ -51,7 +51,7 @@ def salvaged(root):
 
 
 def diverge(log, offset):
-    delete.from_offset(log, offset, reasons.Diverged(EpochEnd(3, offset)), may_block=True)
+    delete.from_offset(log, offset, reasons.Diverged(EpochEnd(3, offset)))
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def test_the_log_start_moves_only_as_far_as_its_reason_allows(tmp_path, reason, 
 def test_a_truncation_whose_condition_fails_changes_nothing(tmp_path, operation, offset, reason):
     log = written(tmp_path).log
     with pytest.raises(AssertionError):
-        operation(log, offset, reason, may_block=True)
+        operation(log, offset, reason)
     assert read_values(log) == VALUES
 
 
@@ -125,7 +125,7 @@ def test_diverged_records_are_set_aside_and_can_be_read(tmp_path, caplog, offset
         watch(log.files)
         if is_compacted:
             log.set_clean_end(30)
-            delete.all_records(log, 0, reasons.Diverged(EpochEnd(3, offset)), may_block=True)
+            delete.all_records(log, 0, reasons.Diverged(EpochEnd(3, offset)))
         else:
             diverge(log, offset)
 

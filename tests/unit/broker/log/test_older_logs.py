@@ -14,7 +14,8 @@ from broker.log.cleaner.cleaner import dirty_part_of
 from broker.log.cleaner.records import empty_batch
 from broker.log.storage.index import TIME_ENTRY
 from broker.log.storage.scan import LogCorrupt
-from broker.replication.partition import Partition, ReplicationConfig
+from broker.replication.config import ReplicationConfig
+from broker.replication.partition import Partition
 from cluster.records import batch
 from cluster.records.batch import HEADER_SIZE, parse_header
 from cluster.records.record import ControlType, NewRecord, assemble, build_batch

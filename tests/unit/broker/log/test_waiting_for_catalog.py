@@ -32,12 +32,12 @@ def test_a_periodic_write_keeps_the_entry_that_a_truncation_has_waited_for():
     async def scene():
         logs, log = flushed_log_on_a_slow_disk()
         with pytest.raises(WouldBlock) as blocked:
-            log.truncate_to(1, may_block=False)
+            log.truncate_to(1)
         assert log.log_end_offset == 3
         await blocked.value.job.wait()
         write_catalog(logs)
         assert logs.catalog.stored.logs["t-0"].recovery_point == 1
-        assert log.truncate_to(1, may_block=False) == 1
+        assert log.truncate_to(1) == 1
 
     run(scene)
 
@@ -45,8 +45,8 @@ def test_a_periodic_write_keeps_the_entry_that_a_truncation_has_waited_for():
 def test_neither_a_gap_nor_the_truncation_of_unsynced_records_waits():
     async def scene():
         _, log = flushed_log_on_a_slow_disk()
-        log.append_as_follower(stamped(plain(b"x"), 9, 0), may_block=False)
-        assert log.truncate_to(9, may_block=False) == 3
+        log.append_as_follower(stamped(plain(b"x"), 9, 0))
+        assert log.truncate_to(9) == 3
 
     run(scene)
 
@@ -55,7 +55,7 @@ def test_a_truncation_that_is_not_repeated_stops_holding_the_recovery_point_down
     async def scene():
         logs, log = flushed_log_on_a_slow_disk()
         with pytest.raises(WouldBlock):
-            log.truncate_to(1, may_block=False)
+            log.truncate_to(1)
         log.append_as_follower(stamped(plain(b"x"), 3, 0))
         write_catalog(logs)
         assert logs.catalog.stored.logs["t-0"].recovery_point == 3

@@ -3,11 +3,13 @@
 import asyncio
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.files import waiting
 from broker.log.log_dir import open_log_dir
 from broker.log.retention import AgreedTime
 from broker.maintenance.repair.loop import LogRepair
@@ -177,7 +179,7 @@ class Broker:
 
     def append(self, batches):
         if batches:
-            self.log.append_as_follower(batches)
+            waiting(partial(self.log.append_as_follower, batches))
         self.log.on_high_watermark(self.log.log_end_offset)
         self.logs.flush(self.log, self.log.flush_plan())
         write_catalog(self.logs)

@@ -1,10 +1,12 @@
 """Replicas give a reader the same after a repair, and after offsets were given up."""
 
 import asyncio
+from functools import partial
 from itertools import product
 
 import pytest
 
+from broker.log.files import waiting
 from cluster.records.batch import iterate_batches
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.logs import read_bytes
@@ -101,7 +103,7 @@ def test_a_lagging_replica_is_copied_from_only_if_it_has_all_that_either_has_pur
             damaged, lagging = replicas_on([each.medium for each in written], "compact")
             damaged.flip(0, within=30)
             lagging.start()
-            lagging.log.truncate_to(end)
+            waiting(partial(lagging.log.truncate_to, end))
             damaged.start()
             await asyncio.sleep(7)
             assert end < purged or not damaged.log.damage(), end

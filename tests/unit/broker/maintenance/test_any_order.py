@@ -6,11 +6,13 @@ The rule: no replica serves an aborted record or omits a key's latest value, and
 import asyncio
 import random
 from collections import defaultdict
+from functools import partial
 
 import pytest
 
 from broker.log import names
 from broker.log.cleaner.cleaner import dirty_part_of
+from broker.log.files import waiting
 from broker.log.integrity import lacks_derived_state
 from cluster.records.record import ControlType
 from cluster.seams import Unreadable
@@ -74,11 +76,11 @@ class Replicas:
     def truncate(self, broker):
         """Remove the uncommitted tail. Like a follower, start anew if only deleted damage is in the way."""
         try:
-            broker.log.truncate_to(self.end_offset)
+            waiting(partial(broker.log.truncate_to, self.end_offset))
         except Unreadable:
             if self.start_offset < self.end_offset:
                 raise
-            broker.log.truncate_fully_and_start_at(self.end_offset)
+            waiting(partial(broker.log.truncate_fully_and_start_at, self.end_offset))
 
     async def retried(self, broker, work, *arguments):
         for _ in range(10):

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import suppress
+from functools import partial
 from itertools import product
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from broker.log.catalog.entry import Span
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.files import waiting
 from broker.log.retention import AgreedTime
 from cluster.metadata.remote_log import RemoteLog
 from cluster.seams import WouldBlock
@@ -170,7 +172,7 @@ async def interrupt_a_pass(follower):
 async def fetch_the_compacted_log(follower):
     follower.compact()
     batches = read_bytes(follower.log)
-    follower.log.truncate_fully_and_start_at(0)
+    waiting(partial(follower.log.truncate_fully_and_start_at, 0))
     follower.append(batches)
 
 

@@ -4,10 +4,12 @@ The rule: the next start finds no damage, and a reader gets a state between the 
 """
 
 import asyncio
+from functools import partial
 
 import pytest
 
 from broker.log import names
+from broker.log.files import waiting
 from broker.log.reserve import DiskReserve
 from broker.log.storage.scan import FileMissing
 from broker.maintenance import space_reclaimer
@@ -35,11 +37,11 @@ async def append_with_gaps(broker):
 
 
 async def truncate(broker):
-    broker.log.truncate_to(22)
+    waiting(partial(broker.log.truncate_to, 22))
 
 
 async def start_anew(broker):
-    broker.log.truncate_fully_and_start_at(100)
+    waiting(partial(broker.log.truncate_fully_and_start_at, 100))
     broker.append(stamped(keyed((b"new", b"v")), 100, 9))
 
 

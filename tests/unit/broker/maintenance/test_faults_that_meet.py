@@ -1,9 +1,11 @@
 """Damage that meets a truncation, a compaction, a deletion or a crash."""
 
+from functools import partial
 from itertools import combinations
 
 import pytest
 
+from broker.log.files import waiting
 from broker.log.integrity import restore_derived_state
 from broker.log.storage.damage import locate_damage
 from broker.maintenance.repair import loop
@@ -39,7 +41,7 @@ def test_a_truncation_in_a_vanished_directory_waits_for_the_repair(method):
         read_bytes(log)
         brokers[0].remove_folder()
         with pytest.raises(FileNotFoundError) as failure:
-            getattr(log, method)(20)
+            waiting(partial(getattr(log, method), 20))
         brokers[0].replicas.on_storage_error(failure.value)
         await settle(brokers)
         assert_whole(brokers, expected)
@@ -109,7 +111,7 @@ def test_a_truncation_after_known_damage_changes_no_lookup_by_time(damaged, end_
         list(locate_damage(harmed.log.segments.active, harmed.log.epochs))
         harmed.replicas.on_repair_needed(harmed.log)
         for broker in brokers:
-            broker.log.truncate_to(end_offset)
+            waiting(partial(broker.log.truncate_to, end_offset))
             broker.append(stamped(keyed((b"k", b"v"), timestamp=NOW), end_offset))
         await settle(brokers)
         harmed.kill()

@@ -138,7 +138,7 @@ class House:
 
     def fill(self) -> None:
         for number in range(60):
-            self.partition.append(keyed((b"%d" % (number % 3), b"%d" % number)), 1, NOW)
+            self.partition.leading().append(keyed((b"%d" % (number % 3), b"%d" % number)), 1, NOW)
 
     @property
     def state(self) -> dict[bytes, bytes]:

@@ -3,11 +3,13 @@
 import asyncio
 import random
 from dataclasses import replace
+from functools import partial
 from itertools import product
 
 import pytest
 
 from broker.log.config import LogConfig
+from broker.log.files import waiting
 from broker.log.storage.scan import FileMissing
 from broker.maintenance.repair.ranges import DamagedRange
 from cluster.errors import KafkaError
@@ -348,7 +350,7 @@ def test_a_follower_can_truncate_where_it_has_diverged_within_a_missing_segment(
         lose(follower, "last segment", bases)
         follower.start()
         await settle(brokers)
-        assert follower.log.truncate_to(END) == END
+        assert waiting(partial(follower.log.truncate_to, END)) == END
         assert_whole([follower], expected)
 
     run(scene)
@@ -398,7 +400,7 @@ def test_a_follower_can_truncate_a_segment_whose_deleted_start_was_missing():
         brokers[0].remove(".log", base_offset=END)
         brokers[0].start()
         await settle(brokers)
-        assert brokers[0].log.truncate_to(END + 4) == END + 4
+        assert waiting(partial(brokers[0].log.truncate_to, END + 4)) == END + 4
 
     run(scene)
 

@@ -3,10 +3,12 @@
 import asyncio
 import random
 from contextlib import suppress
+from functools import partial
 
 import pytest
 
 from broker.log.config import LogConfig
+from broker.log.files import waiting
 from broker.log.reserve import DiskReserve
 from broker.log.storage.scan import LogCorrupt
 from broker.maintenance.repair.ranges import DamagedRange
@@ -229,7 +231,7 @@ def test_the_scrubber_leaves_sound_transaction_indexes_alone_after_compaction_de
                         records, producer_id=producer_id, producer_epoch=0, base_sequence=0, transactional=True
                     )
                 broker.append(stamped(batch, log.log_end_offset, 5))
-            log.truncate_to(log.log_end_offset - rng.randrange(5))
+            waiting(partial(log.truncate_to, log.log_end_offset - rng.randrange(5)))
             log.on_high_watermark(log.log_end_offset)
             if rng.random() < 0.5:
                 broker.compact()
@@ -292,9 +294,9 @@ def test_damage_just_below_a_truncation_is_found_before_anything_changes(cut):
         brokers[0].flip(cut - 2)
         # A truncation at the start of a segment need not read the damaged batch.
         with suppress(LogCorrupt):
-            brokers[0].log.truncate_to(cut + 1)
+            waiting(partial(brokers[0].log.truncate_to, cut + 1))
         await settle(brokers)
-        assert brokers[0].log.truncate_to(cut) == cut
+        assert waiting(partial(brokers[0].log.truncate_to, cut)) == cut
 
     run(scene)
 
@@ -305,11 +307,11 @@ def test_a_truncation_that_meets_damage_changes_nothing_until_that_is_repaired()
         log = brokers[0].log
         brokers[0].flip(2)
         with pytest.raises(LogCorrupt):
-            log.truncate_to(4)
+            waiting(partial(log.truncate_to, 4))
         assert log.log_end_offset == 2 * BATCHES
         await settle(brokers)
         brokers[0].flip(4)
-        assert log.truncate_to(4) == 4
+        assert waiting(partial(log.truncate_to, 4)) == 4
         assert read_bytes(log) == expected[: 2 * len(expected) // BATCHES]
 
     run(scene)

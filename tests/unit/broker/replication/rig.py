@@ -5,9 +5,10 @@ from pathlib import Path
 from broker.log.config import LogConfig
 from broker.log.files import FileCache
 from broker.quotas.token_bucket import TokenBucket
+from broker.replication.config import ReplicationConfig
 from broker.replication.follower_session import FollowerSession
 from broker.replication.leader_session import LeaderSession, SessionLimits
-from broker.replication.partition import Partition, ReplicationConfig
+from broker.replication.partition import Partition
 from cluster.errors import ErrorCode
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicIdPartition, TopicPartition, Uuid

@@ -2,7 +2,7 @@
 
 from broker.quotas.backpressure import Backpressure
 from broker.replication.held_acknowledgements import HeldAcknowledgements
-from broker.replication.partition import ACKS_ALL
+from broker.replication.leadership import ACKS_ALL
 from tests.fakes.clocks import ManualClock
 from tests.unit.broker.replication.rig import WALL_MS, Stream, image, records, replica
 
@@ -17,12 +17,12 @@ def test_a_quiet_partition_passes_a_window_that_bulk_data_has_filled(tmp_path):
     stream.follower_session.follow(quiet_follower)
     stream.pump()
     for _ in range(20):
-        bulk.append(records("x" * 50_000), ACKS_ALL, WALL_MS)
+        bulk.leading().append(records("x" * 50_000), ACKS_ALL, WALL_MS)
     while stream.to_follower():
         pass
     assert bulk_follower.log.log_end_offset == 4
-    bulk.append(records("more"), ACKS_ALL, WALL_MS)
-    quiet.append(records("small"), ACKS_ALL, WALL_MS)
+    bulk.leading().append(records("more"), ACKS_ALL, WALL_MS)
+    quiet.leading().append(records("small"), ACKS_ALL, WALL_MS)
     assert stream.to_follower()
     assert (bulk_follower.log.log_end_offset, quiet_follower.log.log_end_offset) == (4, 1)
     stream.pump()

@@ -10,9 +10,10 @@ import pytest
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
+from broker.replication.config import ReplicationConfig
 from broker.replication.flusher import Flusher, SyncFailed
 from broker.replication.group_commit import GroupCommit
-from broker.replication.partition import Partition, ReplicationConfig
+from broker.replication.partition import Partition
 from cluster.errors import ErrorCode
 from cluster.host.disk import HostDisk, HostFile
 from cluster.ids import TopicPartition, Uuid
@@ -141,7 +142,7 @@ def test_group_commit_resumes_when_a_full_disk_has_space_again(tmp_path: Path) -
         disk.full = True
         commit.request(partition)
         committed = asyncio.get_running_loop().create_future()
-        partition.wait_for(1, 1000, committed.set_result)
+        partition.leading().wait_for(1, 1000, committed.set_result)
         assert await committed is ErrorCode.NONE
         assert [error.errno for error in errors] == [errno.ENOSPC]
         running.cancel()

@@ -19,9 +19,8 @@ from tests.unit.broker.replication.test_manager import OLD
 class ProposingPartition:
     """A partition that proposes an ISR change until it gets a response."""
 
-    topic = "t"
-
     def __init__(self, number):
+        self.log = SimpleNamespace(partition=f"t-{number}")
         self.partition = number
         self.answers = []
 
@@ -57,7 +56,7 @@ def test_all_changes_are_answered_and_at_most_a_hundred_are_logged(caplog):
         caplog.set_level("INFO", isr_updater.log.name)
         partitions = dict.fromkeys(map(ProposingPartition, range(isr_updater.CHANGES_LOGGED_MAX + 50)))
         replicas = SimpleNamespace(
-            image=MetadataImage(), active_partitions=SimpleNamespace(partitions=partitions), broker_epoch=101
+            image=MetadataImage(), active_leaderships=SimpleNamespace(leaderships=partitions), broker_epoch=101
         )
         updater = IsrUpdater(broker_id=1, replicas=replicas, controller=Controller(), clock=LoopClock())
         task = asyncio.ensure_future(updater.run())
@@ -89,10 +88,10 @@ def test_slow_ticks_run_less_often():
             self.time_ms += delay_ms
 
     clock = LimitedClock(time_ms=0)
-    active_partitions = SlowToTick()
+    active_leaderships = SlowToTick()
     updater = IsrUpdater(
-        broker_id=1, replicas=SimpleNamespace(active_partitions=active_partitions), controller=None, clock=clock
+        broker_id=1, replicas=SimpleNamespace(active_leaderships=active_leaderships), controller=None, clock=clock
     )
     with pytest.raises(TimeoutError):
         run(updater.run_timers)
-    assert active_partitions.ticks == [50, 1050, 2050, 3050]
+    assert active_leaderships.ticks == [50, 1050, 2050, 3050]

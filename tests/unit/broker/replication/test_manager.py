@@ -15,8 +15,8 @@ from broker.log.log_dir import LogDir, open_log_dir
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
+from broker.replication.leadership import ACKS_ALL
 from broker.replication.manager import ReplicaManager
-from broker.replication.partition import ACKS_ALL
 from broker.replication.roles import LeaderRole
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties

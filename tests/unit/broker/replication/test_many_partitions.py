@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from broker.replication.partition import ACKS_ALL
+from broker.replication.leadership import ACKS_ALL
 from broker.replication.roles import DISCONNECTED_MS, FollowerRole, LeaderRole
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.disk import HostDisk
@@ -123,38 +123,38 @@ def test_deleting_many_partitions_needs_as_many_syncs_as_deleting_one(tmp_path: 
     run(scene)
 
 
-def test_only_active_partitions_are_ticked(tmp_path: Path) -> None:
+def test_only_active_leaderships_are_ticked(tmp_path: Path) -> None:
     async def scene() -> None:
         replicas, logs, _ = manager(tmp_path)
         replicas.on_image(MetadataImage().apply(topic(40), 1, 1))
-        active_partitions = replicas.active_partitions
-        active_partitions.tick(1000)
-        assert len(active_partitions.partitions) == 40  # no follower has subscribed yet
+        active_leaderships = replicas.active_leaderships
+        active_leaderships.tick(1000)
+        assert len(active_leaderships.leaderships) == 40  # no follower has subscribed yet
         for partition in replicas.partitions():
-            partition.on_follower_end_offset(2, 102, 0, 1000)
-        active_partitions.tick(1050)
-        assert not active_partitions.partitions
+            partition.leading().on_follower_end_offset(2, 102, 0, 1000)
+        active_leaderships.tick(1050)
+        assert not active_leaderships.leaderships
 
         busy = replicas.partition("t", 3)
-        active_partitions.tick(100_000)
+        active_leaderships.tick(100_000)
         replicas.append(busy, records("a"), ACKS_ALL, WALL_MS)
         codes: list[ErrorCode] = []
-        busy.wait_for(1, 100_500, codes.append)
-        assert list(active_partitions.partitions) == [busy]
+        busy.leading().wait_for(1, 100_500, codes.append)
+        assert list(active_leaderships.leaderships) == [busy.leadership]
         # The follower was caught up until now, although the partition was not ticked for a long time. It stays in the
         # ISR.
-        assert busy.decide_isr(100_010, lambda broker, epoch: True, {}) is None
-        active_partitions.tick(100_600)
+        assert busy.leading().decide_isr(100_010, lambda broker, epoch: True, {}) is None
+        active_leaderships.tick(100_600)
         assert codes == [ErrorCode.REQUEST_TIMED_OUT]
-        assert list(active_partitions.partitions) == [busy]
-        busy.on_follower_end_offset(2, 102, 1, 100_700)
-        active_partitions.tick(100_750)
-        assert not active_partitions.partitions
+        assert list(active_leaderships.leaderships) == [busy.leadership]
+        busy.leading().on_follower_end_offset(2, 102, 1, 100_700)
+        active_leaderships.tick(100_750)
+        assert not active_leaderships.leaderships
 
         # A partition whose follower disconnected stays active until the disconnect has been handled.
-        busy.on_follower_disconnected(2, 102, 100_800)
-        active_partitions.tick(100_800 + DISCONNECTED_MS + 1)
-        assert list(active_partitions.partitions) == [busy]
+        busy.leading().on_follower_disconnected(2, 102, 100_800)
+        active_leaderships.tick(100_800 + DISCONNECTED_MS + 1)
+        assert list(active_leaderships.leaderships) == [busy.leadership]
         role = busy.role
         assert isinstance(role, LeaderRole)
         assert role.disconnected == 1
@@ -200,7 +200,7 @@ def test_a_replica_whose_directory_is_that_of_another_topic_stays_offline_and_ha
         other = Uuid(b"T" * 16)
         image = MetadataImage().apply(topic(1), 1, 1)
         replicas.on_image(image)
-        replicas.partition("t", 0).append(records("kept"), 1, WALL_MS)
+        replicas.partition("t", 0).leading().append(records("kept"), 1, WALL_MS)
         image = image.apply((TopicRecord(topic_id=other, name="T"), topic(1, other)[1]), 2, 1)
         replicas.on_image(image)
         replicas.retry_unopened()

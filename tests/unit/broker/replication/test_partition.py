@@ -8,8 +8,10 @@ import pytest
 
 from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
+from broker.replication.config import ReplicationConfig
 from broker.replication.isr import CommittedIsr, PendingExpand, PendingShrink
-from broker.replication.partition import ACKS_ALL, ACKS_LEADER, NEW_LEADER_GRACE_MS, Partition, ReplicationConfig
+from broker.replication.leadership import ACKS_ALL, ACKS_LEADER, NEW_LEADER_GRACE_MS
+from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import PartitionAlteration
@@ -39,7 +41,7 @@ def role_of(partition: Partition) -> LeaderRole:
 
 def wait(partition: Partition, end_offset: int, deadline_ms: int = 1000) -> list[ErrorCode]:
     responses: list[ErrorCode] = []
-    partition.wait_for(end_offset, deadline_ms, responses.append)
+    partition.leading().wait_for(end_offset, deadline_ms, responses.append)
     return responses
 
 
@@ -56,23 +58,23 @@ def accepted(proposal: PartitionAlteration) -> AlteredPartition:
 
 def test_acks_all_is_answered_when_the_whole_isr_has_it(tmp_path: Path) -> None:
     partition = leader(tmp_path)
-    partition.append(records("a", "b"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("a", "b"), ACKS_ALL, WALL_MS)
     responses = wait(partition, 2)
-    partition.on_follower_end_offset(2, 102, 2, now_ms=1)
+    partition.leading().on_follower_end_offset(2, 102, 2, now_ms=1)
     assert (responses, partition.high_watermark) == ([], 0)
-    partition.on_follower_end_offset(3, 103, 1, now_ms=1)
+    partition.leading().on_follower_end_offset(3, 103, 1, now_ms=1)
     assert (responses, partition.high_watermark) == ([], 1)
-    partition.on_follower_end_offset(3, 103, 2, now_ms=2)
+    partition.leading().on_follower_end_offset(3, 103, 2, now_ms=2)
     assert (responses, partition.high_watermark) == ([ErrorCode.NONE], 2)
 
 
 def test_a_write_below_min_insync_replicas_is_rejected_and_not_appended(tmp_path: Path) -> None:
     partition = leader(tmp_path, min_insync_replicas=2, isr=(1,))
     with pytest.raises(KafkaError) as error:
-        partition.append(records("a"), ACKS_ALL, WALL_MS)
+        partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
     assert error.value.code is ErrorCode.NOT_ENOUGH_REPLICAS
     assert partition.log.log_end_offset == 0
-    partition.append(records("a"), 1, WALL_MS)
+    partition.leading().append(records("a"), 1, WALL_MS)
     assert (partition.log.log_end_offset, partition.high_watermark) == (1, 0)
 
 
@@ -80,34 +82,33 @@ def test_disconnected_isr_members_do_not_count_toward_min_insync_replicas(tmp_pa
     """Without a controller the ISR cannot shrink, but a write that cannot be committed is still rejected."""
     partition = leader(tmp_path, min_insync_replicas=2)
     for broker in (2, 3):
-        partition.on_follower_end_offset(broker, 100 + broker, 0, now_ms=100)
-    partition.on_follower_disconnected(2, 102, now_ms=200)
-    partition.on_follower_disconnected(3, 99, now_ms=200)
-    partition.on_tick(now_ms=2201)
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
-    partition.on_follower_disconnected(3, 103, now_ms=300)
-    partition.on_tick(now_ms=2300)
-    partition.append(records("b"), ACKS_ALL, WALL_MS)
-    partition.on_tick(now_ms=2301)
+        partition.leading().on_follower_end_offset(broker, 100 + broker, 0, now_ms=100)
+    partition.leading().on_follower_disconnected(2, 102, now_ms=200)
+    partition.leading().on_follower_disconnected(3, 99, now_ms=200)
+    partition.leading().on_tick(now_ms=2201)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().on_follower_disconnected(3, 103, now_ms=300)
+    partition.leading().on_tick(now_ms=2300)
+    partition.leading().append(records("b"), ACKS_ALL, WALL_MS)
+    partition.leading().on_tick(now_ms=2301)
     with pytest.raises(KafkaError) as error:
-        partition.append(records("c"), ACKS_ALL, WALL_MS)
+        partition.leading().append(records("c"), ACKS_ALL, WALL_MS)
     assert error.value.code is ErrorCode.NOT_ENOUGH_REPLICAS
-    partition.on_follower_end_offset(3, 104, 2, now_ms=2400)
-    partition.on_tick(now_ms=2401)
-    partition.append(records("c"), ACKS_ALL, WALL_MS)
+    partition.leading().on_follower_end_offset(3, 104, 2, now_ms=2400)
+    partition.leading().on_tick(now_ms=2401)
+    partition.leading().append(records("c"), ACKS_ALL, WALL_MS)
 
 
 def test_a_deposed_leader_fails_pending_writes_and_rejects_new_ones(tmp_path: Path) -> None:
     partition = leader(tmp_path)
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
     responses = wait(partition, 1)
     partition.on_image(image(2, 5, partition_epoch=1), now_ms=1)
     assert responses == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
-    partition.on_follower_end_offset(2, 102, 1, now_ms=2)
-    partition.on_follower_end_offset(3, 103, 1, now_ms=2)
+    assert partition.leadership is None
     assert partition.high_watermark == 0
     with pytest.raises(KafkaError) as error:
-        partition.append(records("b"), 1, WALL_MS)
+        partition.leading().append(records("b"), 1, WALL_MS)
     assert error.value.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
@@ -133,7 +134,7 @@ def _needs_no_disk_any_more(partition: Partition) -> None:
         (lambda partition: partition.on_image(image(2, 5, partition_epoch=1), 1), ErrorCode.NOT_LEADER_OR_FOLLOWER),
         (lambda partition: partition.on_image(image(-1, 5, partition_epoch=1), 1), ErrorCode.NOT_LEADER_OR_FOLLOWER),
         (Partition.stop, ErrorCode.NOT_LEADER_OR_FOLLOWER),
-        (lambda partition: partition.on_tick(1000), ErrorCode.REQUEST_TIMED_OUT),
+        (lambda partition: partition.leading().on_tick(1000), ErrorCode.REQUEST_TIMED_OUT),
     ],
 )
 def test_every_produce_request_is_answered_once_whatever_happens_and_whatever_its_acks(
@@ -141,9 +142,9 @@ def test_every_produce_request_is_answered_once_whatever_happens_and_whatever_it
 ) -> None:
     partition = replica(tmp_path, 1, group_commit=True)
     partition.on_image(image(1, 4), now_ms=0)
-    partition.append(records("a"), ACKS_LEADER, WALL_MS)
+    partition.leading().append(records("a"), ACKS_LEADER, WALL_MS)
     of_the_leader: list[ErrorCode] = []
-    partition.wait_for_disk(1, 1000, of_the_leader.append)
+    partition.leading().wait_for_disk(1, 1000, of_the_leader.append)
     of_all = wait(partition, 1)
     assert of_the_leader == of_all == []
     event(partition)
@@ -151,10 +152,11 @@ def test_every_produce_request_is_answered_once_whatever_happens_and_whatever_it
     for file in plan.files:
         file.sync()
     partition.log.mark_flushed(plan)
-    partition.on_durable()
-    for broker in (2, 3):
-        partition.on_follower_end_offset(broker, 100 + broker, 1, now_ms=5)
-    partition.on_tick(now_ms=10_000)
+    if (leadership := partition.leadership) is not None:
+        leadership.on_durable()
+        for broker in (2, 3):
+            leadership.on_follower_end_offset(broker, 100 + broker, 1, now_ms=5)
+        leadership.on_tick(now_ms=10_000)
     assert (of_the_leader, of_all) == ([answer], [answer])
 
 
@@ -163,27 +165,27 @@ def test_an_epoch_that_is_not_the_leaders_is_refused(tmp_path: Path) -> None:
     partition = leader(tmp_path)
     for epoch, code in ((3, ErrorCode.FENCED_LEADER_EPOCH), (5, ErrorCode.UNKNOWN_LEADER_EPOCH)):
         with pytest.raises(KafkaError) as error:
-            partition.leader_role(epoch)
+            partition.leading(epoch)
         assert error.value.code is code
-    assert partition.leader_role(4) is partition.role
+    assert partition.leading(4).role is partition.role
 
 
 def test_a_pending_write_times_out_at_its_deadline(tmp_path: Path) -> None:
     partition = leader(tmp_path)
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
     short, long = wait(partition, 1, deadline_ms=10), wait(partition, 1, deadline_ms=30)
-    partition.on_tick(now_ms=9)
+    partition.leading().on_tick(now_ms=9)
     assert (short, long) == ([], [])
-    partition.on_tick(now_ms=10)
+    partition.leading().on_tick(now_ms=10)
     assert (short, long) == ([ErrorCode.REQUEST_TIMED_OUT], [])
-    partition.on_follower_end_offset(2, 102, 1, now_ms=11)
-    partition.on_follower_end_offset(3, 103, 1, now_ms=11)
+    partition.leading().on_follower_end_offset(2, 102, 1, now_ms=11)
+    partition.leading().on_follower_end_offset(3, 103, 1, now_ms=11)
     assert long == [ErrorCode.NONE]
 
 
 def new_leader(tmp_path: Path) -> Partition:
     partition = leader(tmp_path)
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
     partition.on_image(image(2, 5), now_ms=0)
     partition.on_image(image(1, 6), now_ms=1000)
     return partition
@@ -191,7 +193,7 @@ def new_leader(tmp_path: Path) -> Partition:
 
 def accepts(partition: Partition, producer_id: int, sequence: int) -> bool:
     try:
-        partition.append(idempotent(producer_id, sequence, b"x"), ACKS_ALL, WALL_MS)
+        partition.leading().append(idempotent(producer_id, sequence, b"x"), ACKS_ALL, WALL_MS)
     except KafkaError as error:
         assert error.code is ErrorCode.NOT_ENOUGH_REPLICAS  # noqa: PT017
         return False
@@ -224,97 +226,101 @@ def test_a_rejection_in_an_earlier_leader_epoch_does_not_count_as_the_first_atte
 
 def test_a_new_leader_accepts_any_first_sequence_after_the_grace_period(tmp_path: Path) -> None:
     partition = new_leader(tmp_path)
-    partition.on_tick(1000 + NEW_LEADER_GRACE_MS - 1)
+    partition.leading().on_tick(1000 + NEW_LEADER_GRACE_MS - 1)
     assert not accepts(partition, 7, 5)
-    partition.on_tick(1000 + NEW_LEADER_GRACE_MS)
+    partition.leading().on_tick(1000 + NEW_LEADER_GRACE_MS)
     assert accepts(partition, 8, 5)
 
 
 def test_an_empty_topic_takes_any_sequence(tmp_path: Path) -> None:
     """The topic may have been deleted and recreated while a producer was writing to it."""
     partition = leader(tmp_path)
-    partition.append(idempotent(7, 5, b"next"), ACKS_ALL, WALL_MS)
+    partition.leading().append(idempotent(7, 5, b"next"), ACKS_ALL, WALL_MS)
 
 
 def test_a_duplicate_waits_for_the_original_batch_to_commit(tmp_path: Path) -> None:
     partition = leader(tmp_path)
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
-    partition.append(records("b"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("b"), ACKS_ALL, WALL_MS)
     later, earlier = wait(partition, 2), wait(partition, 1)
     for broker in (2, 3):
-        partition.on_follower_end_offset(broker, 100 + broker, 1, now_ms=1)
+        partition.leading().on_follower_end_offset(broker, 100 + broker, 1, now_ms=1)
     assert (later, earlier) == ([], [ErrorCode.NONE])
 
 
 def test_a_lagging_follower_leaves_the_isr_only_when_the_controller_confirms(tmp_path: Path) -> None:
     partition = leader(tmp_path, min_insync_replicas=2)
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
-    partition.on_follower_end_offset(2, 102, 1, now_ms=900)
-    assert partition.decide_isr(1000, everybody, EPOCHS) is None
-    proposal = partition.decide_isr(1001, everybody, EPOCHS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().on_follower_end_offset(2, 102, 1, now_ms=900)
+    assert partition.leading().decide_isr(1000, everybody, EPOCHS) is None
+    proposal = partition.leading().decide_isr(1001, everybody, EPOCHS)
     assert proposal is not None
     assert [(member.broker_id, member.broker_epoch) for member in proposal.isr] == [(1, 101), (2, 102)]
     assert isinstance(role_of(partition).isr, PendingShrink)
     assert partition.high_watermark == 0, "the one who leaves is waited for until it has left"
-    assert partition.decide_isr(2000, everybody, EPOCHS) is proposal, "an unknown outcome is asked for again, the same"
-    partition.on_isr_response(proposal, accepted(proposal))
+    assert partition.leading().decide_isr(2000, everybody, EPOCHS) is proposal, (
+        "an unknown outcome is asked for again, the same"
+    )
+    partition.leading().on_isr_response(proposal, accepted(proposal))
     assert role_of(partition).isr == CommittedIsr(isr=(1, 2), partition_epoch=1)
     assert partition.high_watermark == 1
 
 
 def test_a_follower_that_waits_for_the_leaders_disk_stays_in_the_isr(tmp_path: Path) -> None:
     partition = leader(tmp_path, isr=(1, 2))
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
     partition.role.on_loading_for(2, is_loading=True)
-    assert partition.decide_isr(5000, everybody, EPOCHS) is None
+    assert partition.leading().decide_isr(5000, everybody, EPOCHS) is None
     partition.role.on_loading_for(2, is_loading=False)
-    assert partition.decide_isr(5000, everybody, EPOCHS) is not None
+    assert partition.leading().decide_isr(5000, everybody, EPOCHS) is not None
 
 
 def test_a_follower_at_the_log_end_stays_caught_up_while_the_partition_is_idle(tmp_path: Path) -> None:
     """The follower is not removed at the first write after an idle period, and it can join the ISR without a write."""
     partition = leader(tmp_path, isr=(1, 2))
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
     for broker in (2, 3):
-        partition.on_follower_end_offset(broker, 100 + broker, 1, now_ms=0)
-    partition.on_follower_disconnected(3, 103, now_ms=1)
-    partition.on_tick(now_ms=60_000)
-    assert partition.decide_isr(60_000, everybody, EPOCHS) is None, "one without a stream does not join"
-    partition.on_follower_end_offset(3, 103, 1, now_ms=60_001)
-    partition.on_tick(now_ms=120_000)
-    partition.append(records("b"), ACKS_ALL, WALL_MS)
-    proposal = partition.decide_isr(120_001, everybody, EPOCHS)
+        partition.leading().on_follower_end_offset(broker, 100 + broker, 1, now_ms=0)
+    partition.leading().on_follower_disconnected(3, 103, now_ms=1)
+    partition.leading().on_tick(now_ms=60_000)
+    assert partition.leading().decide_isr(60_000, everybody, EPOCHS) is None, "one without a stream does not join"
+    partition.leading().on_follower_end_offset(3, 103, 1, now_ms=60_001)
+    partition.leading().on_tick(now_ms=120_000)
+    partition.leading().append(records("b"), ACKS_ALL, WALL_MS)
+    proposal = partition.leading().decide_isr(120_001, everybody, EPOCHS)
     assert proposal is not None
     assert [member.broker_id for member in proposal.isr] == [1, 2, 3]
-    partition.on_isr_response(proposal, accepted(proposal))
-    assert partition.decide_isr(120_002, everybody, EPOCHS) is None, "nobody had time to acknowledge the write yet"
+    partition.leading().on_isr_response(proposal, accepted(proposal))
+    assert partition.leading().decide_isr(120_002, everybody, EPOCHS) is None, (
+        "nobody had time to acknowledge the write yet"
+    )
 
 
 def test_a_follower_that_has_all_committed_records_but_lags_does_not_join(tmp_path: Path) -> None:
     """The follower would be removed again immediately."""
     partition = leader(tmp_path, isr=(1, 2))
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
-    partition.on_follower_end_offset(3, 103, 0, now_ms=1)
-    partition.on_follower_end_offset(2, 102, 0, now_ms=1)
-    partition.on_follower_end_offset(2, 102, 1, now_ms=1000)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().on_follower_end_offset(3, 103, 0, now_ms=1)
+    partition.leading().on_follower_end_offset(2, 102, 0, now_ms=1)
+    partition.leading().on_follower_end_offset(2, 102, 1, now_ms=1000)
     assert partition.high_watermark == 1
-    assert partition.decide_isr(1001, everybody, EPOCHS) is None
+    assert partition.leading().decide_isr(1001, everybody, EPOCHS) is None
 
 
 def test_a_follower_that_caught_up_joins_and_is_waited_for_from_the_proposal_on(tmp_path: Path) -> None:
     """KIP-497: the maximal ISR."""
     partition = leader(tmp_path, isr=(1, 2))
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
-    partition.on_follower_end_offset(2, 102, 1, now_ms=1)
-    partition.on_follower_end_offset(3, 103, 1, now_ms=1)
-    assert partition.decide_isr(2, lambda broker, epoch: False, EPOCHS) is None, "a fenced broker cannot join"
-    proposal = partition.decide_isr(2, everybody, EPOCHS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().on_follower_end_offset(2, 102, 1, now_ms=1)
+    partition.leading().on_follower_end_offset(3, 103, 1, now_ms=1)
+    assert partition.leading().decide_isr(2, lambda broker, epoch: False, EPOCHS) is None, "a fenced broker cannot join"
+    proposal = partition.leading().decide_isr(2, everybody, EPOCHS)
     assert proposal is not None
     assert isinstance(role_of(partition).isr, PendingExpand)
-    partition.append(records("b"), ACKS_ALL, WALL_MS)
-    partition.on_follower_end_offset(2, 102, 2, now_ms=3)
+    partition.leading().append(records("b"), ACKS_ALL, WALL_MS)
+    partition.leading().on_follower_end_offset(2, 102, 2, now_ms=3)
     assert partition.high_watermark == 1, "broker 3 may be in the ISR already"
-    partition.on_follower_end_offset(3, 103, 2, now_ms=4)
+    partition.leading().on_follower_end_offset(3, 103, 2, now_ms=4)
     assert partition.high_watermark == 2
 
 
@@ -328,43 +334,43 @@ def test_a_follower_that_caught_up_joins_and_is_waited_for_from_the_proposal_on(
 )
 def test_only_a_definite_refusal_ends_a_pending_change(tmp_path: Path, code: ErrorCode, ended: bool) -> None:
     partition = leader(tmp_path, isr=(1, 2))
-    partition.on_follower_end_offset(3, 103, 0, now_ms=1)
-    proposal = partition.decide_isr(2, everybody, EPOCHS)
+    partition.leading().on_follower_end_offset(3, 103, 0, now_ms=1)
+    proposal = partition.leading().decide_isr(2, everybody, EPOCHS)
     assert proposal is not None
     refusal = AlteredPartition(topic_id=proposal.topic_id, partition=0, error_code=code)
-    partition.on_isr_response(proposal, refusal)
+    partition.leading().on_isr_response(proposal, refusal)
     assert isinstance(role_of(partition).isr, CommittedIsr) == ended
 
 
 def test_a_rejected_isr_expansion_advances_the_high_watermark(tmp_path: Path) -> None:
     """No other event would advance the high watermark."""
     partition = leader(tmp_path, isr=(1, 2))
-    partition.on_follower_end_offset(3, 103, 0, now_ms=1)
-    proposal = partition.decide_isr(2, everybody, EPOCHS)
+    partition.leading().on_follower_end_offset(3, 103, 0, now_ms=1)
+    proposal = partition.leading().decide_isr(2, everybody, EPOCHS)
     assert proposal is not None
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
     responses = wait(partition, 1)
-    partition.on_follower_end_offset(2, 102, 1, now_ms=3)
+    partition.leading().on_follower_end_offset(2, 102, 1, now_ms=3)
     assert responses == []
     refusal = AlteredPartition(topic_id=proposal.topic_id, partition=0, error_code=ErrorCode.INELIGIBLE_REPLICA)
-    partition.on_isr_response(proposal, refusal)
+    partition.leading().on_isr_response(proposal, refusal)
     assert (responses, partition.high_watermark) == ([ErrorCode.NONE], 1)
 
 
 def test_an_earlier_life_of_a_follower_does_not_speak_for_the_later(tmp_path: Path) -> None:
     """KIP-903: records that the follower acknowledged in an earlier broker epoch may be lost."""
     partition = leader(tmp_path, isr=(1, 2))
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
-    partition.on_follower_end_offset(2, 202, 0, now_ms=1)
-    partition.on_follower_end_offset(2, 102, 1, now_ms=2)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().on_follower_end_offset(2, 202, 0, now_ms=1)
+    partition.leading().on_follower_end_offset(2, 102, 1, now_ms=2)
     assert partition.high_watermark == 0
-    partition.on_follower_end_offset(2, 202, 1, now_ms=3)
+    partition.leading().on_follower_end_offset(2, 202, 1, now_ms=3)
     assert partition.high_watermark == 1
 
 
 def test_lowering_min_insync_replicas_commits_pending_records(tmp_path: Path) -> None:
     partition = leader(tmp_path, min_insync_replicas=2, isr=(1,))
-    partition.append(records("a"), 1, WALL_MS)
+    partition.leading().append(records("a"), 1, WALL_MS)
     assert partition.high_watermark == 0
     partition.on_config(replace(partition.config, min_insync_replicas=1))
     assert partition.high_watermark == 1
@@ -380,7 +386,7 @@ def test_a_new_leader_hides_its_high_watermark_until_it_is_certain(tmp_path: Pat
         partition.latest_offset(-1)
     assert error.value.code is ErrorCode.OFFSET_NOT_AVAILABLE
     for broker in (2, 3):
-        partition.on_follower_end_offset(broker, 100 + broker, 1, now_ms=2)
+        partition.leading().on_follower_end_offset(broker, 100 + broker, 1, now_ms=2)
     assert partition.latest_offset(-1) == 1
 
 
@@ -395,8 +401,8 @@ def test_a_followers_high_watermark_is_capped_at_its_log_end(tmp_path: Path) -> 
 
 def test_records_below_the_high_watermark_can_be_deleted_and_no_others(tmp_path: Path) -> None:
     partition = leader(tmp_path, isr=(1,))
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
-    partition.append(records("b"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("b"), ACKS_ALL, WALL_MS)
     assert partition.delete_records(1) == 1
     assert partition.delete_records(-1) == 2
     with pytest.raises(KafkaError) as error:
@@ -445,7 +451,7 @@ def moving(isr, partition_epoch=0, elr=()):
 def test_replicas_that_are_being_added_do_not_stop_writes(tmp_path):
     partition = replica(tmp_path, 1, min_insync_replicas=2)
     partition.on_image(moving(isr=(1,)), now_ms=0)
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
     assert wait(partition, 1) == [ErrorCode.NONE]
 
 
@@ -453,7 +459,7 @@ def test_the_high_watermark_stands_still_while_an_added_replica_is_in_the_elr(tm
     """KIP-966: the controller may elect that replica as one that has all acknowledged records."""
     partition = replica(tmp_path, 1, min_insync_replicas=2)
     partition.on_image(moving(isr=(1,), elr=(2,)), now_ms=0)
-    partition.append(records("a"), ACKS_LEADER, WALL_MS)
+    partition.leading().append(records("a"), ACKS_LEADER, WALL_MS)
     assert partition.high_watermark == 0
     partition.on_image(moving(isr=(1,), partition_epoch=1), now_ms=0)
     assert partition.high_watermark == 1
@@ -462,10 +468,10 @@ def test_the_high_watermark_stands_still_while_an_added_replica_is_in_the_elr(tm
 def test_an_added_replica_that_joins_and_leaves_before_any_image_arrives_stops_the_high_watermark(tmp_path):
     partition = replica(tmp_path, 1, min_insync_replicas=2)
     partition.on_image(moving(isr=(1,)), now_ms=0)
-    partition.on_follower_end_offset(2, 102, 0, now_ms=0)
-    joined = partition.decide_isr(0, everybody, EPOCHS)
-    partition.on_isr_response(joined, accepted(joined))
-    partition.append(records("a"), ACKS_ALL, WALL_MS)
-    left = partition.decide_isr(5000, everybody, EPOCHS)
-    partition.on_isr_response(left, accepted(left))
+    partition.leading().on_follower_end_offset(2, 102, 0, now_ms=0)
+    joined = partition.leading().decide_isr(0, everybody, EPOCHS)
+    partition.leading().on_isr_response(joined, accepted(joined))
+    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    left = partition.leading().decide_isr(5000, everybody, EPOCHS)
+    partition.leading().on_isr_response(left, accepted(left))
     assert (role_of(partition).isr.isr, partition.high_watermark) == ((1,), 0)

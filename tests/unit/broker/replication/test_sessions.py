@@ -16,7 +16,8 @@ from broker.replication.frames import (
     encode_leader_header,
 )
 from broker.replication.leader_session import SMALL_FRAME_BYTES, LeaderSession, SessionLimits
-from broker.replication.partition import ACKS_ALL, Partition
+from broker.replication.leadership import ACKS_ALL
+from broker.replication.partition import Partition
 from broker.replication.roles import DISCONNECTED_MS
 from cluster.errors import ErrorCode, KafkaError
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
@@ -36,10 +37,10 @@ def pair(directory: Path, *, leader_epoch: int = 1) -> tuple[Partition, Partitio
 
 def test_a_follower_replicates_all_records_and_the_high_watermark(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
-    leader.append(records("a", "b"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a", "b"), ACKS_ALL, WALL_MS)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
-    leader.append(records("c"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("c"), ACKS_ALL, WALL_MS)
     stream.pump()
     assert content(leader) == content(follower)
     assert leader.high_watermark == follower.high_watermark == 3
@@ -50,7 +51,7 @@ def test_appends_made_while_a_frame_is_in_flight_are_sent_together(tmp_path: Pat
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
     for value in "abc":
-        leader.append(records(value), ACKS_ALL, WALL_MS)
+        leader.leading().append(records(value), ACKS_ALL, WALL_MS)
     assert stream.to_follower()
     assert follower.log.log_end_offset == 3
     assert not stream.to_follower()
@@ -59,7 +60,7 @@ def test_appends_made_while_a_frame_is_in_flight_are_sent_together(tmp_path: Pat
 def stream_with_a_frame_in_flight(leader: Partition, follower: Partition, value: str) -> Stream:
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
-    leader.append(records(value), ACKS_ALL, WALL_MS)
+    leader.leading().append(records(value), ACKS_ALL, WALL_MS)
     assert stream.to_follower()
     stream.wakes.clear()
     return stream
@@ -69,7 +70,7 @@ def test_records_after_a_small_frame_wait_for_its_ack_and_are_sent_together(tmp_
     leader, follower = pair(tmp_path)
     stream = stream_with_a_frame_in_flight(leader, follower, "a")
     for value in "bcd":
-        leader.append(records(value), ACKS_ALL, WALL_MS)
+        leader.leading().append(records(value), ACKS_ALL, WALL_MS)
     assert stream.wakes == ["later"]
     assert stream.to_leader()
     assert stream.wakes == ["later", "now"]
@@ -81,7 +82,7 @@ def test_records_after_a_small_frame_are_sent_after_a_delay_without_its_ack(tmp_
     leader, follower = pair(tmp_path)
     stream = stream_with_a_frame_in_flight(leader, follower, "a")
     for value in "bc":
-        leader.append(records(value), ACKS_ALL, WALL_MS)
+        leader.leading().append(records(value), ACKS_ALL, WALL_MS)
         assert stream.to_follower()
     assert stream.wakes == ["later", "later"]
     assert follower.log.log_end_offset == 3
@@ -94,7 +95,7 @@ def test_records_are_not_delayed_after_a_large_frame_or_under_group_commit(
     leader, follower = pair(tmp_path)
     leader.on_config(replace(leader.config, group_commit=group_commit))
     stream = stream_with_a_frame_in_flight(leader, follower, "a" * size)
-    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("b"), ACKS_ALL, WALL_MS)
     assert stream.wakes == ["now"]
 
 
@@ -102,9 +103,9 @@ def test_the_in_flight_byte_limit_is_respected(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2, in_flight_bytes=1).follow()
     stream.pump()
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
     assert stream.to_follower()
-    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("b"), ACKS_ALL, WALL_MS)
     assert not stream.to_follower(), "the first is not acknowledged yet"
     # Only the acknowledgement can wake the leader.
     stream.leader_awake = False
@@ -117,11 +118,11 @@ def test_a_lagging_follower_is_throttled_but_still_receives_offsets(tmp_path: Pa
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.throttles = (TokenBucket(100, burst_ms=0),)
-    leader.append(records("x" * 1000), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("x" * 1000), ACKS_ALL, WALL_MS)
     stream.pump()
     assert follower.log.log_end_offset == 1
-    leader.append(records("b"), ACKS_ALL, WALL_MS)
-    leader.append(records("c"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("b"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("c"), ACKS_ALL, WALL_MS)
     stream.pump()
     assert (follower.log.log_end_offset, follower.high_watermark) == (1, 1)
     assert stream.pauses_ms == [1000], "it is told once, and to look again soon"
@@ -140,7 +141,7 @@ def test_an_in_sync_follower_is_never_throttled(tmp_path: Path) -> None:
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.throttles = (TokenBucket(0.001),)
     for value in "abc":
-        leader.append(records(value), ACKS_ALL, WALL_MS)
+        leader.leading().append(records(value), ACKS_ALL, WALL_MS)
         stream.pump()
     assert leader.high_watermark == 3
 
@@ -150,8 +151,8 @@ def test_leadership_is_confirmed_when_the_whole_isr_responds(tmp_path: Path) -> 
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
     codes: list[ErrorCode] = []
-    leader.confirm_leadership(1000, codes.append)
-    leader.confirm_leadership(1000, codes.append)
+    leader.leading().confirm(1000, codes.append)
+    leader.leading().confirm(1000, codes.append)
     assert codes == []
     assert stream.to_follower()
     assert codes == []
@@ -166,35 +167,35 @@ def test_an_unknowingly_deposed_leader_cannot_confirm_its_leadership(tmp_path: P
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
     codes: list[ErrorCode] = []
-    leader.confirm_leadership(1000, codes.append)
+    leader.leading().confirm(1000, codes.append)
     follower.on_image(image(2, 2, isr=(1, 2), partition_epoch=1), now_ms=0)
     stream.follower_session.unfollow(follower.key)
     stream.pump()
-    leader.on_tick(999)
+    leader.leading().on_tick(999)
     assert codes == []
-    leader.on_tick(1000)
+    leader.leading().on_tick(1000)
     assert codes == [ErrorCode.REQUEST_TIMED_OUT]
 
 
 def test_confirmation_is_resent_after_a_reconnect_and_skips_removed_isr_members(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     codes: list[ErrorCode] = []
-    leader.confirm_leadership(1000, codes.append)
+    leader.leading().confirm(1000, codes.append)
     old = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     assert old.to_leader()
     old.leader_session.close(0)
     Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
     assert codes == [ErrorCode.NONE]
-    leader.confirm_leadership(1000, codes.append)
+    leader.leading().confirm(1000, codes.append)
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
-    leader.confirm_leadership(1000, codes.append)
+    leader.leading().confirm(1000, codes.append)
     assert codes == [ErrorCode.NONE] * 3
 
 
 def test_a_resigning_leader_fails_pending_confirmations(tmp_path: Path) -> None:
     leader, _ = pair(tmp_path)
     codes: list[ErrorCode] = []
-    leader.confirm_leadership(1000, codes.append)
+    leader.leading().confirm(1000, codes.append)
     leader.on_image(image(2, 2, isr=(1, 2), partition_epoch=1), now_ms=0)
     assert codes == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
@@ -205,13 +206,13 @@ def test_a_diverged_follower_is_truncated_to_match_the_leader(tmp_path: Path) ->
     for partition in (leader, follower):
         partition.on_image(image(2, 1, isr=(1, 2)), now_ms=0)
     both = Stream(follower, leader, leader_id=2, follower_id=1).follow()
-    follower.append(records("a"), ACKS_ALL, WALL_MS)
+    follower.leading().append(records("a"), ACKS_ALL, WALL_MS)
     both.pump()
-    follower.append(records("lost 1"), 1, WALL_MS)
-    follower.append(records("lost 2"), 1, WALL_MS)
+    follower.leading().append(records("lost 1"), 1, WALL_MS)
+    follower.leading().append(records("lost 2"), 1, WALL_MS)
     for partition in (leader, follower):
         partition.on_image(image(1, 2, isr=(1, 2), partition_epoch=1), now_ms=1)
-    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("b"), ACKS_ALL, WALL_MS)
     Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
     assert content(leader) == content(follower)
     assert leader.high_watermark == follower.high_watermark == 2
@@ -224,10 +225,10 @@ def test_several_elections_are_undone_epoch_by_epoch(tmp_path: Path) -> None:
         leader_id = 1 if leading is one else 2
         for partition in (leading, following):
             partition.on_image(image(leader_id, epoch, isr=(1, 2), partition_epoch=epoch), now_ms=epoch)
-        leading.append(records(f"{epoch}"), 1, WALL_MS)
+        leading.leading().append(records(f"{epoch}"), 1, WALL_MS)
     for partition in (one, two):
         partition.on_image(image(1, 9, isr=(1, 2), partition_epoch=9), now_ms=9)
-    one.append(records("9"), ACKS_ALL, WALL_MS)
+    one.leading().append(records("9"), ACKS_ALL, WALL_MS)
     Stream(one, two, leader_id=1, follower_id=2).follow().pump()
     assert content(one) == content(two)
 
@@ -238,7 +239,7 @@ def test_a_deposed_leader_that_wrote_nothing_follows_without_going_in_circles(tm
     one.on_image(image(1, 2, isr=(1, 2), partition_epoch=1), now_ms=1)
     for partition in (one, two):
         partition.on_image(image(2, 3, isr=(1, 2), partition_epoch=2), now_ms=2)
-    two.append(records("a"), ACKS_ALL, WALL_MS)
+    two.leading().append(records("a"), ACKS_ALL, WALL_MS)
     Stream(two, one, leader_id=2, follower_id=1).follow().pump()
     assert content(one) == content(two)
 
@@ -246,8 +247,8 @@ def test_a_deposed_leader_that_wrote_nothing_follows_without_going_in_circles(tm
 def test_a_follower_behind_the_leaders_log_start_starts_over(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
-    leader.append(records("a", "b"), ACKS_ALL, WALL_MS)
-    leader.append(records("c"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a", "b"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("c"), ACKS_ALL, WALL_MS)
     leader.delete_records(2)
     Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
     assert (follower.log.log_start_offset, follower.log.log_end_offset) == (2, 3)
@@ -257,8 +258,8 @@ def test_a_follower_starts_over_with_the_whole_batch_that_holds_the_log_start(tm
     """The log start offset can be inside a batch, but batches are sent whole."""
     leader, follower = pair(tmp_path)
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
-    leader.append(records("b", "c", "d"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("b", "c", "d"), ACKS_ALL, WALL_MS)
     leader.delete_records(2)
     Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
     assert (follower.log.log_start_offset, follower.log.log_end_offset) == (2, 4)
@@ -271,8 +272,8 @@ def test_a_lagging_follower_whose_next_records_are_deleted_starts_over(tmp_path:
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
-    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("b"), ACKS_ALL, WALL_MS)
     leader.delete_records(1)
     stream.pump()
     assert (follower.log.log_start_offset, follower.log.log_end_offset) == (1, 2)
@@ -282,7 +283,7 @@ def test_unsubscribing_frees_in_flight_capacity(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2, in_flight_bytes=1).follow()
     stream.pump()
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
     assert stream.to_follower()
     # A second subscription of the same follower, which has to wait until the first one's bytes are acknowledged.
     again = Subscribe(handle=2, topic_id=TOPIC_ID, partition=0, leader_epoch=1, end_offset=0, last_epoch=-1)
@@ -301,8 +302,8 @@ def test_a_follower_that_unsubscribes_counts_as_disconnected(tmp_path: Path) -> 
     stream.pump()
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
     stream.leader_session.on_frame(FollowerFrame(unsubscribe=[1]), now_ms=1)
-    assert not leader.is_idle(1 + DISCONNECTED_MS)
-    assert leader.is_idle(2 + DISCONNECTED_MS)
+    assert not leader.leading().is_idle(1 + DISCONNECTED_MS)
+    assert leader.leading().is_idle(2 + DISCONNECTED_MS)
 
 
 @pytest.mark.parametrize(
@@ -314,7 +315,7 @@ def test_a_follower_that_unsubscribes_counts_as_disconnected(tmp_path: Path) -> 
 )
 def test_a_follower_does_not_truncate_without_a_valid_truncation_point(tmp_path: Path, refusal: Refusal) -> None:
     leader, follower = pair(tmp_path)
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
     with pytest.raises(FrameError):
@@ -326,7 +327,7 @@ def test_corrupt_batches_end_their_subscription_but_not_the_stream(tmp_path: Pat
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
     frame = stream.leader_frame()
     assert frame is not None
     stream.follower_session.on_frame(frame[:-1] + bytes([frame[-1] ^ 1]))
@@ -339,8 +340,8 @@ def test_large_reads_are_sent_to_the_follower_from_disk(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
-    leader.append(records("a" * 100_000), ACKS_ALL, WALL_MS)
-    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a" * 100_000), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("b"), ACKS_ALL, WALL_MS)
     _, unread = stream.leader_session.next_frame(0)
     assert not isinstance(unread, Buffer)
     stream.leader_session.close(0)
@@ -356,8 +357,8 @@ def test_large_reads_are_sent_to_the_follower_from_disk(tmp_path: Path) -> None:
 def test_a_deletion_of_records_reaches_the_followers(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
-    leader.append(records("b"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("b"), ACKS_ALL, WALL_MS)
     stream.pump()
     leader.delete_records(1)
     stream.pump()
@@ -367,7 +368,7 @@ def test_a_deletion_of_records_reaches_the_followers(tmp_path: Path) -> None:
 def test_a_follower_of_an_older_epoch_is_refused_and_tries_again(tmp_path: Path) -> None:
     leader, follower = pair(tmp_path)
     leader.on_image(image(1, 2, isr=(1, 2), partition_epoch=1), now_ms=1)
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
     assert (stream.retries, follower.log.log_end_offset) == ([follower.key], 0)
@@ -381,7 +382,7 @@ def test_messages_for_an_earlier_subscription_are_dropped(tmp_path: Path) -> Non
     leader, follower = pair(tmp_path)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
     late = stream.leader_frame()
     assert late is not None
     follower.on_image(image(1, 2, isr=(1, 2), partition_epoch=1), now_ms=1)
@@ -411,14 +412,14 @@ def test_a_follower_with_a_living_stream_is_counted_on_however_late_its_earlier_
     earlier.pump()
     later.pump()
     earlier.leader_session.close(now_ms=100)
-    leader.on_tick(now_ms=60_000)
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().on_tick(now_ms=60_000)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
     later.pump()
     assert leader.high_watermark == 1
     later.leader_session.close(now_ms=60_000)
-    leader.on_tick(now_ms=120_000)
+    leader.leading().on_tick(now_ms=120_000)
     with pytest.raises(KafkaError, match="disconnected") as error:
-        leader.append(records("b"), ACKS_ALL, WALL_MS)
+        leader.leading().append(records("b"), ACKS_ALL, WALL_MS)
     assert error.value.code is ErrorCode.NOT_ENOUGH_REPLICAS
 
 
@@ -427,11 +428,11 @@ def test_under_group_commit_only_synced_records_are_acknowledged(tmp_path: Path)
     for partition in (leader, follower):
         partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
-    leader.append(records("a"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a"), ACKS_ALL, WALL_MS)
     stream.pump()
     assert (follower.log.log_end_offset, leader.high_watermark) == (1, 0)
     _sync(leader)
-    leader.on_durable()
+    leader.leading().on_durable()
     assert leader.high_watermark == 0, "the follower's disk has not spoken"
     unsynced = stream.follower_session.take_unsynced()
     _sync(follower)
@@ -482,10 +483,10 @@ def test_a_small_write_passes_bulk_data_that_fills_the_window(tmp_path, frames_b
     stream.follower_session.follow(quiet_copy)
     stream.pump()
     for _ in range(3):
-        bulk.append(records("x" * 70_000), 1, WALL_MS)
+        bulk.leading().append(records("x" * 70_000), 1, WALL_MS)
     for _ in range(frames_before):
         stream.to_follower()
-    quiet.append(records("a"), 1, WALL_MS)
+    quiet.leading().append(records("a"), 1, WALL_MS)
     while stream.to_follower():
         pass
     assert (bulk_copy.log.log_end_offset, quiet_copy.log.log_end_offset) == (1, 1)
@@ -535,7 +536,7 @@ def test_a_log_with_gaps_is_replicated_even_if_its_topic_is_no_longer_compacted(
     for partition in (leader, follower):
         partition.on_image(image(1, 1, isr=(1,)), now_ms=0)
     for number in range(40):
-        leader.append(keyed((b"%d" % (number % 3), b"%d" % number)), 1, WALL_MS)
+        leader.leading().append(keyed((b"%d" % (number % 3), b"%d" % number)), 1, WALL_MS)
     assert clean(leader.log) is not None
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
@@ -548,16 +549,16 @@ def out_of_sync_pair(tmp_path):
     leader, follower = replica(tmp_path, 1, log_config=compacted(segment_bytes=200)), replica(tmp_path, 2)
     for partition in (leader, follower):
         partition.on_image(image(1, 1, isr=(1,)), now_ms=0)
-    leader.append(keyed((b"deleted", b"1"), (b"kept", b"1")), 1, WALL_MS)
+    leader.leading().append(keyed((b"deleted", b"1"), (b"kept", b"1")), 1, WALL_MS)
     follower.log.append_as_follower(content(leader))
     return leader, follower
 
 
 def test_a_follower_that_has_missed_a_tombstone_starts_anew_once(tmp_path):
     leader, follower = out_of_sync_pair(tmp_path)
-    leader.append(keyed((b"deleted", None)), 1, WALL_MS)
+    leader.leading().append(keyed((b"deleted", None)), 1, WALL_MS)
     for seconds in (0, 2):
-        leader.append(keyed((b"busy", b"1")), 1, WALL_MS)
+        leader.leading().append(keyed((b"busy", b"1")), 1, WALL_MS)
         leader.log.roll()
         clean(leader.log, WALL_MS + 1000 * seconds)
     Stream(leader, follower, leader_id=1, follower_id=2).follow().pump()
@@ -577,9 +578,9 @@ def test_a_follower_understands_a_leader_that_names_no_cause(tmp_path, history):
         follower.log.append_as_leader(keyed((b"kept", b"lost")), 1, WALL_MS)
     for partition in (leader, follower):
         partition.on_image(image(1, 2, isr=(1,), partition_epoch=1), now_ms=0)
-    leader.append(keyed((b"deleted", None)), 1, WALL_MS)
+    leader.leading().append(keyed((b"deleted", None)), 1, WALL_MS)
     for seconds in (0, 2):
-        leader.append(keyed((b"busy", b"1")), 1, WALL_MS)
+        leader.leading().append(keyed((b"busy", b"1")), 1, WALL_MS)
         if history == "missed a purge":
             leader.log.roll()
             clean(leader.log, WALL_MS + 1000 * seconds)

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from broker.replication import frames
 from broker.replication.frames import FrameError
-from broker.replication.partition import ACKS_ALL
+from broker.replication.leadership import ACKS_ALL
 from cluster.rpc.replication_pb2 import LeaderFrame
 from tests.unit.broker.replication.rig import WALL_MS, Stream, content, image, records, replica
 
@@ -76,7 +76,7 @@ def test_short_frames_are_sent_only_if_both_sides_support_them(tmp_path, both_kn
     first.hello.reads_short_frames &= both_know_them
     stream.leader_session.on_frame(first, now_ms=0)
 
-    leader.append(records("a", "b"), ACKS_ALL, WALL_MS)
+    leader.leading().append(records("a", "b"), ACKS_ALL, WALL_MS)
     sent = stream.leader_frame()
     stream.follower_session.on_frame(sent)
     response = stream.follower_session.next_frame()

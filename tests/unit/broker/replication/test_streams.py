@@ -68,7 +68,7 @@ def test_a_send_failure_is_not_ignored(tmp_path: Path) -> None:
     async def scene() -> None:
         partition = replica(tmp_path, 1)
         partition.on_image(image(1, 1), now_ms=0)
-        partition.append(records("a"), 1, WALL_MS)
+        partition.leading().append(records("a"), 1, WALL_MS)
         net, spawner = ServingNet(Hub(), "broker-1"), Spawner()
         leader_streams(net, spawner, partition)
         subscribe = Subscribe(handle=1, topic_id=TOPIC_ID, leader_epoch=1, last_epoch=-1)
@@ -121,7 +121,7 @@ def test_a_high_watermark_is_sent_with_the_next_record_or_alone_after_a_delay(tm
         await asyncio.sleep(1)
         stream.received_frames.clear()
         for _ in range(10):
-            partition.append(records("a"), 1, WALL_MS)
+            partition.leading().append(records("a"), 1, WALL_MS)
             last_ms = asyncio.get_running_loop().time() * 1000
             await asyncio.sleep(delay_ms * 0.8 / 1000)
         await asyncio.sleep(1)

@@ -132,7 +132,7 @@ def test_replica_sizes_are_reported(tmp_path: Path) -> None:
     broker = Broker(tmp_path, image)
     for topic, number in (("b", 0), ("a", 1), ("a", 0)):
         broker.replicas.add(topic, number)
-    broker.replicas.partition("a", 1).append(batch("x"), 1, WALL_MS)
+    broker.replicas.partition("a", 1).leading().append(batch("x"), 1, WALL_MS)
     (result,) = broker.ask(DescribeLogDirsRequest(topics=None), 4).results
     assert (result.error_code, result.log_dir) == (0, "/data")
     assert result.total_bytes >= result.usable_bytes > 0

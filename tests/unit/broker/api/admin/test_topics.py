@@ -330,7 +330,7 @@ def with_records(directory: Path, topic: str = "t", config: LogConfig | None = N
     partition = broker.replicas.add(topic, 0, config)
     for value in (b"a", b"b", b"c", b"not committed"):
         commit(partition)
-        partition.append(build_batch([NewRecord(b"key", value, WALL_MS)]), 1, WALL_MS)
+        partition.leading().append(build_batch([NewRecord(b"key", value, WALL_MS)]), 1, WALL_MS)
     return broker
 
 

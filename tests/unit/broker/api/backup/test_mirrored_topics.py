@@ -47,7 +47,7 @@ def test_only_a_mirror_changes_a_copy_and_only_until_the_switch(tmp_path):
     restore.is_mirror = True
     assert broker.ask(restore, 0).error_code == ErrorCode.NONE
     with pytest.raises(KafkaError, match="read-only mirrored topic"):
-        partition.append(bytearray(batch_at(0, "b")), 1, 1000)
+        partition.leading().append(bytearray(batch_at(0, "b")), 1, 1000)
     delete = DeleteRecordsRequest(topics=[DeleteRecordsTopic(name="t", partitions=[DeleteRecordsPartition(offset=1)])])
     assert broker.ask(delete, 2).topics[0].partitions[0].error_code == ErrorCode.POLICY_VIOLATION
     written = broker.ask(WriteTxnMarkersRequest(markers=[marker(7, 0)]), 1)
@@ -92,9 +92,9 @@ def test_a_producer_with_the_id_of_a_copied_one_is_neither_a_duplicate_nor_fence
     copied_logs.append_restored(leader, copied[0] + copied[1] + commit, 0, 0)
     for each in (leader, follower):
         configure(each, mirror_switch=MirrorSwitch(1000, (3,)))
-    assert leader.append(by_producer(0, "first", 0), 1, 1000).last_offset == 3
+    assert leader.leading().append(by_producer(0, "first", 0), 1, 1000).last_offset == 3
     stream.pump()
     follower.on_image(image(2, 5, isr=(2,)), 0)
-    assert follower.append(by_producer(0, "first", 0), 1, 1000).last_offset == 3
-    assert follower.append(by_producer(0, "second", 1), 1, 1000).last_offset == 4
+    assert follower.leading().append(by_producer(0, "first", 0), 1, 1000).last_offset == 3
+    assert follower.leading().append(by_producer(0, "second", 1), 1, 1000).last_offset == 4
     follower.log.producers.check_marker(7, 0, coordinator_epoch=0)

@@ -13,7 +13,7 @@ from broker.api.fetch.sessions import FetchSessions
 from broker.api.produce.handler import ProduceApi
 from broker.api.slicings import slice_all
 from broker.replication.isolation import CATCH_UP_MS, OVERDUE_MS, Isolation
-from broker.replication.partition import ACKS_ALL
+from broker.replication.leadership import ACKS_ALL
 from broker.requests.registry import ApiTable
 from broker.requests.responses import CloseConnection, RequestContext
 from cluster.errors import ErrorCode
@@ -39,13 +39,13 @@ class Leader:
         self.overdue_ms = 0
         self.partition = partition = replica(directory, 1)
         partition.on_image(state or image(1, 4), 0)
-        partition.append(records("a"), ACKS_ALL, WALL_MS)
+        partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
         for follower in (2, 3):
-            partition.on_follower_end_offset(follower, 100 + follower, 1, 0)
+            partition.leading().on_follower_end_offset(follower, 100 + follower, 1, 0)
         replicas = SimpleNamespace(
             partition=lambda *_: partition,
             partition_by_id=lambda *_: partition,
-            append=lambda _, *args, **options: partition.append(*args, **options),
+            append=lambda _, *args, **options: partition.leading().append(*args, **options),
             on_storage_error=pytest.fail,
         )
         shared = {"broker_id": 1, "replicas": replicas, "images": SimpleNamespace(image=MetadataImage())}
@@ -136,8 +136,8 @@ async def test_a_request_that_is_served_in_slices_closes_its_connection_too(tmp_
 
 def test_a_write_that_waits_for_the_followers_fails(tmp_path):
     leader, results = Leader(tmp_path), []
-    leader.partition.append(records("b"), ACKS_ALL, WALL_MS)
-    leader.partition.wait_for(2, 30_000, results.append)
+    leader.partition.leading().append(records("b"), ACKS_ALL, WALL_MS)
+    leader.partition.leading().wait_for(2, 30_000, results.append)
     leader.lose_controllers()
     assert results == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 

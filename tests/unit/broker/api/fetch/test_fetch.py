@@ -49,7 +49,7 @@ def put(broker: Broker, *values: str, partition: int = 0, committed: bool = True
     """Append one batch for each value."""
     found = broker.replicas.partition("t", partition)
     for value in values:
-        found.append(batch(value), 1, WALL_MS)
+        found.leading().append(batch(value), 1, WALL_MS)
     if committed:
         commit(found)
 
@@ -497,9 +497,9 @@ def leader_in_racks(directory: Path, settings: dict[str, str] | None = None) -> 
     """Return the leader. Broker n is in rack-n, and follower 3 has no records yet."""
     broker = Broker(directory, RACKS, SELECTOR if settings is None else settings)
     partition = broker.replicas.add("t", 0)
-    partition.append(batch("a"), 1, WALL_MS)
-    partition.on_follower_end_offset(2, 20, 1, 0)
-    partition.on_follower_end_offset(3, 30, 0, 0)
+    partition.leading().append(batch("a"), 1, WALL_MS)
+    partition.leading().on_follower_end_offset(2, 20, 1, 0)
+    partition.leading().on_follower_end_offset(3, 30, 0, 0)
     return broker
 
 
@@ -538,7 +538,7 @@ def test_the_leader_rejects_an_out_of_range_offset_without_redirecting(tmp_path:
 
 def test_no_redirect_to_a_disconnected_or_fenced_follower_or_without_a_selector(tmp_path: Path) -> None:
     broker = leader_in_racks(tmp_path / "1")
-    broker.replicas.partition("t", 0).on_follower_disconnected(2, 20, 0)
+    broker.replicas.partition("t", 0).leading().on_follower_disconnected(2, 20, 0)
     fenced = leader_in_racks(tmp_path / "2")
     fenced.controller.image = cluster_image(
         {"t": [partition_image(isr=(1, 2))]},

@@ -35,7 +35,7 @@ def broker_with(directory: Path) -> Broker:
     partition = broker.replicas.add("t", 0)
     for at in (0, 20, 40):
         records = [NewRecord(None, b"a", WALL_MS + at), NewRecord(None, b"b", WALL_MS + at + 10)]
-        partition.append(build_batch(records), 1, WALL_MS)
+        partition.leading().append(build_batch(records), 1, WALL_MS)
     commit(partition)
     return broker
 
@@ -56,7 +56,7 @@ def found(broker: Broker, request: ListOffsetsRequest, version: int = 9) -> List
 
 def test_latest_is_the_high_watermark(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
-    broker.replicas.partition("t", 0).append(batch("not committed"), 1, WALL_MS)
+    broker.replicas.partition("t", 0).leading().append(batch("not committed"), 1, WALL_MS)
     response = found(broker, asked(LATEST))
     assert (response.error_code, response.offset, response.timestamp, response.leader_epoch) == (0, 6, -1, 5)
 
@@ -74,7 +74,7 @@ def test_the_last_stable_offset_is_not_guessed_while_the_producers_wait_for_a_re
 def test_the_debugging_replica_id_gets_the_log_end_also_from_a_follower(tmp_path):
     broker = broker_with(tmp_path)
     partition = broker.replicas.partition("t", 0)
-    partition.append(batch("not committed"), 1, WALL_MS)
+    partition.leading().append(batch("not committed"), 1, WALL_MS)
     request = asked(LATEST)
     request.replica_id = -2
     assert found(broker, request).offset == 7
@@ -89,7 +89,7 @@ def test_read_committed_sees_offsets_up_to_the_last_stable_offset(tmp_path: Path
     partition = broker.replicas.partition("t", 0)
     opening = batch("x", producer_id=7, producer_epoch=0, base_sequence=0, transactional=True)
     broker.replicas.append(partition, opening, 1, WALL_MS, transaction_verified=True)
-    partition.append(build_batch([NewRecord(None, b"late", WALL_MS + 100)]), 1, WALL_MS)
+    partition.leading().append(build_batch([NewRecord(None, b"late", WALL_MS + 100)]), 1, WALL_MS)
     commit(partition)
     responses = [
         found(broker, asked(timestamp, isolation_level=level)).offset
@@ -123,7 +123,7 @@ def test_a_time_after_every_record_has_no_offset_and_no_error(tmp_path: Path) ->
 def test_records_that_are_not_committed_are_not_found_by_time(tmp_path: Path) -> None:
     broker = broker_with(tmp_path)
     partition = broker.replicas.partition("t", 0)
-    partition.append(build_batch([NewRecord(None, b"new", WALL_MS + 90)]), 1, WALL_MS)
+    partition.leading().append(build_batch([NewRecord(None, b"new", WALL_MS + 90)]), 1, WALL_MS)
     assert found(broker, asked(WALL_MS + 60)).offset == -1
     assert found(broker, asked(MAX_TIMESTAMP)).offset == -1
     commit(partition)
@@ -158,7 +158,7 @@ def test_a_new_leader_withholds_a_high_watermark_that_may_lag(tmp_path: Path, ve
     """KIP-207."""
     broker = broker_with(tmp_path)
     partition = broker.replicas.partition("t", 0)
-    partition.append(batch("written, not known to be committed"), 1, WALL_MS)
+    partition.leading().append(batch("written, not known to be committed"), 1, WALL_MS)
     partition.on_image(partition_image(epoch=6), 0)
     assert found(broker, asked(LATEST), version).error_code == code
     assert found(broker, asked(WALL_MS + 51), version).error_code == code
@@ -213,7 +213,7 @@ def test_an_epoch_ends_where_the_next_one_begins_and_the_latest_at_the_log_end(t
     broker = broker_with(tmp_path)
     partition = broker.replicas.partition("t", 0)
     partition.on_image(partition_image(epoch=8), 0)
-    partition.append(batch("a"), 1, WALL_MS)
+    partition.leading().append(batch("a"), 1, WALL_MS)
     ends = {epoch: (end_of(broker, epoch).leader_epoch, end_of(broker, epoch).end_offset) for epoch in (5, 7, 8, 9)}
     assert ends == {5: (5, 6), 7: (5, 6), 8: (8, 7), 9: (-1, -1)}
 

@@ -296,7 +296,7 @@ async def outcome(pieces, config=None, others=None):
         # Limits and quotas admit the remaining requests gradually.
         for _ in range(15):
             partition.log.mark_flushed(partition.log.flush_plan())
-            partition.on_durable()
+            partition.leading().on_durable()
             await leader.commit()
             client.clock.advance(1000)
             client.send(unread)
@@ -345,11 +345,11 @@ async def test_a_burst_waits_for_followers_and_the_disk_exactly_as_long_as_its_r
         for piece in pieces:
             leader.client.send(piece)
         clock.advance(delay_ms)
-        partition.on_tick(clock.now_ms())
+        partition.leading().on_tick(clock.now_ms())
         await turn()
         early = results(leader.client)
         partition.log.mark_flushed(partition.log.flush_plan())
-        partition.on_durable()
+        partition.leading().on_durable()
         await leader.commit()
         return leader.appends, early, results(leader.client)
 

@@ -82,11 +82,11 @@ def test_acks_1_waits_for_a_flush_if_the_topic_requires_it(tmp_path: Path) -> No
     assert not waiting.responses
     log = partition.log
     log.mark_flushed(log.flush_plan())
-    partition.on_durable()
+    partition.leading().on_durable()
     assert (only(waiting.response).error_code, only(waiting.response).base_offset) == (0, 0)
     assert partition.high_watermark == 0
     late = broker.ask_later(one(batch("b")), 9)
-    partition.on_tick(broker.clock.now_ms() + 1001)
+    partition.leading().on_tick(broker.clock.now_ms() + 1001)
     assert only(late.response).error_code == ErrorCode.REQUEST_TIMED_OUT
     gone = broker.ask_later(one(batch("d")), 9)
     partition.on_image(partition_image(leader=2, epoch=6), 0)
@@ -128,9 +128,9 @@ def test_acks_all_without_followers_is_answered_at_once(tmp_path: Path) -> None:
 def test_acks_all_times_out_with_its_offset(tmp_path: Path) -> None:
     broker = replicated(tmp_path)
     waiting = broker.ask_later(one(batch("a"), acks=-1), 9)
-    broker.replicas.partition("t", 0).on_tick(broker.clock.now_ms() + 999)
+    broker.replicas.partition("t", 0).leading().on_tick(broker.clock.now_ms() + 999)
     assert waiting.responses == []
-    broker.replicas.partition("t", 0).on_tick(broker.clock.now_ms() + 1000)
+    broker.replicas.partition("t", 0).leading().on_tick(broker.clock.now_ms() + 1000)
     response = only(waiting.response)
     assert (response.error_code, response.base_offset) == (ErrorCode.REQUEST_TIMED_OUT, 0)
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from broker.api.share.fetch import ShareFetchApi
-from broker.replication.partition import ACKS_ALL
+from broker.replication.leadership import ACKS_ALL
 from broker.requests.responses import DeferredResponse, RequestContext
 from broker.share.partition import ShareServices
 from broker.share.sessions import ShareSessions
@@ -70,7 +70,7 @@ class Queue:
 
     def append(self, batches):
         for _ in range(batches):
-            self._partition.append(rig.batch(*["job"] * BATCH_SIZE), ACKS_ALL, WALL_MS)
+            self._partition.leading().append(rig.batch(*["job"] * BATCH_SIZE), ACKS_ALL, WALL_MS)
 
     async def advance(self, by_ms=0):
         self._clock.advance(by_ms)

@@ -122,7 +122,7 @@ def test_a_marker_without_a_producer_is_rejected(broker: Broker) -> None:
 
 def test_markers_that_are_not_committed_in_time_time_out(broker: Broker) -> None:
     waiting = broker.ask_later(WriteTxnMarkersRequest(markers=[marker(7, 0)]), 2)
-    broker.replicas.partition("t", 0).on_tick(broker.clock.now_ms() + 30_000)
+    broker.replicas.partition("t", 0).leading().on_tick(broker.clock.now_ms() + 30_000)
     assert codes(waiting.response) == [[ErrorCode.REQUEST_TIMED_OUT]]
 
 
