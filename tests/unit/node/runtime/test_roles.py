@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from controller.raft.barrier import StorageFailed
-from node.runtime.roles import EXIT_FAIL_STOP, _serve
+from node.runtime.roles import EXIT_FAIL_STOP, _on_loop_exception, _serve
 
 
 class Stopping:
@@ -128,3 +128,14 @@ def test_a_failed_assertion_or_accept_loop_ends_the_role(place, error, code):
     done = subprocess.run([sys.executable, "-c", FAILING_ROLE, place, error], capture_output=True, text=True)
     assert done.returncode == code, done.stderr
     assert f"{error}: a broken invariant" in done.stderr
+
+
+@pytest.mark.parametrize(("error", "is_logged"), [(ConnectionResetError, False), (KeyError, True)])
+def test_a_future_that_nobody_awaits_is_an_error_unless_its_connection_has_ended(error, is_logged, caplog):
+    async def abandon():
+        loop = asyncio.get_running_loop()
+        loop.set_exception_handler(_on_loop_exception)
+        loop.create_future().set_exception(error())
+
+    asyncio.run(abandon())
+    assert ("never retrieved" in caplog.text) == is_logged
