@@ -135,6 +135,7 @@ class BrokerCoordinators:
                 create_topic=share_state.create,
                 unsent_bytes=unsent_bytes,
                 access=access,
+                expiry_wall_ms=expiry_wall_ms,
             )
 
         self._share_groups = LazyShareGroups(build_share_groups)

@@ -49,6 +49,8 @@ class ShareServices(NamedTuple):
     images: Images
     clock: Clock
     spawner: Spawner
+    #: Turns this broker's wall time into one that has passed on a second machine too, or into 0.
+    expiry_wall_ms: Callable[[int], int] = lambda wall_ms: wall_ms
 
 
 class WaitingFetch(Protocol):
@@ -170,7 +172,7 @@ class SharePartition:
                 stored.state_batches,
                 stored.given_up_count,
                 now_ms=clock.now_ms(),
-                wall_ms=clock.wall_ms(),
+                wall_ms=self._services.expiry_wall_ms(clock.wall_ms()),
             )
         # Differs from Kafka, which stores the first start offset with the first acknowledgement. After a failover
         # before that, `latest` would skip records.

@@ -6,10 +6,11 @@ import asyncio
 
 import pytest
 
-from client.admin.admin import NewTopic
+from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.consumer.consumer import Consumer
 from client.offsets import OffsetAndMetadata
 from client.producer.producer import Producer
+from client.share.consumer import ShareConsumer
 from cluster.config.differences import AGREED_KEYS
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
@@ -19,7 +20,7 @@ from cluster.records.record import NewRecord, build_batch, decode_records
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.sim import host
 from tests.sim.clients import NAMES_ONLY
-from tests.sim.differing_inputs import DAY_MS, HOUR_MS, WRONG_VALUES, give
+from tests.sim.differing_inputs import CLOCK, DAY_MS, HOUR_MS, WRONG_VALUES, give
 from tests.sim.tiered_cluster import T0, TieredCluster, values
 
 PROPERTIES = {
@@ -157,6 +158,31 @@ def test_one_wrong_value_does_no_harm(name, value, role, monkeypatch):
             assert lab.stored(node, DELETED)[0] is None
         assert (await lab.admin.list_group_offsets("idle"))[T0].offset == 5
         assert "job" in [each.transactional_id for each in await lab.admin.list_transactions()]
+
+    Lab().run(story)
+
+
+def test_a_new_leader_whose_clock_is_ahead_keeps_a_retry_delay():
+    async def story(lab):
+        await lab.create(remote_storage_enable=False, min_insync_replicas=2)
+        await lab.make_leader(2)
+        settings = {"share.auto.offset.reset": "earliest", "blumfeld.share.retry.delay.ms": "60000"}
+        changes = [ConfigChange(*each) for each in settings.items()]
+        await lab.admin.alter_configs(ConfigResource(ResourceType.GROUP, "workers"), changes)
+        await lab.write(range(1))
+        worker = lab.client(ShareConsumer, group_id="workers")
+        worker.subscribe(T0.topic)
+        while not (records := await worker.poll(500)):
+            pass
+        records[0].release()
+        await worker.commit()
+        # With a third clock, the wrong one would be outvoted.
+        await lab.stop(3)
+        await lab.restart(WRONG, {CLOCK: 8 * DAY_MS})
+        await asyncio.sleep(5)
+        await lab.make_leader(WRONG)
+        assert not await worker.poll(15_000)
+        assert len(await worker.poll(70_000)) == 1
 
     Lab().run(story)
 

@@ -48,6 +48,7 @@ class ShareGroups:
         create_topic: Callable[[], Awaitable[None]],
         unsent_bytes: Callable[[], int],
         access: AccessControl | None,
+        expiry_wall_ms: Callable[[int], int],
     ) -> None:
         context = ShareStateContext()
         self.coordinator = runtime.Coordinator(
@@ -67,7 +68,7 @@ class ShareGroups:
             peers=peers, controller=controller, read_log=read_log, properties=live, clock=clock
         )
         services = ShareServices(
-            state, dead_letters, DeliveryDefaults(properties), read_log, controller, clock, spawner
+            state, dead_letters, DeliveryDefaults(properties), read_log, controller, clock, spawner, expiry_wall_ms
         )
         share_sessions = sessions.ShareSessions(
             replicas=replicas, services=services, sessions_max=properties.integer("group.share.max.share.sessions")
