@@ -23,6 +23,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.seams import Clock
 from cluster.tasks.steps import Budget, Steps
+from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.fetch import NEW_SESSION_EPOCH, NO_SESSION_EPOCH, FetchRequest, FetchResponse
 from cluster.wire.messages.list_offsets import EpochEndOffset
 from cluster.wire.messages.produce import ProduceRequest
@@ -33,7 +34,7 @@ log = logging.getLogger(__name__)
 CHECK_MS: Final = 250
 #: How long a client that comes back is served before its connection is closed again.
 STAY_MS: Final = 1000
-#: A connection that is first seen this soon after the isolation began was open before, and is closed at once.
+#: A connection that is used this soon after the isolation began is closed as soon as it is `STAY_MS` old.
 FIRST_ROUND_MS: Final = 1000
 #: The longest wait of a fetch from an isolated partition.
 FETCH_WAIT_MS_MAX: Final = 250
@@ -55,6 +56,8 @@ class Redirects:
         #: Each isolated partition, once with its topic's name and once with its id.
         self._isolated: set[tuple[str | Uuid, int]] = set()
         self._began_ms = 0
+        #: When each connection has asked for the API versions, which is how clients begin.
+        self._opened_ms: dict[str, int] = {}
         #: When each connection is due to be closed, by client address.
         self._due_ms: dict[str, int] = {}
         #: The connections that have got NOT_LEADER_OR_FOLLOWER for a fetch.
@@ -64,6 +67,8 @@ class Redirects:
         """Return the handler that applies the row of `api`."""
         assert api in ISOLATED_ANSWERS, f"{api.name} has no row in broker/api/discovery/isolated_answers.py"
         answer, isolation = ISOLATED_ANSWERS[api], self._isolation
+        if api is API_VERSIONS:
+            return partial(self._note_opening, handle)
         if answer is Answer.AS_ALWAYS:
             return handle
 
@@ -100,6 +105,13 @@ class Redirects:
             log.info("this broker is no longer isolated")
             self._due_ms.clear()
             self._refused.clear()
+
+    def _note_opening(self, handle: Handle, request: Any, context: RequestContext) -> HandlerResult[Any]:
+        """A client takes a connection that is closed at its first request for a port that requires a login."""
+        if context.close_callbacks is not None:
+            self._opened_ms.setdefault(context.client_address, self._clock.now_ms())
+            context.close_callbacks[self] = partial(self._forget, context.client_address)
+        return handle(request, context)
 
     def _answer(self, answer: Answer, handle: Handle, request: Any, context: RequestContext) -> HandlerResult[Any]:
         if answer is Answer.RECORDS:
@@ -215,11 +227,13 @@ class Redirects:
         address, now_ms = context.client_address, self._clock.now_ms()
         if address not in self._due_ms:
             is_first_round = bool(self._isolated) and now_ms - self._began_ms < FIRST_ROUND_MS
-            self._due_ms[address] = now_ms if is_first_round else now_ms + STAY_MS
+            since_ms = self._opened_ms.get(address, now_ms - STAY_MS) if is_first_round else now_ms
+            self._due_ms[address] = since_ms + STAY_MS
             context.close_callbacks[self] = partial(self._forget, address)
         return now_ms >= self._due_ms[address]
 
     def _forget(self, address: str) -> None:
+        self._opened_ms.pop(address, None)
         self._due_ms.pop(address, None)
         self._refused.discard(address)
 

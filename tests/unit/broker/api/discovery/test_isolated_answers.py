@@ -11,6 +11,7 @@ from broker.replication.isolation import CUT_OFF_MS, OVERDUE_MS, Isolation
 from broker.requests.responses import CloseConnection, DeferredResponse, RequestContext
 from broker.requests.turns import as_future
 from cluster.errors import ErrorCode
+from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.groups import FindCoordinatorRequest
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from cluster.wire.messages.offsets import OffsetFetchRequest
@@ -57,7 +58,9 @@ class StaleBroker(GuardedBroker):
         closed = set()
         for sample in sample_requests(topic_id(TOPIC)):
             try:
-                await self.answer("old", sample.request, sample.version)
+                # ApiVersions would show that the connection is new.
+                who = "new" if sample.request.api is API_VERSIONS else "old"
+                await self.answer(who, sample.request, sample.version)
             except CloseConnection:
                 closed.add(sample.request.api)
         return closed

@@ -19,6 +19,7 @@ from broker.requests.responses import CloseConnection, RequestContext
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.tasks.steps import WORK_PER_STEP
+from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from cluster.wire.messages.list_offsets import (
     OffsetForLeaderEpochRequest,
@@ -108,6 +109,16 @@ def test_a_producer_is_disconnected_and_gets_no_acknowledgement_when_it_comes_ba
     leader.wait(FIRST_ROUND_MS)
     assert leader.write("new connection") == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert leader.partition.log.log_end_offset == 1
+
+
+def test_a_connection_that_is_opened_as_the_isolation_begins_is_served_for_a_while(tmp_path):
+    leader = Leader(tmp_path)
+    ask_versions = leader.redirects.wrap(API_VERSIONS, lambda request, context: None)
+    ask_versions(None, RequestContext(3, None, "PLAINTEXT", "producer", close_callbacks={}))
+    assert leader.lose_controllers().write() == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    leader.wait(STAY_MS)
+    with pytest.raises(CloseConnection):
+        leader.write()
 
 
 def produce_request(partitions):

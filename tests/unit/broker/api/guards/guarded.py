@@ -86,6 +86,7 @@ class GuardedBroker(Rig):
         self.context.may_describe_topic = None if access is None else access.may_describe_topic
         producer_ids = ProducerIds(broker_id=BROKER_ID, controller=self.controller, spawner=self.spawner)
         share_groups = ShareGroups(
+            expiry_wall_ms=lambda wall_ms: wall_ms,
             broker_id=BROKER_ID,
             properties=properties,
             groups=self.groups,
