@@ -28,9 +28,13 @@ async def give_up(target: Target, brokers: Collection[int], *, dry_run: bool) ->
     async with open_admin(target) as admin:
         if is_outage(await use_current_broker(admin, target.timeout_ms)):
             raise CommandFailed("no election is possible without an active controller -> start a majority of them")
-        if running := [each.node_id for each in (await admin.describe_cluster()).brokers if each.node_id in brokers]:
+        cluster = await admin.describe_cluster()
+        if running := [each.node_id for each in cluster.brokers if each.node_id in brokers]:
             raise CommandFailed(f"broker {running[0]} is running -> name only brokers that will not return")
         topics = await admin.list_topics(internal=True)
+        known = {broker for topic in topics for each in topic.partitions.values() for broker in each.replicas}
+        if unknown := sorted(set(brokers) - known - {each.node_id for each in cluster.fenced}):
+            raise CommandFailed(f"broker {unknown[0]} is not in the cluster -> see blumfeld cluster status")
         outlooks = await read_outlooks(
             admin,
             {

@@ -33,3 +33,8 @@ def test_a_running_broker_is_not_given_up(fake, run):
     assert (result.exit_code, "broker 3 is running" in result.stderr) == (1, True)
     fake.fenced.add(3)
     assert run("cluster", "give-up", "3", "--dry-run").stdout == "no partition waits for broker 3\n"
+
+
+def test_a_broker_that_never_existed_is_refused(run):
+    result = run("cluster", "give-up", "9")
+    assert (result.exit_code, "broker 9 is not in the cluster" in result.stderr) == (1, True)
