@@ -51,7 +51,7 @@ class AgreedSettings:
                 listed = ", and ".join(
                     f"{value!r} in {_place(source, ids)}" for (value, source), ids in brokers.items()
                 )
-                yield f"{name} is {listed}. The brokers use {agreed!r}"
+                yield f"{name} is {listed}. The brokers use {repr(agreed) if agreed else 'none of these values'}"
 
     def _by_broker(self, image: MetadataImage, name: str) -> dict[int, str]:
         """Return each broker's value, this broker's first."""
