@@ -43,9 +43,12 @@ for seed in sys.argv[1:]:
 
 @pytest.fixture(scope="module")
 def tests_alone(tmp_path_factory):
-    """A directory with the tests but not the sources, so that the tests import the installed package."""
+    """A directory with the tests but not the compiled packages, so that the tests import the installed package."""
     directory = tmp_path_factory.mktemp("tests-alone")
     shutil.copytree(ROOT / "tests", directory / "tests", ignore=shutil.ignore_patterns("__pycache__", "interop"))
+    # These packages have no compiled module, and are installed only below `blumfeld`.
+    for package in ("cli", "testkit", "tools"):
+        shutil.copytree(ROOT / package, directory / package, ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copy(ROOT / "pyproject.toml", directory)
     return directory
 
