@@ -91,7 +91,9 @@ async def check_restored(lab, *, is_consistent):
     output, state = [list(map(int, await lab.read(key, isolation_level="read_committed"))) for key in (OUTPUT, STATE)]
     if output != list(range(max(position, len(output)))):
         raise Violation(f"R4: the restored job is at offset {position}, and its output is {output}")
-    if {each % _KEYS: each for each in state} != {each % _KEYS: each for each in range(position)}:
+    # Unless the restore is consistent, a group goes to its last saved offset, which can be older than the point.
+    state_end = position if is_consistent else max(position, max(state, default=-1) + 1)
+    if {each % _KEYS: each for each in state} != {each % _KEYS: each for each in range(state_end)}:
         raise Violation(f"R4: the restored job is at offset {position}, and its state is {state}")
     is_open = any(lab.replica(key=key).log.producers.first_unstable_offset is not None for key in (OUTPUT, STATE))
     if is_open or (is_consistent and len(output) > position):
