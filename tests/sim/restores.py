@@ -12,6 +12,13 @@ from tools.backup.progress import Progress
 from tools.backup.restore import RestoreOptions
 
 
+async def _latest_saved_offset(bucket, cluster, default):
+    """While the store fails, the offsets that are saved between the points can be older than the newest point."""
+    contents = await read_contents(bucket, cluster, Progress(), RestoreMode.LATEST_OFFSETS)
+    group = contents.manifest.groups.get(stored_job.GROUP)
+    return default if group is None else group.offsets[stored_job.INPUT].offset
+
+
 def restore_job(objects, *, is_consistent, may_lack_objects=False):
     """Return the offset of the restored job, or None if the store lacks objects of it. Raises Violation."""
     position = None
@@ -20,7 +27,8 @@ def restore_job(objects, *, is_consistent, may_lack_objects=False):
         nonlocal position
         bucket = Bucket(lab.store, "s3://simulated", 1000)
         mode = RestoreMode.CONSISTENT if is_consistent else RestoreMode.ALL_RECORDS
-        contents = await read_contents(bucket, await find_cluster(bucket, None), Progress(), mode)
+        cluster = await find_cluster(bucket, None)
+        contents = await read_contents(bucket, cluster, Progress(), mode)
         losses = await find_losses(bucket, contents, Progress())
         losses = [text for key, text in losses.items() if key.topic in stored_job.CONFIGS]
         if losses and not may_lack_objects:
@@ -31,7 +39,10 @@ def restore_job(objects, *, is_consistent, may_lack_objects=False):
             await work.prepare()
             await work.write()
             position = await stored_job.check_restored(lab, is_consistent=is_consistent)
-            if position != (offset := contents.point.groups[stored_job.GROUP].offsets[0].offset):
+            offset = contents.point.groups[stored_job.GROUP].offsets[0].offset
+            if not is_consistent:
+                offset = min(offset, await _latest_saved_offset(bucket, cluster, offset))
+            if position != offset:
                 raise Violation(f"R4: the job was at offset {offset}, and is restored at {position}")
 
     # No scenario has this seed, so the new cluster gets a directory of its own.
