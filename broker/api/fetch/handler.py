@@ -287,7 +287,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
             return True
         min_bytes = max(self._min_bytes, 1) if self._loading else self._min_bytes
         is_empty = self._session is None and not any(part for _, part in self._topics)
-        has_enough = self._size >= min_bytes or self._has_backlog
+        has_enough = self._size >= min_bytes or (self._has_backlog and not self._loading)
         return (self._is_expired or has_enough or is_empty) and not self.needs_the_disk
 
     @property
