@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 
+from broker.agreement.witnesses import INTERVAL_MS, TIMEOUT_MS
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.consumer.consumer import Consumer
 from client.offsets import OffsetAndMetadata
@@ -140,6 +141,9 @@ def test_one_wrong_value_does_no_harm(name, value, role, monkeypatch):
             assert await lab.write_as_usual(acks=1) <= {ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS}
             for node in OTHERS:
                 lab.start(node)
+            await lab.in_sync()
+            # The followers may be in sync before the leader has read their settings.
+            await asyncio.sleep((INTERVAL_MS + TIMEOUT_MS) / 1000)
         await lab.in_sync()
         assert await lab.write_as_usual(acks=-1) == {ErrorCode.NONE}
         await lab.use_coordinators()

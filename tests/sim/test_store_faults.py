@@ -288,7 +288,7 @@ async def test_the_outlook_of_an_unclean_election_does_not_count_uploaded_record
     lab.kill(leader)
     lab.start(follower)
     await asyncio.sleep(5)
-    (outlook,) = await read_outlooks(lab.admin, (await lab.admin.list_topics())[0], [T0])
+    (outlook,) = await read_outlooks(lab.admin, {T0: (await lab.admin.list_topics())[0].partitions[0]})
     assert "all from offset 40 on" in format_outlook(outlook)
 
 

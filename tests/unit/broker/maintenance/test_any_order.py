@@ -100,7 +100,7 @@ class Replicas:
                 producer = self.random.choice((7, 8))
                 data = keyed((b"-1", b"diverged"), producer_id=producer, sequence=offset, transactional=True)
                 batch = self.random.choice((data, marker(producer, self.random.choice(OUTCOMES))))
-                broker.log.append_as_follower(stamped(batch, offset, self.leader_epoch))
+                waiting(partial(broker.log.append_as_follower, stamped(batch, offset, self.leader_epoch)))
         except OSError as error:
             broker.replicas.on_storage_error(error)
         if self.random.random() < 0.5:
