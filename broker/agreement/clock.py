@@ -13,7 +13,7 @@ _UNBOUNDED_MS: Final = 1 << 62
 class AgreedClock:
     """Implements `Clock`. The timestamps that a broker writes and checks come from here.
 
-    The wall time is this machine's unless that disagrees with the median of all machines. Of two clocks that disagree,
+    The wall time is this machine's unless that disagrees with the median of all machines. If only two clocks disagree,
     the later one counts, because a timestamp that is too early would let its record expire too early.
     """
 

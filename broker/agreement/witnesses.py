@@ -99,7 +99,7 @@ class Witnesses:
             return None
         origins, now_ms = self._origins(recent), self._clock.now_ms()
         times = sorted([self._clock.host.wall_ms(), *(each + now_ms for each in origins)])
-        # Of two clocks either may be wrong. Of three, the one in the middle is right.
+        # With two clocks, either may be wrong. With three, the median is right.
         return AgreedTime(times[(len(times) - 1) // 2], times[len(times) // 2], has_witness=bool(origins))
 
     def _recent(self) -> dict[int, _Reading]:

@@ -334,7 +334,7 @@ async def _start_unless_stopped(stop: asyncio.Event, start: Awaitable[None]) -> 
 def _on_loop_exception(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
     """Log an exception of a callback or a request handler, and exit if it is a failed assertion."""
     error = context.get("exception")
-    # If a connect is cancelled just as its TLS handshake begins, uvloop leaves the handshake's future to nobody.
+    # If a connect is cancelled just as its TLS handshake begins, uvloop never awaits the handshake's future.
     if isinstance(error, ConnectionError) and type(context.get("future")) is asyncio.Future:
         log.debug("an abandoned connection has ended: %r", error)
         return
