@@ -31,6 +31,10 @@ class AgreedSettings:
             self._other_files[broker_id], self._configs = dict(texts), None
         return is_new
 
+    def knows_another_file(self, image: MetadataImage) -> bool:
+        """Return whether `values` rests on a second file. A broker before 0.8.0 sends no values."""
+        return any(file for broker_id, file in self._other_files.items() if broker_id in image.brokers)
+
     def values(self, image: MetadataImage) -> Mapping[str, str]:
         """Return the value that holds for each agreed key. The result is the same object until a value changes."""
         if self._configs is not image.configs or self._brokers is not image.brokers:

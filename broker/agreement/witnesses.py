@@ -1,7 +1,7 @@
 """Reads the clock, the settings and the metadata offset of every other broker, and serves this broker's own.
 
 A witness is a broker on another machine that has responded in the last seconds. Replicated records are removed only
-while there is a witness, and by the clocks and settings of both.
+while there is a witness, and by two clocks and two files. A broker of 0.7.0 sends only its clock.
 
 Differs from Kafka, where each replica applies retention, compacts and expires producers by its own clock and file.
 """
@@ -71,6 +71,7 @@ class Witnesses:
         self._silent_since_ms: dict[int, int] = {}
         #: Those among them that have been silent for longer than a witness counts.
         self.unreachable: tuple[int, ...] = ()
+        self._witnessed_ms = clock.now_ms()
         self._skewed: set[int] = set()
         self._differences: list[str] = []
         self._wakeup = Wakeup()
@@ -99,8 +100,9 @@ class Witnesses:
             return None
         origins, now_ms = self._origins(recent), self._clock.now_ms()
         times = sorted([self._clock.host.wall_ms(), *(each + now_ms for each in origins)])
+        has_witness = bool(origins) and self._settings.knows_another_file(image)
         # With two clocks, either may be wrong. With three, the median is right.
-        return AgreedTime(times[(len(times) - 1) // 2], times[len(times) // 2], has_witness=bool(origins))
+        return AgreedTime(times[(len(times) - 1) // 2], times[len(times) // 2], has_witness)
 
     def _recent(self) -> dict[int, _Reading]:
         since_ms = self._clock.now_ms() - WITNESS_MS
@@ -135,6 +137,10 @@ class Witnesses:
     def differences(self) -> Iterator[str]:
         """Describe each agreed key whose value differs between brokers."""
         return self._settings.differences(self._image())
+
+    def absent_ms(self) -> int:
+        """Return how long ago the last round with a witness ended."""
+        return self._clock.now_ms() - self._witnessed_ms
 
     # Asking.
 
@@ -185,6 +191,8 @@ class Witnesses:
         # The clock of a broker that is down goes on by this broker's monotonic time, and still decides a tie.
         recent = self._origins(self._recent())
         self._clock.set_origins(recent if len(recent) > 1 else self._origins(self._readings))
+        if (time := self._agreed_time()) is not None and time.has_witness:
+            self._witnessed_ms = self._clock.now_ms()
         logged, self._differences = self._differences, list(self.differences())
         for text in self._differences:
             if text not in logged:

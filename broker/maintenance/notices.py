@@ -27,7 +27,7 @@ class Notice(NamedTuple):
 
 _NO_WITNESS: Final = Notice(
     "no other broker confirms this broker's clock, settings and metadata",
-    "start or reconnect another broker. Until then, blumfeld topic delete-records frees space",
+    "start, reconnect or upgrade another broker. Until then, blumfeld topic delete-records frees space",
 )
 _NOT_COMMITTED: Final = Notice("the records are not committed", "bring enough replicas back in sync")
 _OPEN_TRANSACTION: Final = Notice("a transaction is open", "see blumfeld transaction hanging")
@@ -59,6 +59,7 @@ def _find_overdue(
     retention_ms = wall_ms - GRACE_MS - 2 * properties.integer("log.retention.check.interval.ms")
     compaction_ms = wall_ms - GRACE_MS - 2 * properties.integer("log.cleaner.backoff.ms")
     late: dict[tuple[str, Notice], list[str]] = {}
+    waiting: list[str] = []
     budget = Budget()
     for partition in partitions:
         log, state = partition.log, partition.image
@@ -68,17 +69,32 @@ def _find_overdue(
             and partition.tiers.remote is None
             and not partition.tiers.is_in_snapshot
         ):
-            kinds = ["retention"] * (state.leader == broker_id and _is_past_retention(log, retention_ms))
-            kinds += ["compaction"] * _is_past_compaction_lag(log, compaction_ms)
-            for kind in kinds:
-                cause = next(_causes(kind, partition, witnesses, properties))
-                late.setdefault((kind, cause), []).append(f"{partition.topic}/{partition.partition}")
+            name, leads = f"{partition.topic}/{partition.partition}", state.leader == broker_id
+            if witnesses.time_for(state) is None:
+                # Without a witness no arrivals are noted, so what is overdue is unknown.
+                if witnesses.absent_ms() > GRACE_MS and _removes_records(log, leads=leads):
+                    waiting.append(name)
+            else:
+                kinds = ["retention"] * (leads and _is_past_retention(log, retention_ms))
+                kinds += ["compaction"] * _is_past_compaction_lag(log, compaction_ms)
+                for kind in kinds:
+                    late.setdefault((kind, next(_causes(kind, log, properties))), []).append(name)
         if budget.spend():
             yield
-    return [
+    notices = [
         Notice(f"the {kind} of {_listed(names)} is overdue on broker {broker_id}, because {cause.text}", cause.cure)
         for (kind, cause), names in late.items()
     ]
+    if waiting:
+        text = f"retention and compaction of {_listed(waiting)} wait on broker {broker_id}, because {_NO_WITNESS.text}"
+        notices.append(Notice(text, _NO_WITNESS.cure))
+    return notices
+
+
+def _removes_records(log: PartitionLog, *, leads: bool) -> bool:
+    config = log.config
+    has_retention = config.deletes and max(config.retention_ms, config.retention_bytes) >= 0
+    return log.log_start_offset < log.log_end_offset and (config.compacted or (leads and has_retention))
 
 
 def _is_past_retention(log: PartitionLog, wall_ms: int) -> bool:
@@ -99,10 +115,7 @@ def _has_arrived(log: PartitionLog, offset: int, wall_ms: int) -> bool:
     return arrival_ms is not None and arrival_ms < wall_ms
 
 
-def _causes(kind: str, partition: Partition, witnesses: Witnesses, properties: BrokerProperties) -> Iterator[Notice]:
-    log = partition.log
-    if witnesses.time_for(partition.image) is None:
-        yield _NO_WITNESS
+def _causes(kind: str, log: PartitionLog, properties: BrokerProperties) -> Iterator[Notice]:
     if kind == "compaction":
         if not properties.boolean("log.cleaner.enable"):
             yield _DISABLED

@@ -4,11 +4,13 @@ import os
 import re
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
 
-from blumfeld.sync import Admin
+from blumfeld.sync import Admin, Producer
+from broker.agreement.witnesses import INTERVAL_MS
 from cluster.metadata.releases import CURRENT, RELEASES
 from testkit.local.cluster import secure
 from tests.e2e import replay
@@ -128,6 +130,24 @@ def test_controllers_can_be_upgraded_after_the_brokers(tmp_path_factory, tmp_pat
             restart(1)
         load.check()
         assert "differently" not in logs()
+
+
+def test_a_wrong_file_of_the_first_upgraded_broker_deletes_nothing(tmp_path_factory, tmp_path):
+    earlier = os.environ | {"PYTHONPATH": str(extract(LAST_RELEASE, tmp_path_factory.mktemp("release")))}
+    with served_nodes(tmp_path) as nodes:
+        settings = (nodes.voters(1, 2, 3), "log.retention.check.interval.ms=200")
+        cluster = ("-b", nodes.client_address(1))
+        nodes.start(1, "broker,controller", *settings, "log.retention.ms=1")
+        for node_id in (2, 3):
+            nodes.start(node_id, "broker,controller", *settings, environment=earlier)
+        creation = ("topic", "create", "orders", "-p", "3", "-r", "3", *cluster)
+        wait_for(lambda: blumfeld(*creation, check=False).returncode == 0 or None, "three brokers", 60)
+        with Producer(bootstrap_servers=cluster[1]) as producer:
+            for partition in range(3):
+                producer.send("orders", b"order", partition=partition)
+        # Broker 1 leads one partition, and reads the other brokers' clocks in this time.
+        time.sleep(2 * INTERVAL_MS / 1000)
+        assert blumfeld("consume", "orders", "--from", "beginning", "-e", *cluster).stdout.count("order") == 3
 
 
 def test_the_last_release_and_this_one_make_the_same_records_of_one_journal(tmp_path):

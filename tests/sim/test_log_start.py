@@ -146,22 +146,24 @@ async def notices(lab):
     return [each.text for each in (await lab.log_dir()).notices]
 
 
-@simulated()
-async def test_overdue_retention_is_reported_with_its_cause(lab):
-    await lab.create(**LOCAL, retention_ms=10_000)
-    await lab.write(range(30))
-    await asyncio.sleep(1)
-    leader, *others = lab.state().replicas
-    for node in others:
-        lab.kill(node)
-    await asyncio.sleep(15)
-    assert await notices(lab) == []
-    await asyncio.sleep(60)
-    (text,) = await notices(lab)
-    assert text.startswith(f"the retention of t/0 is overdue on broker {leader}, because no other broker confirms")
-    lab.start(others[0])
-    await asyncio.sleep(3)
-    assert await notices(lab) == []
+@pytest.mark.parametrize("limit", [{"retention_ms": 10_000}, {"retention_ms": -1, "retention_bytes": 10**6}], ids=str)
+def test_retention_that_waits_for_a_witness_is_reported(limit):
+    async def story(lab):
+        await lab.create(**LOCAL, **limit)
+        await lab.write(range(30))
+        leader, *others = lab.state().replicas
+        for node in others:
+            lab.kill(node)
+        await asyncio.sleep(15)
+        assert await notices(lab) == []
+        await asyncio.sleep(60)
+        (text,) = await notices(lab)
+        assert text.startswith(f"retention and compaction of t/0 wait on broker {leader}, because no other broker")
+        lab.start(others[0])
+        await asyncio.sleep(3)
+        assert await notices(lab) == []
+
+    TieredCluster({}).run(story)
 
 
 @simulated(log_cleaner_enable=False, log_cleaner_backoff_ms=500)
