@@ -6,7 +6,6 @@ then write the clean-shutdown marker.
 """
 
 import asyncio
-import errno
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
@@ -23,6 +22,7 @@ from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.maintenance.deleted_records import DeletedRecords
 from broker.maintenance.disk_watchdog import DiskWatchdog
+from broker.maintenance.full_disk import FullDisk
 from broker.maintenance.log_maintenance import LogMaintenance
 from broker.maintenance.moved_logs import retire_moved_logs
 from broker.maintenance.notices import find_notices
@@ -77,12 +77,10 @@ log = logging.getLogger(__name__)
 UNFENCE_TIMEOUT_MS = 24 * 3600 * 1000
 CONTROLLED_SHUTDOWN_MS = 10_000
 CONNECTIONS_GRACE_MS = 2000
-#: How long a broker that must restart, or has a full disk, waits for its leaderships to move.
+#: How long a broker that must restart waits for its leaderships to move.
 HAND_OVER_MS = 2000
-#: How often a broker with a full or hung disk checks whether it can resume.
+#: How often a broker that waits for its disk checks whether it can restart.
 DISK_RETRY_MS = 200
-#: How often the broker checks that the supervisor has not released the disk reserve for the controller.
-RESERVE_CHECK_MS = 500
 #: File descriptors that are reserved for logs and for connections to other nodes.
 FILES_RESERVED = 1024
 
@@ -140,7 +138,6 @@ class BrokerServer:
         self._restart = restart
         self._reserve = DiskReserve(disk, self._properties.integer("blumfeld.disk.reserve.bytes"))
         self.disk_watchdog = DiskWatchdog(disk, clock, self._properties.integer("blumfeld.disk.timeout.ms"))
-        self._is_waiting_for_space = False
         self._stopping: asyncio.Future[None] | None = None
         self._restarting: asyncio.Future[None] | None = None
         self._link_settings = LinkSettings(
@@ -244,7 +241,6 @@ class BrokerServer:
         )
         self._assemble(logs, deleted_records, identity)
         assert self._link is not None, "_assemble creates the link"
-        self._check_reserve()
         self._link.start()
         await self._link.wait_unfenced(UNFENCE_TIMEOUT_MS)
         self._connections.start()
@@ -385,7 +381,7 @@ class BrokerServer:
             followers=followers,
             group_commit=group_commit,
             fail_stop=self._fail_stop,
-            on_disk_full=self._on_disk_full,
+            on_disk_full=lambda error: full_disk.on_full(error),
             on_damage=self._on_damage,
             exit_disk_full=self._exit_disk_full,
             objects=self._objects,
@@ -425,6 +421,15 @@ class BrokerServer:
             is_short_of_space=lambda: maintenance.is_short_of_space,
             unreachable_brokers=lambda: witnesses.unreachable,
         )
+        full_disk = FullDisk(
+            broker_id=config.node_id,
+            reserve=self._reserve,
+            replicas=replicas,
+            link=link,
+            clock=clock,
+            restart_with_space=self._restart_with_space,
+        )
+        full_disk.check_space()
         failover = FailoverTracker(clock, link, lambda ms: link.wait_offset(link.image.offset + 1, ms))
         followers.watch(failover)
         coordinators = BrokerCoordinators(
@@ -523,7 +528,7 @@ class BrokerServer:
             ("deleted-records", deleted_records.run(lambda: maintenance.is_short_of_space)),
             ("moved-logs", retire_moved_logs(replicas, repair.copies, clock)),
             ("scrubber", scrubber.run()),
-            ("disk-reserve", self._watch_reserve()),
+            ("full-disk", full_disk.run()),
             ("disk-watchdog", self._watch_disk()),
             *maintenance.tasks(),
             *(() if self._tiering is None else self._tiering.tasks()),
@@ -608,40 +613,20 @@ class BrokerServer:
         assert self._repair is not None, "logs are read only after _assemble"
         self._repair.on_unreadable(error)
 
-    async def _watch_reserve(self) -> None:
-        while not self._is_waiting_for_space:
-            self._check_reserve()
-            await self._clock.sleep_ms(RESERVE_CHECK_MS)
+    async def _restart_with_space(self) -> None:
+        """Leave the service with a full disk by a controlled shutdown, which nodes before 0.8.0 know too.
 
-    def _check_reserve(self) -> None:
-        try:
-            if not self._reserve.hold():
-                raise OSError(errno.ENOSPC, "no space for the reserve")
-        except OSError as error:
-            self._on_storage_error(error)
-
-    def _on_disk_full(self, error: OSError) -> None:
-        if not self._is_waiting_for_space:
-            self._is_waiting_for_space = True
-            self._reserve.release()
-            log.error(
-                "the disk of the log directory is full (%s): appends are refused until compaction or retention frees "
-                "space, or you delete a topic or records, shorten a retention or enlarge the disk",
-                error,
-            )
-            self._spawner.spawn(self._wait_for_space(), "full-disk")
-
-    async def _wait_for_space(self) -> None:
-        """Hand over the leaderships, keep applying deletions, and restart when the disk has free space.
-
-        Partitions that no other broker can lead stay readable here. A controlled shutdown cannot be cancelled, so the
-        broker can only come back as a new process, also after it was fenced.
+        That cannot be cancelled, so the broker can only come back as a new process, also after it was fenced.
         """
         link = self._images()
-        await self._stand_by_until(lambda: link.is_fenced_for_good or self._reserve.has_space_to_resume())
+        await self._stand_by_until(lambda: link.is_fenced_for_good or self._has_space())
         reason = "it was fenced while its disk was full" if link.is_fenced_for_good else "the disk has free space again"
         # Stopping cancels the spawner's tasks, so this task is not one of them.
         self._restarting = asyncio.ensure_future(self._stop_and_restart(reason))
+
+    def _has_space(self) -> bool:
+        assert self._replicas is not None, "the disk is watched only after _assemble"
+        return not self._replicas.is_disk_full or self._reserve.has_space_to_resume()
 
     async def _stop_and_restart(self, reason: str) -> None:
         """Stop cleanly. After a crash, a partition that only this broker had in sync would wait for the others."""
@@ -655,7 +640,7 @@ class BrokerServer:
             self._restart(reason)
 
     async def _watch_disk(self) -> None:
-        """Leave the service while the disk hangs, as with a full disk."""
+        """Leave the service while the disk hangs."""
         await self.disk_watchdog.wait_until_hung()
         log.error(
             "the disk of the log directory has not completed an operation in %d s (blumfeld.disk.timeout.ms): this "

@@ -2,7 +2,7 @@
 
 A proposal is accepted only from the current incarnation of the current leader, with the current leader epoch and
 partition epoch. A retry of a proposal that was already applied returns the current state. A replica can join the ISR
-only if its broker is unfenced, not shutting down, and still the incarnation that the leader saw catching up.
+only if its broker is unfenced, not shutting down, not full, and still the incarnation that the leader saw catching up.
 
 Differs from Kafka: a leader whose log lacks records, or which its followers cannot reach, may propose an ISR without
 itself, and so hand over.
@@ -61,7 +61,7 @@ def _alter(
         return _failed(item, code), None
     target = isr
     if ineligible_reason(leader) is not None and len(isr) > 1:
-        # A leader that is shutting down hands over as soon as another replica has caught up.
+        # A leader that is shutting down or has a full disk hands over as soon as another replica has caught up.
         target = tuple(member for member in isr if member != leader)
     request = PartitionChangeRequest(
         _describe_change(leader, item, partition, isr), isr=target, recovery_state=item.recovery_state

@@ -23,6 +23,7 @@ from cluster.metadata.commands import (
     ElectionType,
     ElectLeaders,
     RegisterBroker,
+    SetDiskFull,
     UpdateFeature,
 )
 from cluster.metadata.features import KRAFT_VERSION
@@ -66,7 +67,7 @@ BARRIER_TIMEOUT_MS = 30_000
 RETRY_MS = 50
 
 #: Commands that a broker may submit only for its own id.
-_OWN_BROKER_ONLY = (RegisterBroker, BeginControlledShutdown, AlterPartitions, AllocateProducerIds)
+_OWN_BROKER_ONLY = (RegisterBroker, BeginControlledShutdown, SetDiskFull, AlterPartitions, AllocateProducerIds)
 
 _REQUEST = codec(SubmitRequest)
 _RESPONSE = codec(SubmitResponse)

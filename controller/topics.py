@@ -283,7 +283,7 @@ def _check_assignment(context: Context, number: int, replicas: tuple[int, ...], 
     elif len(replicas) != replication_factor:
         problem = f"it has {len(replicas)} replicas and the others have {replication_factor}"
     elif not any(context.image.brokers[broker_id].active for broker_id in replicas):
-        problem = "all its brokers are fenced or shutting down"
+        problem = "all its brokers are fenced, are shutting down or have a full disk"
     if problem:
         raise KafkaError(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT, f"the assignment of partition {number} is invalid: {problem}"

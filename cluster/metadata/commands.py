@@ -156,6 +156,15 @@ class BeginControlledShutdown(CommandOf[ShutdownProgress]):
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
+class SetDiskFull(CommandOf[Done]):
+    """Take a broker whose disk is full out of the ISRs wherever another replica can lead, or let it join them again."""
+
+    broker_id: int
+    broker_epoch: int
+    is_full: bool
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
 class UnregisterBroker(CommandOf[Done]):
     """Remove a broker's registration. Its replicas stay assigned to it."""
 
@@ -461,6 +470,7 @@ Command = (
     | UnfenceBroker
     | FenceBroker
     | BeginControlledShutdown
+    | SetDiskFull
     | UnregisterBroker
     | CreateTopics
     | DeleteTopics

@@ -69,6 +69,8 @@ class BrokerImage:
     directory_epoch: int = 0
     #: The value of blumfeld.machine.
     machine_name: str | None = None
+    #: Whether the broker refuses appends for lack of space. It then leads only where no other replica can.
+    is_disk_full: bool = False
 
     @property
     def machine(self) -> str:
@@ -78,7 +80,7 @@ class BrokerImage:
     @property
     def active(self) -> bool:
         """Whether the broker is eligible to lead a partition or join an ISR (KIP-841)."""
-        return not self.fenced and not self.in_controlled_shutdown
+        return not (self.fenced or self.in_controlled_shutdown or self.is_disk_full)
 
     def has_lost_disk(self, directory_id: Uuid | None) -> bool:
         """Return whether registering with the log directory `directory_id` means that the broker lost its data."""
@@ -424,6 +426,7 @@ class _Builder:
             broker,
             fenced=broker.fenced if record.fenced is None else record.fenced,
             in_controlled_shutdown=broker.in_controlled_shutdown if shutdown is None else shutdown,
+            is_disk_full=broker.is_disk_full if record.is_disk_full is None else record.is_disk_full,
         )
 
     def _apply_config(self, record: ConfigRecord) -> None:

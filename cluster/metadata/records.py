@@ -107,6 +107,7 @@ class BrokerRegistrationChangeRecord:
     broker_epoch: int
     fenced: bool | None = None
     in_controlled_shutdown: bool | None = None
+    is_disk_full: bool | None = None
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -37,7 +37,7 @@ V0_6: Final = Release("0.6.0", level=10, rules=8)
 V0_7: Final = Release("0.7.0", level=13, rules=11)
 #: Controllers announce their rules. No reassignment gives up a complete replica for one that is out of sync.
 #: Brokers exchange their settings, and only leaders apply retention.
-#: An automatic unclean election waits for missing replicas.
+#: An automatic unclean election waits for missing replicas. A full disk is a state of its broker.
 V0_8: Final = Release("0.8.0", level=14, rules=12)
 
 #: In ascending order of both numbers.

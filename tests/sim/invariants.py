@@ -264,7 +264,7 @@ class Observer:
             self._check_member(key, broker_id)
             joined = before is not None and broker_id not in before.isr
             broker = self.image.brokers[broker_id]
-            # An election by logs may choose a broker that is shutting down.
+            # An election may choose a broker that has a full disk or is shutting down.
             is_elected = before is not None and not before.isr and not broker.fenced
             if joined and not broker.active and not is_elected:
                 raise Violation(f"S10: broker {broker_id} joined the ISR while {broker}")

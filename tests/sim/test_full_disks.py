@@ -11,6 +11,8 @@ from client.admin.cluster import ElectionType
 from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
+from cluster.metadata.releases import V0_8
+from controller import brokers
 from tests.guarantees.rows import NODES, started
 from tests.sim.test_guarantees import Site
 
@@ -32,7 +34,7 @@ async def fill_disks(site, **topic):
         medium, machine.disk_trouble_until_s = machine.media["broker"], math.inf
         medium.health.capacity = medium.used_bytes()
         machine.running["broker"].server._on_storage_error(OSError(errno.ENOSPC, "full"))
-        await site.until(lambda node=node: site.image.brokers[node].in_controlled_shutdown)
+        await site.until(lambda node=node: not site.image.brokers[node].active)
     assert (state(site).isr, state(site).elr) == ((3,), (2,))
 
 
@@ -67,15 +69,48 @@ def test_records_can_be_deleted_after_an_outage(way, nodes):
     Site(seed=2).run(story)
 
 
-def test_only_the_operator_starts_an_unclean_election_among_brokers_that_are_all_shutting_down():
+def test_only_the_operator_starts_an_unclean_election_among_brokers_whose_disks_are_full():
     async def story(site):
         await fill_disks(site, configs={"unclean.leader.election.enable": "true"})
+        await site.down({2: "stop"})
         await site.down({3: "stop"})
-        await asyncio.sleep(5)
+        await asyncio.sleep(10)
         assert state(site).leader == -1
         assert await site.admin.elect_leaders(ElectionType.UNCLEAN, [KEY]) == {KEY: None}
+        await site.until(lambda: state(site).leader == 1)
+        assert await site.admin.delete_records({KEY: HIGH_WATERMARK}) == {KEY: RECORDS}
+
+    Site(seed=2, failing="brokers").run(story)
+
+
+def test_an_eligible_replica_leads_although_its_disk_is_full():
+    async def story(site):
+        await fill_disks(site)
+        await site.down({3: "stop"})
         await site.until(lambda: state(site).leader == 2)
         assert await site.admin.delete_records({KEY: HIGH_WATERMARK}) == {KEY: RECORDS}
+
+    Site(seed=2).run(story)
+
+
+def incarnations(site):
+    return {each.incarnation_id for each in site.image.brokers.values()}
+
+
+@pytest.mark.parametrize("has_earlier_controller", [False, True])
+def test_brokers_resume_without_a_restart_unless_a_node_runs_an_earlier_release(monkeypatch, has_earlier_controller):
+    if has_earlier_controller:
+        monkeypatch.setattr(brokers, "V0_8", V0_8._replace(rules=V0_8.rules + 1))
+
+    async def story(site):
+        await fill_disks(site)
+        before = incarnations(site)
+        for machine in site.world.machines.values():
+            machine.media["broker"].health.capacity = None
+        await site.until(lambda: len(state(site).isr) == 3)
+        async with site.client(Producer) as producer:
+            assert (await (await producer.send(KEY.topic, b"order"))).offset == RECORDS
+        assert len(before & incarnations(site)) == (0 if has_earlier_controller else 3)
 
     Site(seed=2).run(story)
 
@@ -92,7 +127,7 @@ def test_writes_resume_after_a_crash_of_two_brokers_while_the_disk_of_the_third_
     Site(seed=2, failing="brokers").run(story)
 
 
-def test_a_leader_that_restarts_with_free_space_does_not_wait_for_a_stopped_replica():
+def test_a_leader_with_free_space_again_does_not_wait_for_a_stopped_replica():
     async def story(site):
         await fill_disks(site)
         await site.down({2: "stop"})
@@ -139,8 +174,10 @@ async def create_compacted(site, name=KEY.topic):
 def test_disks_that_a_compacted_topic_fills_free_themselves():
     async def story(site):
         await create_compacted(site)
+        before = incarnations(site)
         latest = await overwrite(site, 150, 30)
-        assert site.world.observer.coverage["fail-stops"], "no disk was full"
+        assert any(each.text.endswith("has a full disk") for each in await site.admin.describe_history(limit=1000))
+        assert incarnations(site) == before
         assert await latest_values(site) == latest
 
     small_disks(16 * 2**20).run(story)

@@ -23,7 +23,7 @@ _INCIDENTS_MAX: Final = 20
 _CONSEQUENCE_MS: Final = 15_000
 _SHUT_DOWN: Final = "shut down"
 #: The decisions with which a broker leaves the service, and their words in an incident.
-_DEPARTURES: Final = {"is fenced": "failed", "is shutting down": _SHUT_DOWN}
+_DEPARTURES: Final = {"is fenced": "failed", "is shutting down": _SHUT_DOWN, "has a full disk": "ran out of disk space"}
 
 
 class Source(StrEnum):

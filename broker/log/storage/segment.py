@@ -288,11 +288,15 @@ class Segment:
         try:
             file.pwrite((buffer,), position)
         except OSError:
-            file.truncate(position)
-            self.sync_truncation()
+            self.drop_unindexed()
             raise
         self._files.appended_bytes += len(buffer)
         return position
+
+    def drop_unindexed(self) -> None:
+        """Remove the bytes for which `index_batch` was not called, because a write has failed. Blocks."""
+        self.keep_open().truncate(self.size)
+        self.sync_truncation()
 
     def sync_truncation(self) -> None:
         """Sync a truncation, so that the old data cannot reappear among new data. Blocks."""

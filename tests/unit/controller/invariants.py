@@ -56,7 +56,7 @@ def _check_partition(image: MetadataImage, where: str, partition: PartitionImage
     dead = [member for member in sorted(isr) if member not in image.brokers or image.brokers[member].fenced]
     assert not dead, f"{where}: {dead} are in the ISR and not alive"
     if partition.leader == NO_LEADER:
-        eligible = [member for member in sorted(isr or elr) if _active(image, member)]
+        eligible = [member for member in sorted(isr or elr) if _can_lead(image, member)]
         assert not eligible, f"{where} has no leader although {eligible} could lead"
     assert not isr.intersection(partition.last_known_elr), f"{where}: ISR and last known ELR overlap"
 
@@ -89,6 +89,6 @@ def _check_registrations(old: MetadataImage, new: MetadataImage) -> None:
                 assert broker_id not in partition.isr, f"broker {broker_id} was unfenced inside the ISR of {where}"
 
 
-def _active(image: MetadataImage, broker_id: int) -> bool:
+def _can_lead(image: MetadataImage, broker_id: int) -> bool:
     broker = image.brokers.get(broker_id)
-    return broker is not None and broker.active
+    return broker is not None and not broker.fenced and not broker.in_controlled_shutdown

@@ -21,6 +21,7 @@ from cluster.metadata.commands import (
     NewPartitions,
     NewTopic,
     PartitionReassignment,
+    SetDiskFull,
     TopicReference,
     UnregisterBroker,
 )
@@ -74,6 +75,11 @@ class Histories(RuleBasedStateMachine):
     def shut_down(self, broker_id: int) -> None:
         if broker_id in self.image.brokers:
             self.world.do(BeginControlledShutdown(broker_id=broker_id, broker_epoch=self.world.epoch(broker_id)))
+
+    @rule(broker_id=BROKERS, is_full=st.booleans())
+    def fill_disk(self, broker_id, is_full):
+        if broker_id in self.image.brokers:
+            self.world.do(SetDiskFull(broker_id=broker_id, broker_epoch=self.world.epoch(broker_id), is_full=is_full))
 
     @rule(broker_id=BROKERS)
     def unregister(self, broker_id: int) -> None:

@@ -4,6 +4,7 @@ import pytest
 
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
+from cluster.records import batch
 from tests.sim.disk import Medium, SimDisk
 from tests.unit.broker.log.logs import (
     CLUSTER,
@@ -70,3 +71,16 @@ def test_a_full_disk_takes_the_edits_that_free_space() -> None:
     assert apply_retention(log, NOW, 3) == 2
     assert medium.find(f"{PARTITION}/{0:020}.log") is None
     assert medium.find(directory.delete_partition(PARTITION)) is not None
+
+
+def test_a_batch_whose_gap_entry_does_not_fit_leaves_no_bytes_in_the_segment():
+    medium = Medium(seed=1)
+    log = open_directory(medium).create_partition(PARTITION, TOPIC_ID, SMALL)
+    append(log, b"first")
+    after_gap = plain(b"1" * 100, timestamp=NOW)
+    batch.stamp(after_gap, 5, 0, 0)
+    medium.health.capacity = medium.used_bytes() + len(after_gap)
+    with pytest.raises(OSError, match="space"):
+        log.append_as_follower(after_gap)
+    assert log.log_end_offset == 1
+    assert log.files.disk.file_size(log.segments.active.path(".log")) == log.size_bytes
