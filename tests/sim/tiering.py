@@ -49,6 +49,7 @@ _WEATHERS = (
     StoreWeather(fails=0.05, hangs=0.01, repeats=0.3),
 )
 _OUTAGES = (StoreWeather(fails=1.0, repeats=0.3), StoreWeather(hangs=1.0, repeats=0.3))
+_TROUBLES_S = (0.3, 1.0, 4.0)
 
 
 def entries_in(objects, remote):
@@ -140,20 +141,32 @@ class Tiering:
         self._consider_moment()
 
     async def _trouble(self):
+        # Between outages, few short runs upload enough for another store to matter. So half of the runs wait for that.
+        if self._random.random() < 0.5 and await self._world.wait_for(
+            self._has_uploads, self._world.scenario.duration_s
+        ):
+            await self._replace_store()
         while True:
             self._store.weather = self._random.choice(_WEATHERS)
             await asyncio.sleep(self._random.uniform(2.0, 8.0))
-            # A cluster without uploaded records and copies accepts any store. Those of the job never expire.
-            output = self._world.observer.image.topic(stored_job.OUTPUT.topic)
-            remote = output and output.partitions[0].remote
-            if remote and remote.sequence > 2 and self._random.random() < 0.4:
-                self._store.objects, self._is_emptied = {}, self._random.random() < 0.5
-                self._world.observer.count("stores emptied" if self._is_emptied else "stores swapped")
+            if self._has_uploads() and self._random.random() < 0.4:
+                await self._replace_store()
             else:
                 self._store.weather = self._random.choice(_OUTAGES)
                 self._world.observer.count("store outages")
-            await asyncio.sleep(self._random.choice((0.3, 1.0, 4.0)))
-            self._put_back()
+                await asyncio.sleep(self._random.choice(_TROUBLES_S))
+
+    def _has_uploads(self):
+        """A cluster without uploaded records and copies accepts any store. Those of the job never expire."""
+        output = self._world.observer.image.topic(stored_job.OUTPUT.topic)
+        remote = output and output.partitions[0].remote
+        return bool(remote) and remote.sequence > 2
+
+    async def _replace_store(self):
+        self._store.objects, self._is_emptied = {}, self._random.random() < 0.5
+        self._world.observer.count("stores emptied" if self._is_emptied else "stores swapped")
+        await asyncio.sleep(self._random.choice(_TROUBLES_S))
+        self._put_back()
 
     def _put_back(self):
         if self._store.objects is not self._right:
