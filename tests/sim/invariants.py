@@ -264,8 +264,9 @@ class Observer:
             self._check_member(key, broker_id)
             joined = before is not None and broker_id not in before.isr
             broker = self.image.brokers[broker_id]
-            # An election may choose a broker that has a full disk or is shutting down.
-            is_elected = before is not None and not before.isr and not broker.fenced
+            # An election by logs may choose a broker that is shutting down, and any election one with a full disk.
+            succeeds = broker.is_disk_full and before is not None and broker_id in before.elr
+            is_elected = state.isr == (broker_id,) and not broker.fenced and (succeeds or not (before and before.isr))
             if joined and not broker.active and not is_elected:
                 raise Violation(f"S10: broker {broker_id} joined the ISR while {broker}")
         leading = self._current_leader(key, state)
