@@ -43,9 +43,8 @@ def console(
       blumfeld console -b kafka:9093 -F admin.properties --host 0.0.0.0 --allow-host console.example.org
     """
     from cli import failures
+    from testkit.local.console import serve
     from testkit.local.console_process import TOKEN_VARIABLE, listen
-    from testkit.local.node_control import LocalNodeControl
-    from tools.console.server import serve
     from tools.http.access import AccessPolicy
 
     token = os.environ.pop(TOKEN_VARIABLE, None) or None
@@ -59,8 +58,7 @@ def console(
     policy = AccessPolicy(token=token, hosts=frozenset(name.lower() for name in (*names, host)), read_only=read_only)
     if descriptor is None:
         click.echo(announcement(names[0] if names else None, host, address, bound_port, token))
-    nodes = None if registry.directory is None else LocalNodeControl(registry.directory)
-    failures.run(serve(registry, listener, policy, nodes))
+    failures.run(serve(registry, listener, policy))
 
 
 def announcement(name: str | None, host: str, address: str, port: int, token: str | None) -> str:

@@ -261,6 +261,8 @@ MOVED: Final = {
     "node.console.access": "tools.http.access",
     "node.console.arguments": "tools.http.arguments",
     "node.console.record_filter": "tools.reports.record_filter",
+    "node.console.server": "testkit.local.console",
+    "node.console.session": "testkit.local.console",
     "node.container_settings": "cli.container.settings",
     "node.container_topics": "cli.container.topics",
     "node.cut_net": "testkit.local.network_faults",

@@ -1,5 +1,6 @@
 """Programs that use the former names of modules, functions, classes and attributes keep working, with a warning."""
 
+import asyncio
 import inspect
 import subprocess
 import sys
@@ -9,6 +10,8 @@ from importlib import import_module
 import pytest
 
 from cluster.former_names.tables import MOVED, RENAMED, REPLACED_BY_PACKAGE
+from tools.registry_target import RegistryTarget
+from tools.target import Target
 
 pytestmark = pytest.mark.filterwarnings("ignore:.* has a new name:DeprecationWarning")
 
@@ -103,3 +106,13 @@ def test_a_former_entry_point_still_runs():
         return done.returncode, done.stderr.splitlines()[-1:]
 
     assert outcome("node.keeper") == outcome(MOVED["node.keeper"])
+
+
+def test_the_former_session_of_the_console_controls_a_local_cluster(tmp_path):
+    from node.console.session import Session
+
+    async def actions():
+        target = Target(bootstrap_servers="127.0.0.1:1", timeout_ms=1000, settings={})
+        return Session(RegistryTarget(target=target, directory=tmp_path)).nodes.actions
+
+    assert "kill" in asyncio.run(actions())
