@@ -226,6 +226,7 @@ class BrokerServer:
             raise StartRefused(f"log directory {self._config.log_dir}: {error}") from None
         self._logs = logs
         deleted_records = DeletedRecords(logs.files, self._clock, self._properties)
+        deleted_records.start_watching()
         self._load(logs)
         identity = BrokerIdentity(
             broker_id=self._config.node_id,

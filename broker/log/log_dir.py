@@ -12,11 +12,11 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from itertools import count
-from typing import Final
+from typing import Final, NamedTuple
 
 from broker.log import names
 from broker.log.catalog.catalog import Catalog
-from broker.log.catalog.copies import read_copies, read_sequence
+from broker.log.catalog.copies import Extents, read_copies, read_sequence
 from broker.log.catalog.edits import Contents, parse, render_whole
 from broker.log.catalog.entry import LogEntry
 from broker.log.catalog.exports import exported_files
@@ -56,20 +56,40 @@ class WrongDirectory(Exception):
     """The directory belongs to another cluster, node or process, or its owner cannot be determined."""
 
 
+class _Found(NamedTuple):
+    """What a start finds in a log directory before it loads any log."""
+
+    #: The broker epoch in the clean shutdown marker.
+    clean_epoch: int | None
+    stored: Contents
+    extents: Extents
+    is_of_earlier_release: bool
+    has_lost_catalog: bool
+    names: list[str]
+
+
+def _read_directory(disk: Disk) -> _Found:
+    clean_epoch = _take_clean_shutdown(disk)
+    stored, extents = read_copies(disk)
+    is_earlier = importer.is_of_earlier_release(disk)
+    has_lost_catalog = stored is None and not is_earlier
+    if stored is None or is_earlier:
+        # Above the sequence number of any file that is not replaced yet.
+        stored, extents = Contents(max(read_sequence(disk), 0 if stored is None else stored.sequence), {}), {}
+    return _Found(clean_epoch, stored, extents, is_earlier, has_lost_catalog, disk.listdir(""))
+
+
 class LogDir:
     """Created by `open_log_dir`. Holds the directory lock until `close`."""
 
-    def __init__(self, disk: Disk, lock: File, meta: MetaProperties, clean_epoch: int | None) -> None:
+    def __init__(self, disk: Disk, lock: File, meta: MetaProperties, found: _Found) -> None:
         self.disk = disk
         self.meta = meta
         self.logs: dict[TopicPartition, PartitionLog] = {}
-        stored, extents = read_copies(disk)
-        self._is_earlier = importer.is_of_earlier_release(disk)
+        self._is_earlier = found.is_of_earlier_release
         #: Whether both files of the catalog are missing, corrupt or old, so that the logs are imported.
-        self.has_lost_catalog = stored is None and not self._is_earlier
-        if stored is None or self._is_earlier:
-            # Above the sequence number of any file that is not replaced yet.
-            stored, extents = Contents(max(read_sequence(disk), 0 if stored is None else stored.sequence), {}), {}
+        self.has_lost_catalog = found.has_lost_catalog
+        stored, extents, clean_epoch = found.stored, found.extents, found.clean_epoch
         #: The file of the catalog that is missing, corrupt or behind the other. A crash during a write can cause that.
         self.outdated_copies = [name for name in names.CATALOGS if extents and name not in extents]
         #: The broker epoch at the last shutdown if that was clean. None otherwise, and on the first start.
@@ -78,13 +98,12 @@ class LogDir:
         #: For each imported log whose files disagree on its start offset, the offset that was not taken.
         self.other_starts: dict[TopicPartition, int] = {}
         self.catalog = Catalog(disk, stored, extents)
-        found = disk.listdir("")
         #: Directories of deleted partitions that have not been removed yet, each with the job that names it so.
-        self._deleted: dict[str, Job[None] | None] = dict.fromkeys(filter(names.is_deleted_directory, found))
+        self._deleted: dict[str, Job[None] | None] = dict.fromkeys(filter(names.is_deleted_directory, found.names))
         #: Directories of stray logs, by partition number and topic id. Only the user removes them.
         self.strays: dict[tuple[int, Uuid], str] = {
             (stray[0].partition, stray[1]): name
-            for name in found
+            for name in found.names
             if (stray := names.parse_stray_directory(name)) is not None
         }
         #: Directories that are named like logs, but are not in the catalog. They stay as they are until `claim`.
@@ -411,7 +430,7 @@ def open_log_dir(disk: Disk, *, cluster_id: str, node_id: int, new_directory_id:
         raise WrongDirectory("another process is using this log directory") from error
     try:
         meta = claim_directory(disk, cluster_id, node_id, new_directory_id)
-        return LogDir(disk, lock, meta, _take_clean_shutdown(disk))
+        return LogDir(disk, lock, meta, _read_directory(disk))
     except BaseException:
         lock.close()
         raise

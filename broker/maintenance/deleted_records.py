@@ -22,20 +22,23 @@ FILES_MAX: Final = 10_000
 
 
 class DeletedRecords:
-    """Create this before the logs are loaded, which may cut them."""
-
     def __init__(self, files: FileCache, clock: Clock, properties: BrokerProperties) -> None:
+        self._log_files = files
         self._disk = files.disk
         self._set_aside = files.set_aside
         self._clock = clock
         self._retention_ms = properties.integer("blumfeld.deleted.records.ms")
+        self._bytes_max = properties.integer("blumfeld.deleted.records.bytes")
         self._routine_deletions = 0
         #: The size of each file, oldest first, and the monotonic time at which it expires.
         self._files: dict[AsideFile, tuple[int, int]] = {}
-        files.set_aside.bytes_max = properties.integer("blumfeld.deleted.records.bytes")
-        files.set_aside.wall_ms = clock.wall_ms
-        files.set_aside.has_new_files = True
-        files.on_deletion = self._on_deletion
+
+    def start_watching(self) -> None:
+        """Call this before the logs are loaded, which may cut them."""
+        self._set_aside.bytes_max = self._bytes_max
+        self._set_aside.wall_ms = self._clock.wall_ms
+        self._set_aside.has_new_files = True
+        self._log_files.on_deletion = self._on_deletion
 
     def _on_deletion(self, deletion: str, copy: str) -> None:
         if copy:

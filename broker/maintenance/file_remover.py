@@ -51,7 +51,7 @@ class FileRemover:
     async def _remove_due(self) -> None:
         logs, now_ms, at_once = self._logs, self._clock.now_ms(), self._is_short_of_space()
         for each in logs.logs.values():
-            for path in each.take_removed_files():
+            for path in each.listing.take_removed_files():
                 self._files[path] = now_ms + each.config.file_delete_delay_ms
         first_due_ms = now_ms + self._properties.integer("log.segment.delete.delay.ms")
         self._directories = {name: self._directories.get(name, first_due_ms) for name in logs.deleted_directories()}

@@ -121,7 +121,7 @@ class FileFaults:
             logs = logs_of(world, name)
             if not logs or not all(self._is_intact(node, name) for node in logs):
                 continue
-            entries = [log._catalog.stored.logs.get(log.directory) for log in logs.values()]
+            entries = [log.listing.catalog.stored.logs.get(log.directory) for log in logs.values()]
             end_offset = min(min(each.recovery_point, each.high_watermark) if each else 0 for each in entries)
             if offsets := range(max(log.log_start_offset for log in logs.values()), end_offset):
                 offset = rng.choice(offsets)
@@ -135,7 +135,7 @@ class FileFaults:
         segment = log.segments.floor(offset)
         path = segment.path(names.LOG_SUFFIX)
         content = self._world.machines[node].media["broker"].content(path, 0)
-        stored = log._catalog.stored.logs[log.directory]
+        stored = log.listing.catalog.stored.logs[log.directory]
         if not segment.active and segment.next_offset <= stored.recovery_point and self._random.random() < 0.3:
             self._put(node, log.partition, path, None)
             return

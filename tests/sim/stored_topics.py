@@ -136,7 +136,7 @@ class StoredTopics:
     def _observe_logs(self, ledger):
         """Note what the replicas have removed, and return their highest log start offset."""
         logs = logs_of(self._world, ledger.partition).values()
-        entries = [log and log._catalog.stored.logs.get(log.directory) for log in logs]
+        entries = [log and log.listing.catalog.stored.logs.get(log.directory) for log in logs]
         starts = [entry.start_offset if entry else 0 for entry in entries] or [0]
         if ledger.plan.is_tiered:
             starts = [self._remote_start(node, ledger.partition) for node in self._world.machines]

@@ -83,7 +83,7 @@ def load_log(
     if log.log_end_offset < entry.start_offset:
         # The lost tail reached below the log start offset, so no remaining record may be read.
         waiting(partial(delete.all_records, log, entry.start_offset, reasons.Empty()))
-        waiting(log.await_restart)
+        waiting(log.listing.await_restart)
     if lacks_derived_state(log):
         _restore_derived_state(log)
     if log.segments.active.is_lost:

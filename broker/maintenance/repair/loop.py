@@ -234,7 +234,7 @@ class LogRepair:
             case.replayed = inputs if is_futile else None
             partition.on_producers_restored()
         if case.without_copy and all(each.is_lost for each in case.without_copy):
-            partition_log.accept_incomplete_producers()
+            partition_log.producer_recovery.accept_incomplete()
 
     async def _attempt(self, partition: Partition, case: _Case) -> None:
         partition_log, state, runner = partition.log, partition.image, self._runner(partition.log, ())

@@ -38,7 +38,9 @@ def written(root):
 
 def watch(files, **settings):
     properties = {f"blumfeld.deleted.records.{name}": str(each) for name, each in settings.items()}
-    return DeletedRecords(files, LoopClock(), BrokerProperties.of(properties))
+    deleted_records = DeletedRecords(files, LoopClock(), BrokerProperties.of(properties))
+    deleted_records.start_watching()
+    return deleted_records
 
 
 def salvaged(root):

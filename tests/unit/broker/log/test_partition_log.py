@@ -552,10 +552,10 @@ def test_deleting_old_segments_advances_the_log_start(broker: Broker) -> None:
     start = broker.log.log_start_offset
     assert read_values(broker.log) == [b"value-%d" % number for number in range(start, 40)]
     assert broker.log.epochs.entries == [(0, start)]
-    paths = broker.log.take_removed_files()
+    paths = broker.log.listing.take_removed_files()
     assert len(broker.files(".log.deleted")) == removed
     assert set(broker.files(".deleted")) <= {broker.root / path for path in paths}
-    assert broker.log.take_removed_files() == []
+    assert broker.log.listing.take_removed_files() == []
 
 
 def test_nothing_above_the_high_watermark_is_deleted(broker: Broker) -> None:

@@ -276,7 +276,9 @@ def test_an_empty_new_segment_and_stray_files_are_tolerated(tmp_path: Path) -> N
         "00000000000000000099.index",
         "leader-epoch-checkpoint.tmp",
     }
-    assert broker.log.take_removed_files() == [f"{PARTITION}/{name}" for name in sorted(left) if "deleted" in name]
+    assert broker.log.listing.take_removed_files() == [
+        f"{PARTITION}/{name}" for name in sorted(left) if "deleted" in name
+    ]
 
 
 def test_a_stale_segment_after_a_torn_segment_is_dropped(tmp_path: Path) -> None:

@@ -115,7 +115,7 @@ def with_history(policy, count=3):
                 broker.stop()
                 older.append(copy_of(broker.medium))
                 broker.start()
-        for path in broker.log.take_removed_files():
+        for path in broker.log.listing.take_removed_files():
             put(broker.medium, path, None)
         checkpoint(broker)
     return brokers, older

@@ -157,7 +157,7 @@ def test_a_dirty_log_is_compacted_and_the_progress_is_checkpointed(tmp_path: Pat
         assert log.size_bytes < before / 2
         assert house.state == state
         assert house.logs.catalog.get("t-0").clean_end_offset == log.clean_end_offset > 0
-        assert log.take_removed_files()
+        assert log.listing.take_removed_files()
         task.cancel()
         assert (house.errors, house.ends) == ([], [])
 

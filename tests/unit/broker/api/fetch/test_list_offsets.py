@@ -12,6 +12,7 @@ from broker.api.fetch.list_offsets import (
     LATEST_TIERED,
     MAX_TIMESTAMP,
 )
+from broker.log.producers.recovery import Completeness
 from cluster.errors import ErrorCode
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages.list_offsets import (
@@ -64,10 +65,10 @@ def test_latest_is_the_high_watermark(tmp_path: Path) -> None:
 def test_the_last_stable_offset_is_not_guessed_while_the_producers_wait_for_a_repair(tmp_path):
     broker = broker_with(tmp_path)
     log = broker.replicas.partition("t", 0).log
-    log._producer_state = type(log._producer_state).UNDER_REPAIR
+    log.producer_recovery.completeness = Completeness.UNDER_REPAIR
     assert found(broker, asked(LATEST, isolation_level=1)).error_code == ErrorCode.OFFSET_NOT_AVAILABLE
     assert found(broker, asked(LATEST)).offset == 6
-    log.accept_incomplete_producers()
+    log.producer_recovery.accept_incomplete()
     assert found(broker, asked(LATEST, isolation_level=1)).offset == 6
 
 

@@ -135,7 +135,9 @@ def test_a_crash_at_any_change_leaves_every_segment_old_or_new(seed: int, power_
         assert not log.producers.is_in_transaction(9, 0)
         left = machine.disk.listdir(str(PARTITION))
         assert not [name for name in left if name.endswith((".swap", ".cleaned"))]
-        assert {f"{PARTITION}/{name}" for name in left if name.endswith(".deleted")} <= set(log.take_removed_files())
+        assert {f"{PARTITION}/{name}" for name in left if name.endswith(".deleted")} <= set(
+            log.listing.take_removed_files()
+        )
         # Compaction resumes after the restart and reaches the same result.
         if rng.random() < 0.2:
             compact(log, machine)
