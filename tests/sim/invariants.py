@@ -131,6 +131,8 @@ class Observer:
         self.coverage: dict[str, int] = {}
         #: The replicas whose files were harmed, by node. Only they may be found damaged.
         self.rotted: set[tuple[int, TopicPartition]] = set()
+        #: For each replica of a topic that removes records, the highest log start offset that it has had.
+        self._highest_starts = {}
         #: Topics that lose committed records by design. Their replicas are not observed.
         self.lossy_topics: set[str] = set()
         #: Called with the previous and the new image.
@@ -423,6 +425,8 @@ class Observer:
         if log not in broker.lossy_logs:
             broker.lossy_logs.add(log)
             self._check_undamaged(broker, log)
+        replica = (broker.node, log.topic_id, log.partition)
+        self._highest_starts[replica] = max(self._highest_starts.get(replica, 0), log.log_start_offset)
         if isinstance(role, LeaderRole):
             if role.hands_over:
                 self.coverage["runs in which a damaged leader hands over"] = 1
@@ -431,7 +435,10 @@ class Observer:
 
     def _check_undamaged(self, broker: WatchedBroker, log: PartitionLog) -> None:
         """S23: no crash looks like damage."""
-        if log.damage() and (broker.node, log.partition) not in self.rotted:
+        # A replica that has started above its leader copies the records that it has deleted.
+        deleted_offset = self._highest_starts.get((broker.node, log.topic_id, log.partition), 0)
+        damage = [each for _, each in log.damage() if each.next_offset > deleted_offset]
+        if damage and (broker.node, log.partition) not in self.rotted:
             raise Violation(f"S23: broker {broker.node} found {log.partition} damaged: {log.damage()}")
 
     @staticmethod

@@ -9,7 +9,7 @@ from broker.log.deletion import delete, reasons
 from client.producer.producer import Producer
 from tests.sim import host
 from tests.sim.differing_inputs import DAY_MS, set_clock
-from tests.sim.tiered_cluster import TieredCluster, simulated, values
+from tests.sim.tiered_cluster import T0, TieredCluster, simulated, values
 
 LOCAL = {"remote_storage_enable": False}
 
@@ -49,6 +49,24 @@ def test_a_replica_that_starts_above_its_leader_gets_the_records_back(policy, of
         assert await lab.read(isolation_level="read_committed") == values(range(20))
 
     TieredCluster({"log.retention.check.interval.ms": "300000"}).run(story)
+
+
+@simulated()
+async def test_a_replica_gets_the_records_back_from_a_start_inside_a_batch(lab):
+    await lab.create(**LOCAL)
+    await lab.write(range(30), batch=2)
+    await lab.admin.delete_records({T0: 1})
+    follower = next(each for each in lab.state().replicas if each != lab.state().leader)
+    await lab.until(lambda: lab.replica(follower).high_watermark == 30)
+    delete.before(lab.replica(follower).log, 29, reasons.Requested())
+    lab.replica(follower).log.delete_all_below_start()
+    await asyncio.sleep(0.1)
+    lab.kill(follower)
+    lab.start(follower)
+    await asyncio.sleep(3)
+    assert (starts(lab), lab.replica(follower).log.damage()) == ([1, 1, 1], [])
+    await lab.make_leader(follower)
+    assert await lab.read() == values(range(1, 30))
 
 
 @simulated()
