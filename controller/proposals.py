@@ -81,6 +81,11 @@ class Proposer:
         is_refused = any(map(quorum.refuses_unclean_elections, quorum.voter_ids))
         return self._defaults.unclean_leader_election_enable and not is_refused
 
+    @property
+    def min_insync_replicas(self) -> int:
+        """The default for a cluster whose metadata has none."""
+        return self._defaults.min_insync_replicas
+
     def _stamp(self) -> Stamp:
         defaults = self._defaults
         return Stamp(
@@ -91,10 +96,11 @@ class Proposer:
             min_insync_replicas=defaults.min_insync_replicas,
             unclean_leader_election_enable=self.allows_unclean_elections(),
             balance_enable=defaults.balance_enable,
-            rules=self._agreed_rules(),
+            rules=self.agreed_rules(),
         )
 
-    def _agreed_rules(self) -> int:
+    def agreed_rules(self) -> int:
+        """Return the rules by which the next command will be decided."""
         quorum = self._quorum
         voters = {quorum.node_id, *quorum.voter_ids}
         controllers = voters.union(state.voter_id for state in quorum.voter_states())

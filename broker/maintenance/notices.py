@@ -6,12 +6,15 @@ Deadlines count from the arrival of records here, which is never too early, so a
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
+from broker.agreement.clock import SKEW_MS_MAX
 from broker.agreement.witnesses import SAME_VALUE_CURE, Witnesses
 from broker.log.arrivals import arrived_by
 from broker.log.partition_log import PartitionLog
+from broker.log.retention import AgreedTime
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from cluster.config.properties import BrokerProperties
+from cluster.diagnostics.outage import BLOCKED_LINK
 from cluster.tasks.steps import Budget, Steps
 
 #: How long work may take beyond two of its intervals.
@@ -29,6 +32,10 @@ _NO_WITNESS: Final = Notice(
     "no other broker confirms this broker's clock, settings and metadata",
     "start, reconnect or upgrade another broker. Until then, blumfeld topic delete-records frees space",
 )
+_TWO_CLOCKS: Final = Notice(
+    "two clocks disagree, and no third broker is in reach",
+    "synchronize the clocks, or start or reconnect a third broker",
+)
 _NOT_COMMITTED: Final = Notice("the records are not committed", "bring enough replicas back in sync")
 _OPEN_TRANSACTION: Final = Notice("a transaction is open", "see blumfeld transaction hanging")
 _DAMAGED: Final = Notice("the log is corrupt", "see blumfeld cluster status")
@@ -41,7 +48,7 @@ def find_notices(
 ) -> Steps[list[Notice]]:
     links = [
         Notice(
-            f"broker {broker_id} cannot reach broker {each} at {broker.node_endpoint}, although both are in service",
+            f"broker {broker_id} {BLOCKED_LINK} {each} at {broker.node_endpoint}, although both are in service",
             f"check the firewalls between the two machines, and the address that broker {each} advertises",
         )
         for each in witnesses.unreachable
@@ -70,7 +77,7 @@ def _find_overdue(
             and not partition.tiers.is_in_snapshot
         ):
             name, leads = f"{partition.topic}/{partition.partition}", state.leader == broker_id
-            if witnesses.time_for(state) is None:
+            if (time := witnesses.time_for(state)) is None:
                 # Without a witness no arrivals are noted, so what is overdue is unknown.
                 if witnesses.absent_ms() > GRACE_MS and _removes_records(log, leads=leads):
                     waiting.append(name)
@@ -78,7 +85,7 @@ def _find_overdue(
                 kinds = ["retention"] * (leads and _is_past_retention(log, retention_ms))
                 kinds += ["compaction"] * _is_past_compaction_lag(log, compaction_ms)
                 for kind in kinds:
-                    late.setdefault((kind, next(_causes(kind, log, properties))), []).append(name)
+                    late.setdefault((kind, next(_causes(kind, log, time, properties))), []).append(name)
         if budget.spend():
             yield
     notices = [
@@ -115,7 +122,9 @@ def _has_arrived(log: PartitionLog, offset: int, wall_ms: int) -> bool:
     return arrival_ms is not None and arrival_ms < wall_ms
 
 
-def _causes(kind: str, log: PartitionLog, properties: BrokerProperties) -> Iterator[Notice]:
+def _causes(kind: str, log: PartitionLog, time: AgreedTime, properties: BrokerProperties) -> Iterator[Notice]:
+    if time.latest_ms - time.earliest_ms > SKEW_MS_MAX:
+        yield _TWO_CLOCKS
     if kind == "compaction":
         if not properties.boolean("log.cleaner.enable"):
             yield _DISABLED

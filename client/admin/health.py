@@ -15,7 +15,7 @@ from client.admin.tiers import TierReports
 from client.errors import ClientError
 from client.network.metadata import ClusterDescription, PartitionMetadata, TopicMetadata
 from client.wording import count, join_ids
-from cluster.diagnostics.outage import majority
+from cluster.diagnostics.outage import BLOCKED_LINK, majority
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
@@ -284,6 +284,8 @@ class Health:
                         "in-sync replica is left, accept a loss of records: "
                         f"blumfeld topic elect {topic.name} --unclean"
                     )
+        if link := next((text for text in self.notices if BLOCKED_LINK in text), None):
+            return f"{link}: {self.notices[link]}"
         return "wait until the replicas have caught up, or see blumfeld explain"
 
     def _disk_advice(self) -> str | None:

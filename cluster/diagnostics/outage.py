@@ -11,6 +11,8 @@ from cluster.ids import Endpoint
 #: The result of `describe_outage` starts with one of these prefixes.
 NO_MAJORITY: Final = "no majority of the controllers for"
 NO_LEADER: Final = "no leader among the controllers for"
+#: These words mark a broker's notice of a link to another broker that is blocked.
+BLOCKED_LINK: Final = "cannot reach broker"
 
 #: Delay before the first warning. A normal election after a failure takes less time.
 FIRST_WARNING_MS: Final = 3000

@@ -322,6 +322,8 @@ class ElectLeaders(CommandOf[LeadersElected]):
     logs: tuple[BrokerLogs, ...] = ()
     #: Whether an unclean election needs the topic's `unclean.leader.election.enable`, or its last known leader.
     only_where_allowed: bool = False
+    #: From 0.8.0 on: the member of the ISR or the ELR that a preferred election takes, instead of the first replica.
+    successor: int | None = None
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -38,6 +38,7 @@ V0_7: Final = Release("0.7.0", level=13, rules=11)
 #: Controllers announce their rules. No reassignment gives up a complete replica for one that is out of sync.
 #: Brokers exchange their settings, and only leaders apply retention.
 #: An automatic unclean election waits for missing replicas. A full disk is a state of its broker.
+#: A preferred election can name the successor.
 V0_8: Final = Release("0.8.0", level=14, rules=12)
 
 #: In ascending order of both numbers.

@@ -864,20 +864,22 @@ class ReplaceConfigs(_message.Message):
     def __init__(self, resources: _Optional[_Iterable[_Union[ConfigReplacement, _Mapping]]] = ..., validate_only: bool = ...) -> None: ...
 
 class ElectLeaders(_message.Message):
-    __slots__ = ("election", "partitions", "all_partitions", "reason", "logs", "only_where_allowed")
+    __slots__ = ("election", "partitions", "all_partitions", "reason", "logs", "only_where_allowed", "successor")
     ELECTION_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     ALL_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     LOGS_FIELD_NUMBER: _ClassVar[int]
     ONLY_WHERE_ALLOWED_FIELD_NUMBER: _ClassVar[int]
+    SUCCESSOR_FIELD_NUMBER: _ClassVar[int]
     election: int
     partitions: _containers.RepeatedCompositeFieldContainer[TopicPartition]
     all_partitions: bool
     reason: str
     logs: _containers.RepeatedCompositeFieldContainer[BrokerLogs]
     only_where_allowed: bool
-    def __init__(self, election: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[TopicPartition, _Mapping]]] = ..., all_partitions: bool = ..., reason: _Optional[str] = ..., logs: _Optional[_Iterable[_Union[BrokerLogs, _Mapping]]] = ..., only_where_allowed: bool = ...) -> None: ...
+    successor: int
+    def __init__(self, election: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[TopicPartition, _Mapping]]] = ..., all_partitions: bool = ..., reason: _Optional[str] = ..., logs: _Optional[_Iterable[_Union[BrokerLogs, _Mapping]]] = ..., only_where_allowed: bool = ..., successor: _Optional[int] = ...) -> None: ...
 
 class LogEnd(_message.Message):
     __slots__ = ("last_epoch", "end_offset", "high_watermark", "previous_epoch", "previous_end_offset")

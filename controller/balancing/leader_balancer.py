@@ -5,7 +5,8 @@ it is not idle until the next periodic pass. `preferred_leaders.py` selects the 
 
 A process that loses its lease repeatedly gets its leaderships back later each time, because every such failure
 interrupts them for seconds. A restarted broker begins afresh. Only the active controller remembers the failures.
-A broker that another broker cannot reach gets no leaderships back while that lasts.
+A broker that another broker cannot reach gets no leaderships back while that lasts. If it lasts long, one end of each
+blocked link loses its leaderships, even if rebalancing is disabled: see `blocked_links.py`.
 """
 
 import logging
@@ -13,9 +14,11 @@ import logging
 from cluster.metadata.commands import ElectionType, ElectLeaders
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import Heartbeat
+from cluster.metadata.releases import V0_8
 from cluster.seams import Clock, NotLeader, UnknownOutcome
 from cluster.structures.value_class import value_class
 from cluster.tasks.backoff import exponential_ms
+from controller.balancing.blocked_links import Link, brokers_to_relieve, choose_successors
 from controller.balancing.preferred_leaders import partitions_to_move
 from controller.proposals import Proposer, TooManyInFlight
 
@@ -39,6 +42,8 @@ class RebalanceSettings:
     backoff_max_ms: int = 300_000
     #: A broker's failures are forgotten after this time without one.
     forget_after_ms: int = 600_000
+    #: For how long a link must be reported as blocked before leaderships move away from one of its ends.
+    blocked_link_ms: int = 10_000
 
 
 class Rebalancer:
@@ -55,8 +60,8 @@ class Rebalancer:
         self._failures: dict[int, tuple[int, int]] = {}
         #: The time before which a broker gets no leaderships back.
         self._held_until_ms: dict[int, int] = {}
-        #: For each broker, the brokers that its last heartbeat has named as unreachable.
-        self._unreachable: dict[int, tuple[int, ...]] = {}
+        #: For each broker, the brokers that its last heartbeat has named as unreachable, each with the first such time.
+        self._unreachable: dict[int, dict[int, int]] = {}
 
     def activate(self, image: MetadataImage) -> None:
         self._image = image
@@ -66,6 +71,7 @@ class Rebalancer:
 
     def deactivate(self) -> None:
         self._image = None
+        self._unreachable.clear()
 
     def on_image(self, image: MetadataImage) -> None:
         if self._image is None:
@@ -88,9 +94,20 @@ class Rebalancer:
                 self._failures[broker_id] = self._clock.now_ms(), self._recent_failures(broker_id) + 1
 
     def on_heartbeat(self, heartbeat: Heartbeat) -> None:
-        if not set(self._unreachable.get(heartbeat.broker_id, ())) <= set(heartbeat.unreachable_brokers):
+        since_ms, named = self._unreachable.get(heartbeat.broker_id, {}), heartbeat.unreachable_brokers
+        if not since_ms.keys() <= set(named):
             self._quick_passes_left = self._settings.quick_passes
-        self._unreachable[heartbeat.broker_id] = heartbeat.unreachable_brokers
+        self._unreachable[heartbeat.broker_id] = {each: since_ms.get(each, self._clock.now_ms()) for each in named}
+
+    def _blocked_links(self, image: MetadataImage, duration_ms: int) -> set[Link]:
+        """Return the links from active brokers that have been reported for at least `duration_ms`."""
+        limit_ms = self._clock.now_ms() - duration_ms
+        return {
+            Link(source, target)
+            for source, broker in image.brokers.items()
+            for target, since_ms in self._unreachable.get(source, {}).items()
+            if broker.active and since_ms <= limit_ms
+        }
 
     def _recent_failures(self, broker_id: int) -> int:
         failed_ms, failures = self._failures.get(broker_id, (0, 0))
@@ -112,10 +129,12 @@ class Rebalancer:
 
     async def run(self) -> None:
         """Run the passes until the task is cancelled."""
-        while self._settings.enabled:
+        while True:
             await self._clock.sleep_ms(self._settings.quick_interval_ms)
+            if self._image is not None:
+                await self._avoid_blocked_links(self._image)
             image = self._image
-            if image is None:
+            if image is None or not self._settings.enabled:
                 continue
             self._end_backoffs()
             if self._clock.now_ms() >= self._next_check_ms:
@@ -126,8 +145,9 @@ class Rebalancer:
                 await self._run_pass(image, 0, "a broker or the active controller has recently come into service")
 
     async def _run_pass(self, image: MetadataImage, percentage: int, trigger: str) -> None:
-        reports = [self._unreachable.get(each.broker_id, ()) for each in image.brokers.values() if each.active]
-        partitions = partitions_to_move(image, percentage, set(self._held_until_ms).union(*reports))
+        links = self._blocked_links(image, 0)
+        held_back = {*self._held_until_ms, *(link.target for link in links), *brokers_to_relieve(links)}
+        partitions = partitions_to_move(image, percentage, held_back)
         if not partitions:
             return
         log.info("moving %d partitions to their preferred leaders: %s", len(partitions), trigger)
@@ -136,6 +156,23 @@ class Rebalancer:
             partitions=partitions,
             reason=f"automatic preferred leader election: {trigger}",
         )
+        await self._propose(command)
+
+    async def _avoid_blocked_links(self, image: MetadataImage) -> None:
+        links = self._blocked_links(image, self._settings.blocked_link_ms)
+        # A link that has just been reported may belong to the same fault, and change which end is chosen.
+        if not links or links != self._blocked_links(image, 0) or self._proposer.agreed_rules() < V0_8.rules:
+            return
+        reason = "; ".join(f"broker {source} cannot reach broker {target}" for source, target in sorted(links)[:3])
+        for successor, partitions in choose_successors(image, links, self._proposer.min_insync_replicas).items():
+            log.warning("moving the leadership of %d partitions to broker %d: %s", len(partitions), successor, reason)
+            await self._propose(
+                ElectLeaders(
+                    election=ElectionType.PREFERRED, partitions=tuple(partitions), reason=reason, successor=successor
+                )
+            )
+
+    async def _propose(self, command: ElectLeaders) -> None:
         try:
             await self._proposer.propose(command, PROPOSAL_TIMEOUT_MS)
         except (NotLeader, UnknownOutcome, TooManyInFlight) as error:

@@ -198,12 +198,20 @@ class Network:
                 self.at(self.now_s() + self._random.uniform(*_RETRANSMIT_S), end.flush)
 
     def hide(self, source: str, target: Endpoint) -> None:
-        """Drop for good what `source` sends to one port. Its connections to that port break."""
+        """Drop what `source` sends to one port. Its connections to that port break."""
         self._hidden.add((source, target))
         for end in tuple(self._ends):
             if (end.machine, end.target) == (source, target):
                 for side in (end, end.peer):
                     self.at(self.now_s() + KEEPALIVE_S, partial(side.fail, "the port is hidden"))
+
+    def reveal(self, source: str, target: Endpoint) -> None:
+        self._hidden.discard((source, target))
+
+    def can_connect(self, source: str, target: Endpoint) -> bool:
+        return not (
+            (source, target) in self._hidden or self.is_cut(source, target.host) or self.is_cut(target.host, source)
+        )
 
     def is_cut(self, source: str, target: str) -> bool:
         return (source, target) in self._cuts

@@ -173,9 +173,13 @@ def test_a_controller_that_is_not_active_moves_nothing() -> None:
     run(scenario)
 
 
-def test_a_disabled_rebalancer_exits() -> None:
+def test_a_disabled_rebalancer_returns_no_leadership() -> None:
     async def scenario() -> None:
-        _, rebalancer = _rig(RebalanceSettings(enabled=False))
-        await rebalancer.run()
+        machine, rebalancer = _rig(RebalanceSettings(enabled=False, check_interval_ms=1000))
+        running = asyncio.ensure_future(rebalancer.run())
+        rebalancer.activate(machine.image)
+        await asyncio.sleep(100)
+        assert _leader(machine) == 2
+        running.cancel()
 
     run(scenario)
