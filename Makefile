@@ -161,7 +161,7 @@ sim: $(VENV)/development $(if $(COMPILED),$(COMPILED_SIM)/ready) ## simulated cl
 SIMULATE := PYTHONHASHSEED=0 "$(CURDIR)/$(BIN)/python" -m tests.sim
 TRACES := $(SIMULATE) --count 6 --duration 15 --no-shrink | grep -oE '[0-9]+ steps, .*'
 # Run one seed, a number of simulated hours, or the default seeds that every change must pass.
-SIM_OPTIONS := $(if $(STORAGE),--storage) $(if $(DIFFERING),--differing) $(if $(SCHEDULE),--schedule "$(abspath $(SCHEDULE))") $(if $(DURATION),--duration $(DURATION))
+SIM_OPTIONS := $(if $(STORAGE),--storage) $(if $(DIFFERING),--differing) $(if $(LASTING),--lasting) $(if $(SCHEDULE),--schedule "$(abspath $(SCHEDULE))") $(if $(DURATION),--duration $(DURATION))
 SIM = $(if $(HOURS),--hours $(HOURS) $(SIM_OPTIONS),$(if $(SEED),--verbose \
 	--seed $(SEED) --count $(or $(COUNT),1) $(SIM_OPTIONS),--count $(or $(COUNT),200) --duration $(or $(DURATION),15)))
 

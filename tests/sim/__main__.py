@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.sim import coverage, ledger
+from tests.sim.lasting.scenario import draw_lasting
 from tests.sim.loop import PROCESS
 from tests.sim.run import Result, run
 from tests.sim.scenario import Scenario, draw, draw_with_file_faults, with_differing_nodes
@@ -84,7 +85,7 @@ def _run_many(options: argparse.Namespace, seeds: Iterator[int]) -> Iterator[Res
 
 def _soak(options: argparse.Namespace) -> list[Result]:
     """Run seeds until the ledger has the requested hours for this code, or a violation is found."""
-    line = ledger.resume(variant="DIFFERING=1" * options.differing)
+    line = ledger.resume(variant="DIFFERING=1" * options.differing + ledger.LASTING * options.lasting)
     results: list[Result] = []
     told_s = time.monotonic()
     coming = _run_many(options, count(line.next_seed))
@@ -113,7 +114,8 @@ def _seeds(options: argparse.Namespace) -> list[Result]:
 
 
 def _scenario(options: argparse.Namespace, seed: int) -> Scenario:
-    scenario = (draw_with_file_faults if options.storage else draw)(seed, options.duration)
+    drawing = draw_lasting if options.lasting else draw_with_file_faults if options.storage else draw
+    scenario = drawing(seed, options.duration)
     if options.differing:
         scenario = with_differing_nodes(scenario)
     if options.schedule is None:
@@ -128,7 +130,7 @@ def _explain(options: argparse.Namespace, result: Result) -> None:
         faults = shrink(_scenario(options, result.seed), result.violation)
         print(f"# needs, with DURATION={options.duration:g}:\n{format_schedule(faults)}", end="")
     settings = f"SEED={result.seed} DURATION={options.duration:g}{' STORAGE=1' * options.storage}"
-    settings += " DIFFERING=1" * options.differing
+    settings += " DIFFERING=1" * options.differing + " LASTING=1" * options.lasting
     print(f"replay it with: make sim {settings}, and SCHEDULE=file for other faults")
 
 
@@ -144,12 +146,15 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     either.add_argument("--schedule", type=Path, help="a file with faults, in place of those of the seed")
     parser.add_argument("--storage", action="store_true", help="harm files in every seed, under little other load")
     parser.add_argument("--differing", action="store_true", help="nodes with wrong clocks and settings in every seed")
+    parser.add_argument("--lasting", action="store_true", help="one node keeps its faults, and the others must go on")
     parser.add_argument("--log", action="store_true", help="what the servers log, in virtual time")
     parser.add_argument("--verbose", action="store_true", help="the scenarios, and what the runs came by")
     parser.add_argument("--no-shrink", dest="shrink", action="store_false", help="leave a failing schedule as it is")
     options = parser.parse_args(arguments)
     if options.storage and options.hours is not None:
         parser.error("the ledger counts only the standard seeds: use --storage with --count")
+    if options.lasting and (options.storage or options.differing):
+        parser.error("--lasting has seeds of its own: use it without --storage and --differing")
     return options
 
 
@@ -174,7 +179,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             f"as a clock, {sum(result.faults for result in results)} faults, {acknowledged} writes acknowledged"
         )
     unseen = []
-    if len(results) >= coverage.SEEDS_MIN and options.schedule is None and not (options.storage or options.differing):
+    is_standard = options.schedule is None and not (options.storage or options.differing or options.lasting)
+    if len(results) >= coverage.SEEDS_MIN and is_standard:
         unseen = coverage.missing(results)
         for first, second in coverage.unmet_pairs(results):
             print(f"never met: {first} and {second}")

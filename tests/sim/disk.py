@@ -20,6 +20,8 @@ from tests.sim.loop import Process, ProcessExit
 
 SECTOR: Final = 512
 LARGE_DISK: Final = 1 << 40
+#: How often an operation on a disk that hangs looks whether the disk responds again.
+_HANG_S: Final = 1.0
 
 
 class Inode:
@@ -242,6 +244,10 @@ class Health:
     sync_fails: bool = False
     #: Whether the sectors of the failed sync become unreadable.
     loses_sectors: bool = False
+    #: Every change fails.
+    is_dead: bool = False
+    #: No job and no asynchronous sync ends.
+    hangs: bool = False
 
 
 class Medium:
@@ -361,7 +367,9 @@ class SimJob:
             self._loop.call_later(disk.medium.sync_delay_s(), self._run_if_alive)
 
     def _run_if_alive(self) -> None:
-        if self._disk.process is None or self._disk.process.alive:
+        if self._disk.medium.health.hangs:
+            asyncio.get_running_loop().call_later(_HANG_S, self._run_if_alive)
+        elif self._disk.process is None or self._disk.process.alive:
             self._run()
 
     def _run(self) -> None:
@@ -532,6 +540,8 @@ class SimDisk:
         self.jobs_started_s[token] = asyncio.get_running_loop().time()
         try:
             await asyncio.sleep(delay_s)
+            while self.medium.health.hangs:  # noqa: ASYNC110 - a fault only sets the field
+                await asyncio.sleep(_HANG_S)
         finally:
             del self.jobs_started_s[token]
 
@@ -547,6 +557,8 @@ class SimDisk:
                 self.countdown = None
                 self.process.crash()
         self.check_alive()
+        if self.medium.health.is_dead:
+            raise OSError(errno.EIO, "input/output error")
 
     # Disk
 

@@ -32,6 +32,7 @@ class Injector:
         #: recovered.
         self._fragile: dict[int, int] = {}
         self._cuts: list[tuple[str, str]] = []
+        self._capacities = {node: each.media["broker"].health.capacity for node, each in world.machines.items()}
         self._rot = Rot(world)
         self.files = FileFaults(world)
 
@@ -62,7 +63,8 @@ class Injector:
             world.power_on(machine)
             for medium in machine.media.values():
                 medium.health.full = medium.health.sync_fails = False
-                medium.health.slowness, medium.health.capacity = 1.0, None
+                medium.health.slowness = 1.0
+            machine.media["broker"].health.capacity = self._capacities.get(machine.node)
             for role in ROLES:
                 running = machine.running.get(role)
                 if running is not None:

@@ -20,6 +20,9 @@ _NOT_RUN: Final = ("tools/console", "tests/sim/test_*", PATH.relative_to(_ROOT))
 _CODE: Final = ("broker", "client", "cluster", "controller", "tools", "tests/sim", *(f":!{path}" for path in _NOT_RUN))
 #: The suffix for a commit with uncommitted changes. Such code cannot be identified later.
 _CHANGED: Final = "+"
+#: The variant whose seeds have a sequence of their own, so that it can run beside the others.
+LASTING: Final = "LASTING=1"
+_FIRST_LASTING_SEED: Final = 100_001
 
 
 @dataclass(slots=True)
@@ -68,9 +71,11 @@ def resume(path: Path = PATH, commit: str | None = None, variant: str = "") -> L
     """
     today = datetime.datetime.now(datetime.UTC).date().isoformat()
     commit = f"{variant} {commit or _commit()}".strip()
-    lines = _lines(path)
+    is_lasting = variant == LASTING
+    lines = [each for each in _lines(path) if each.commit.startswith(LASTING) == is_lasting]
     if not lines:
-        return Line(today, commit, 1, 1)
+        first_seed = _FIRST_LASTING_SEED if is_lasting else 1
+        return Line(today, commit, first_seed, first_seed)
     last = lines[-1]
     if last.commit == commit and not last.violations and not commit.endswith(_CHANGED):
         return replace(last, date=today)
@@ -79,8 +84,12 @@ def resume(path: Path = PATH, commit: str | None = None, variant: str = "") -> L
 
 def write(line: Line, path: Path = PATH) -> None:
     """Replace the stored line for the same seeds with `line`, or append it."""
-    known = [each for each in _lines(path) if each.first_seed != line.first_seed]
+    known = [each for each in _lines(path) if _start_of(each) != _start_of(line)]
     path.write_text("".join(f"{each}\n" for each in (_HEADER, *known, line)))
+
+
+def _start_of(line: Line) -> tuple[bool, int]:
+    return line.commit.startswith(LASTING), line.first_seed
 
 
 def _lines(path: Path) -> list[Line]:

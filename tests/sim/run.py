@@ -5,6 +5,8 @@ them are taken back, and within thirty simulated seconds every partition must ha
 (L2), take writes (L3) and commits of offsets (L5), and have equal replicas (L4)
 without damage (H2, H3). At the end everything that was
 acknowledged must be there, and nothing be left in the servers of clients that are gone (L6, L7).
+
+A seed with lasting faults has a third phase between the two: see `lasting/phase.py`.
 """
 
 import gc
@@ -25,6 +27,7 @@ from tests.sim.counters import leaks
 from tests.sim.differing_inputs import DifferingNodes
 from tests.sim.faults import Injector
 from tests.sim.groups import REST_S
+from tests.sim.lasting.phase import LastingPhase
 from tests.sim.loop import Violation
 from tests.sim.rot import changed_batches, remaining_rot
 from tests.sim.scenario import Scenario
@@ -148,10 +151,12 @@ def _restore(tiering: Tiering, result: Result) -> None:
 
 async def _story(world: World, workload: Workload, tiering: Tiering) -> None:
     stored_topics = StoredTopics(world, workload)
+    lasting = LastingPhase(world, workload)
     world.start()
     watching = world.act(world.watch_bounds(), "bounds")
     if not await workload.create_topics(START_S):
         raise Violation(f"L0: no topics {START_S} s after the start")
+    await lasting.prepare()
     injector = Injector(world)
     await workload.start_share_group(injector, START_S)
     workload.start()
@@ -176,6 +181,7 @@ async def _story(world: World, workload: Workload, tiering: Tiering) -> None:
         script.calm()
     await injector.heal()
     workload.end_chores()
+    await lasting.run(injector)
     for script in scripts:
         await script.finish(2 * RECOVERY_S)
     await recover(world, workload)

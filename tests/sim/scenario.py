@@ -8,7 +8,7 @@ import random
 from dataclasses import dataclass, replace
 from typing import Final
 
-from tests.sim.schedule import FILE_FAULTS, Fault, FaultKind, Target, format_schedule
+from tests.sim.schedule import FILE_FAULTS, Fault, FaultKind, LastingFault, Target, format_schedule
 from tests.sim.wire import Weather
 
 NODES: Final = (1, 2, 3)
@@ -173,6 +173,21 @@ class SharePlan:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class LastingPlan:
+    """Faults that begin `delay_s` after all others have ended. `node` is None for that of the active controller."""
+
+    faults: tuple[LastingFault, ...]
+    node: int | None
+    delay_s: float
+    #: Whether the operator gives up a broker, rather than bringing it back, if the status offers both.
+    gives_up: bool
+    #: A short outage of a healthy node, `at_s` after the faults began. Its `node` is the distance from the faulty one.
+    restart: Fault | None
+    #: For how long the faults go on with almost no load, once the leaders have stopped changing.
+    idle_s: float = 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
     """One run. `properties` are keys of server.properties that all nodes share."""
 
@@ -208,12 +223,14 @@ class Scenario:
     stored: tuple[StoredPlan, ...] = ()
     #: Whether a script gives one node after another a wrong clock or wrong settings.
     nodes_differ: bool = False
+    lasting: LastingPlan | None = None
 
     def describe(self) -> str:
         lines = [
             f"seed {self.seed}: {self.duration_s} s, {self.weather}, syncs {self.sync_s}, {self.properties}",
             f"  writes {self.pause_s}, chores {self.chores_s}, changes of voters {self.voter_changes_s}",
             *["  nodes differ"] * self.nodes_differ,
+            *[f"  {self.lasting}"] * (self.lasting is not None),
         ]
         lines += [
             f"  {each}"

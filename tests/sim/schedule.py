@@ -99,6 +99,39 @@ class Fault:
         return " ".join(words)
 
 
+class LastingKind(StrEnum):
+    CUT = "cut one way"
+    BROKER_PORT = "hidden port of a broker"
+    CONTROLLER_PORT = "hidden port of a controller"
+    DEAD_DISK = "dead disk"
+    HUNG_DISK = "hung disk"
+    SLOW_DISK = "slow disk"
+    FULL_DISK = "full disk"
+    #: All brokers' disks are small, and a compacted topic fills them with old values.
+    SMALL_DISKS = "small disks"
+    WRONG_CLOCK = "wrong clock"
+    GONE = "gone"
+    PAUSED = "paused"
+    RESTARTS = "restarts"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LastingFault:
+    """A fault of the one node that is not healed. Each kind uses only some fields, and no schedule file has them."""
+
+    kind: LastingKind
+    roles: tuple[str, ...] = ("controller", "broker")
+    #: The other ends of the links, each as its distance from the node in the circle of ids.
+    peers: tuple[int, ...] = (1, 2)
+    #: Whether the traffic to the node is dropped, rather than that from the node.
+    is_inward: bool = True
+    #: Whether the machine of a node that is gone refuses no connection either.
+    is_silent: bool = False
+    skew_ms: int = 0
+    #: For how long a process runs until it is killed again.
+    life_s: float = 0.0
+
+
 def format_schedule(faults: Iterable[Fault]) -> str:
     return "".join(f"{fault}\n" for fault in faults)
 

@@ -58,6 +58,15 @@ def test_a_line_is_not_extended_after_a_violation_or_for_uncommitted_code(tmp_pa
     ]
 
 
+def test_seeds_with_lasting_faults_have_a_sequence_of_their_own(tmp_path: Path) -> None:
+    path = tmp_path / "ledger.tsv"
+    for variant in ("", ledger.LASTING, "DIFFERING=1", ledger.LASTING):
+        line = ledger.resume(path, "abc", variant)
+        line.add(replace(_RESULT, seed=line.next_seed))
+        ledger.write(line, path)
+    assert [seeds for _, seeds, *_ in _rows(path)[1:]] == ["1-1", "2-2", "100001-100002"]
+
+
 def test_the_fix_of_a_violation_is_kept_by_later_runs(tmp_path: Path) -> None:
     path = tmp_path / "ledger.tsv"
     _run(path, "abc", 1, violation="S1: lost")

@@ -3,6 +3,8 @@
 import asyncio
 import random
 from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any, Final
 
 from client.consumer.fetch_session import FetchSession
@@ -267,6 +269,15 @@ class Workload:
         self.groups.leave()
         for process in self._processes:
             self._world.loop.kill(process)
+
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        """Keep the clients from running, except the members of groups."""
+        for process in self._processes:
+            self._world.loop.pause(process)
+        yield
+        for process in self._processes:
+            self._world.loop.resume(process)
 
     def end_chores(self) -> None:
         """Stop the admin operations. A request in flight may still be applied."""

@@ -106,7 +106,8 @@ class World:
         """Check the resource limits once a second, until cancelled."""
         while True:
             await asyncio.sleep(1.0)
-            check_bounds(self.network, self.processes())
+            # The calls that wait for a paused process are tasks here, but the kernel would hold and limit them.
+            check_bounds(self.network, [each for each in self.processes() if not each.paused])
 
     def start(self) -> None:
         for machine in self.machines.values():

@@ -1,0 +1,53 @@
+"""The cases in which a partition may wait for the operator. docs/verification.md lists them too.
+
+The simulation decides this from the faults that it has made, and not from what the status says.
+"""
+
+from cluster.ids import Endpoint
+from tests.sim.lasting.scenario import NODE_PORT
+from tests.sim.scenario import NODES
+from tests.sim.schedule import LastingKind
+from tests.sim.world import CONTROLLER_PORT
+
+TOO_FEW = "too few healthy replicas"
+ONLY_COPY = "no healthy replica is known to have all records"
+NO_CONTROLLER = "a healthy broker cannot reach the active controller"
+TWO_CLOCKS = "a leader with a wrong clock reaches only one other broker"
+
+
+def reason_to_wait(world, faults, partition):
+    """Return why `partition` may take no writes, or None if it must take them."""
+    state = world.observer.image.topic(partition.topic).partitions[partition.partition]
+    needed = next((each.min_insync_replicas for each in world.scenario.topics if each.name == partition.topic), 2)
+    if faults.impairs_broker and (reason := _without({faults.node}, state, needed)):
+        return reason
+    if active_controller(world) == faults.node:
+        port = Endpoint(f"node-{faults.node}", CONTROLLER_PORT)
+        if cut_off := {node for node in NODES if not world.network.can_connect(f"node-{node}", port)}:
+            return (
+                _without(cut_off | ({faults.node} if faults.impairs_broker else set()), state, needed) and NO_CONTROLLER
+            )
+    return None
+
+
+def reason_to_keep(world, faults, partition):
+    """Return why the retention or the compaction of `partition` may be late, or None if it must be on time."""
+    state = world.observer.image.topic(partition.topic).partitions[partition.partition]
+    reaches = [world.network.can_connect(f"node-{faults.node}", Endpoint(f"node-{each}", NODE_PORT)) for each in NODES]
+    if state.leader == faults.node and faults.has(LastingKind.WRONG_CLOCK) and not all(reaches):
+        return TWO_CLOCKS
+    return reason_to_wait(world, faults, partition)
+
+
+def _without(brokers, state, needed):
+    if len(set(state.replicas) - brokers) < needed:
+        return TOO_FEW
+    if brokers.issuperset((*state.isr, *state.elr)) and not brokers.isdisjoint(state.replicas):
+        return ONLY_COPY
+    return None
+
+
+def active_controller(world):
+    """Return the node whose controller was elected last."""
+    terms = world.observer._terms
+    return terms[max(terms)]
