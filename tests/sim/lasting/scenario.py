@@ -26,6 +26,7 @@ _PROPERTIES = {
     "blumfeld.node.port": str(NODE_PORT),
     "blumfeld.disk.timeout.ms": "10000",
     "broker.heartbeat.interval.ms": "500",
+    "replica.high.watermark.checkpoint.interval.ms": "5000",
     "log.cleaner.enable": "true",
     "log.cleaner.backoff.ms": "3000",
     "log.retention.check.interval.ms": "3000",
