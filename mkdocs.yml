@@ -18,6 +18,7 @@ nav:
       - docs/queues.md
       - docs/schemas.md
       - docs/schema-records.md
+      - docs/rest-proxy.md
       - docs/records.md
       - docs/testing.md
       - docs/lost-records.md

@@ -20,6 +20,7 @@ COMMANDS = {
     "fault": "Delay, hold, refuse requests to a local cluster; lose responses.",
     "console": "Serve a live web page for any cluster.",
     "registry": "Serve a schema registry for any cluster.",
+    "rest-proxy": "Serve records over HTTP for any cluster.",
     "watch": "Show nodes, leaders and decisions live in the terminal.",
     "verify": "Check any cluster for lost, duplicated, reordered records.",
     "explain": "Show what changed in a cluster, when and why.",
@@ -54,6 +55,7 @@ _MODULES = {
     **{name: f"cli.records.{name}" for name in ("produce", "consume", "cat")},
     **dict.fromkeys(("restore", "store"), "cli.backup.command"),
     "fault-proxy": "cli.fault.command",
+    "rest-proxy": "cli.rest_proxy.command",
 }
 
 

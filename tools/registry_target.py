@@ -32,6 +32,8 @@ class RegistryTarget:
     url: str | None = field(default=None, repr=False)
     is_from_environment: bool = False
     authority_file: Path | None = None
+    #: Whether the registry at `url` is the cluster's own, as that of a local cluster is.
+    takes_cluster_login: bool = False
 
     def address(self) -> str | None:
         return self.url or self._local_url()
@@ -50,7 +52,7 @@ class RegistryTarget:
             raise ConfigError(f"no schema registry is known -> pass --registry URL{local}, or set {URL_VARIABLE}")
         username, password, tls = None, "", None
         # Only the cluster's own registry gets the cluster's password.
-        if url.startswith("https:") and url == self._local_url():
+        if url.startswith("https:") and (self.takes_cluster_login or url == self._local_url()):
             username, password, tls = self._cluster_login()
         if login := os.environ.get(LOGIN_VARIABLE):
             username, _, password = login.partition(":")

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 HEALTH_FILE = "/dev/shm/blumfeld-node"
 _REGISTRY_VARIABLE = "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"
 #: The commands whose normal end is a signal.
-_SERVERS = ("serve", "console", "registry")
+_SERVERS = ("serve", "console", "registry", "rest-proxy")
 _SHELLS = ("sh", "bash")
 _READINESS_KEY = "blumfeld.readiness.file"
 

@@ -168,6 +168,12 @@ def keys(words: tuple[str, ...]) -> None:
     help="Port of the schema registry.  [default: 18081, or a free one]",
 )
 @click.option("--no-registry", is_flag=True, help="Do not serve the schema registry.")
+@click.option(
+    "--rest-proxy-port",
+    type=click.IntRange(0, 65535),
+    help="Port of the REST proxy.  [default: 18082, or a free one]",
+)
+@click.option("--no-rest-proxy", is_flag=True, help="Do not serve the REST proxy.")
 def up(
     nodes: int | None,
     directory: Path | None,
@@ -183,6 +189,8 @@ def up(
     no_console: bool,
     registry_port: int | None,
     no_registry: bool,
+    rest_proxy_port: int | None,
+    no_rest_proxy: bool,
 ) -> None:
     """Start a cluster on this machine; Ctrl-C stops it.
 
@@ -214,6 +222,8 @@ def up(
                 faults=faults,
                 registry_port=registry_port,
                 with_registry=not no_registry,
+                rest_proxy_port=rest_proxy_port,
+                with_rest_proxy=not no_rest_proxy,
             )
         )
 
@@ -243,11 +253,13 @@ def down(directory: Path) -> None:
     from testkit.local.console_process import stop_console
     from testkit.local.proxy_process import stop_proxy
     from testkit.local.registry_process import stop_registry
+    from testkit.local.rest_proxy_process import stop_rest_proxy
 
     with reporting_errors("the cluster cannot be stopped"):
         cluster = load(directory)
         stop_console(cluster)
         stop_registry(cluster)
+        stop_rest_proxy(cluster)
         stop_proxy(cluster)
         running = [node.node_id for node in cluster.nodes if node.pid is not None]
         killed = stop_all(cluster)

@@ -35,7 +35,13 @@ from testkit.local.secure_clients import client_settings, has_secure_clients, re
 
 _TIMEOUT_MS = 60_000
 _ELECTION_TIMEOUT_MS = 15_000
-_ADDRESS_KEYS = ("listeners", "advertised.listeners", "blumfeld.metrics.listener", "blumfeld.registry.listener")
+_ADDRESS_KEYS = (
+    "listeners",
+    "advertised.listeners",
+    "blumfeld.metrics.listener",
+    "blumfeld.registry.listener",
+    "blumfeld.rest.listener",
+)
 
 
 def add_node(cluster: LocalCluster, node_id: int | None) -> int:
@@ -113,7 +119,7 @@ def _create_node(cluster: LocalCluster, node_id: int) -> LocalCluster:
     ports = [
         first.port,
         first.port + CONTROLLER_PORT_OFFSET,
-        *(bind.port for bind in (config.metrics_bind, config.registry_bind) if bind),
+        *(bind.port for bind in (config.metrics_bind, config.registry_bind, config.rest_proxy_bind) if bind),
     ]
     if [each.bind.port for each in config.listeners] != [first.port]:
         raise ClusterError("this cluster has listeners of its own; start further nodes with: blumfeld serve")

@@ -84,7 +84,8 @@ def run(
     """Run COMMAND with its own temporary cluster.
 
     The cluster's address is in KAFKA_BOOTSTRAP_SERVERS and BOOTSTRAP_SERVERS, that of its schema registry in
-    SCHEMA_REGISTRY_URL. Signals are forwarded to COMMAND, and its exit code is returned; 127 means that there is no
+    SCHEMA_REGISTRY_URL, and that of its REST proxy in KAFKA_REST_URL.
+    Signals are forwarded to COMMAND, and its exit code is returned; 127 means that there is no
     such command, 125 that the cluster cannot start.
 
     With --chaos, COMMAND runs without faults for a reference, and then with held writes, crashes and rebalances. The

@@ -11,7 +11,13 @@ from cluster.ids import Endpoint
 ID_STEP: Final = 1000
 PORT_STEP: Final = 10
 _PORT_MAX: Final = 65535
-_NOT_INHERITED: Final = ("broker.id", "metadata.log.dir", "blumfeld.metrics.listener", "blumfeld.registry.listener")
+_NOT_INHERITED: Final = (
+    "broker.id",
+    "metadata.log.dir",
+    "blumfeld.metrics.listener",
+    "blumfeld.registry.listener",
+    "blumfeld.rest.listener",
+)
 
 
 def further_brokers(

@@ -46,15 +46,20 @@ def describe_ports(config: NodeConfig) -> Iterator[str]:
             "the names, sizes and offsets of all topics and groups"
         )
     if config.registry_bind is not None:
-        yield f"schema registry at {config.registry_bind}: {_registry_security(config, config.registry_bind.host)}"
+        security = _api_security(config, "registry", config.registry_bind.host, "read and change all schemas")
+        yield f"schema registry at {config.registry_bind}: {security}"
+    if config.rest_proxy_bind is not None:
+        security = _api_security(config, "rest", config.rest_proxy_bind.host, "read and write records")
+        yield f"REST proxy at {config.rest_proxy_bind}: {security}"
 
 
-def _registry_security(config: NodeConfig, host: str) -> str:
-    uses_tls = (config.properties.string("blumfeld.registry.listener") or "").startswith("https:")
-    access = f"{_anyone(host)} may read and change all schemas"
+def _api_security(config: NodeConfig, server: str, host: str, rights: str) -> str:
+    """`server` is the middle part of the server's keys."""
+    uses_tls = (config.properties.string(f"blumfeld.{server}.listener") or "").startswith("https:")
+    access = f"{_anyone(host)} may {rights}"
     if any(each.sasl for each in config.listeners):
         access = "callers log in as users of the cluster"
-    elif file := config.properties.string("blumfeld.registry.client.config"):
+    elif file := config.properties.string(f"blumfeld.{server}.client.config"):
         access = f"unless {file} has a SASL login, {access}"
     else:
         access = f"unprotected: {access}"

@@ -243,6 +243,7 @@ MOVED: Final = {
     "cluster.wire.topic_partitions": "cluster.wire.messages.topic_partitions",
     "cluster.wire.topics": "cluster.wire.messages.topics",
     "cluster.wire.transactions": "cluster.wire.messages.transactions",
+    "broker.coordinator.groups.consumer.linear_patterns": "cluster.metadata.linear_patterns",
     "controller.automatic_moves": "controller.balancing.automatic_moves",
     "controller.move_policy": "controller.balancing.move_policy",
     "controller.rebalancer": "controller.balancing.leader_balancer",

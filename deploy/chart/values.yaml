@@ -49,7 +49,7 @@ controllers:
 settings: {}
 
 tls:
-  # A secret with tls.crt, tls.key and ca.crt. It turns on TLS for all listeners and the registry.
+  # A secret with tls.crt, tls.key and ca.crt. It turns on TLS for all listeners, the registry and the REST proxy.
   existingSecret: ""
 
 auth:
@@ -78,6 +78,13 @@ topics: []
 registry:
   enabled: false
   count: 1
+  resources: {}
+
+# One instance, because a consumer instance lives in one process.
+restProxy:
+  enabled: false
+  # The origins, such as https://app.example.com, whose web pages may send requests.
+  allowedOrigins: []
   resources: {}
 
 console:

@@ -3,9 +3,8 @@
 from dataclasses import dataclass
 
 from client.config import ClientConfig, client_config
-from cluster.config.addresses import is_loopback
 from cluster.config.tls import CertificateStores
-from cluster.config.values import ConfigError
+from tools.http.logins import needs_login
 from tools.target import Target
 
 
@@ -29,15 +28,10 @@ class RegistrySettings:
 
     def needs_login(self, host: str) -> bool:
         """Raises ConfigError if a registry on `host` would give away its own rights or its users' passwords."""
-        client = self.client()
-        has_key = client.ssl_keystore_location or client.ssl_keystore_key or client.ssl_key_location
-        if self.allows_anonymous or not (client.uses_sasl or (client.uses_tls and has_key)):
-            return False
-        instead = f"or let anyone who reaches the port change all schemas, with {self.anonymous_option}"
-        if not client.uses_sasl:
-            raise ConfigError(f"the registry checks passwords only on a SASL listener: connect it to one, {instead}")
-        if self.certificate is None and not is_loopback(host):
-            raise ConfigError(
-                f"passwords need TLS on {host or 'all addresses'}: give the registry a key store, {instead}"
-            )
-        return True
+        return not self.allows_anonymous and needs_login(
+            self.client(),
+            host,
+            has_certificate=self.certificate is not None,
+            server="the registry",
+            instead=f"or let anyone who reaches the port change all schemas, with {self.anonymous_option}",
+        )

@@ -52,6 +52,7 @@ from node.runtime.node_auth import NodeAuth
 from node.runtime.processes import EXIT_DISK_FULL, EXIT_REFUSED, EXIT_RESTART
 from node.runtime.readiness_file import report_readiness, why_others_not_ready
 from node.runtime.registry_role import run_registry
+from node.runtime.rest_proxy_role import run_rest_proxy
 from node.runtime.role_status import RoleStatus
 from node.runtime.stall_watch import StallWatch
 
@@ -105,6 +106,8 @@ def run_child(
     """Run one child of the supervisor. `channels` are by role, and `directories` by the ids of the node's brokers."""
     if name == "registry":
         return run_registry(config)
+    if name == "rest":
+        return run_rest_proxy(config)
     if name == "monitor":
         return run_monitor(config, channels, directories)
     if name == "controller":

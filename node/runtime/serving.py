@@ -112,7 +112,7 @@ def run_node(config: NodeConfig, values: Mapping[str, str], wrap_net: Callable[[
                 return partial(exec_role, name, settings, wrap_net, descriptors, directories, own)
             return partial(run_child, name, own, wrap_net, channels, directories)
 
-        ports = {"monitor": config.metrics_bind, "registry": config.registry_bind}
+        ports = {"monitor": config.metrics_bind, "registry": config.registry_bind, "rest": config.rest_proxy_bind}
         return Supervisor(
             config.node_id,
             [Role(name.partition("-")[0], own, main_of(name), channels.get(name)) for name, (own, _) in roles.items()],
@@ -152,6 +152,8 @@ def node_ports(config: NodeConfig) -> list[tuple[str, Endpoint]]:
         ports.append(("blumfeld.metrics.listener", config.metrics_bind))
     if config.registry_bind is not None:
         ports.append(("blumfeld.registry.listener", config.registry_bind))
+    if config.rest_proxy_bind is not None:
+        ports.append(("blumfeld.rest.listener", config.rest_proxy_bind))
     return ports
 
 

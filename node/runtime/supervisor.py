@@ -4,8 +4,8 @@ The roles are separate processes so that one's work cannot delay another's heart
 crashed controller is restarted from its journal. The crash of a node's only broker stops the node, because its disk may
 have failed. On a node with several brokers, a crashed role is restarted alone, and one that cannot run is suspended for
 as long as another broker runs. A role that exits because the disk is full is restarted once there is free space. The
-supervisor deletes the disk reserve file if that space is needed. The monitor, for a metrics port, and the schema
-registry are optional children whose failure never stops the node.
+supervisor deletes the disk reserve file if that space is needed. The monitor, for a metrics port, the schema
+registry and the REST proxy are optional children whose failure never stops the node.
 """
 
 import logging

@@ -1,8 +1,9 @@
 """A local cluster in one directory: its files and ports, and starting, signalling and stopping its nodes.
 
-    DIR/cluster.json    cluster_id, bootstrap_servers, schema_registry_url, nodes
+    DIR/cluster.json    cluster_id, bootstrap_servers, schema_registry_url, rest_proxy_url, nodes
     DIR/console/        the lock and the log of the console process
     DIR/registry/       the same for the schema registry
+    DIR/rest-proxy/     the same for the REST proxy
     DIR/fault-proxy/    the same for the fault proxy, with --faults
     DIR/ca.pem          the CA certificate, with --tls or --secure
     DIR/store/          the object store, with --tiered
@@ -104,6 +105,7 @@ class LocalCluster:
     #: With a fault proxy: its HTTP API, and the bootstrap servers that lead through it.
     faults_url: str | None = None
     proxy_servers: str | None = None
+    rest_proxy_url: str | None = None
 
     @property
     def bootstrap_servers(self) -> str:
@@ -129,6 +131,7 @@ class LocalCluster:
             "cluster_id": self.cluster_id,
             "bootstrap_servers": self.bootstrap_servers,
             "schema_registry_url": self.schema_registry_url,
+            "rest_proxy_url": self.rest_proxy_url,
             "nodes": [
                 {
                     "id": node.node_id,
@@ -188,7 +191,7 @@ def load(directory: Path) -> LocalCluster:
         )
         for node, entry in zip(nodes, content["nodes"], strict=True):
             _migrate_absolute_paths(node, Path(entry["dir"]))
-        addresses = map(content.get, ("schema_registry_url", "faults_url", "proxy_servers"))
+        addresses = map(content.get, ("schema_registry_url", "faults_url", "proxy_servers", "rest_proxy_url"))
         return LocalCluster(directory, content["cluster_id"], nodes, *addresses)
     except FileNotFoundError:
         advice = f"check --dir, or create one with: blumfeld up --dir {directory}"

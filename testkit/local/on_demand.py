@@ -1,4 +1,4 @@
-"""A server of a local cluster that starts at its first connection: the console, the registry or the fault proxy.
+"""A server of a local cluster that starts at its first connection: the console, the registry or a proxy.
 
 A forked process holds the listening socket, which costs no startup time and almost no memory. It starts the server when
 a connection is waiting and no server runs, so clients also outlast a server that was killed.
@@ -17,7 +17,8 @@ from typing import Final
 
 from node.runtime import node_lock
 from node.runtime.processes import describe_exit, fork
-from testkit.local.cluster import CLUSTER_FILE, LocalCluster
+from testkit.local.cluster import CLUSTER_FILE, HOST, LocalCluster
+from testkit.local.secure_clients import has_secure_clients
 
 #: The waiting process checks at this interval whether the cluster's directory still exists.
 _CHECK_INTERVAL_S: Final = 5.0
@@ -57,6 +58,17 @@ def start(
         # Wait for the lock, so that `stop` finds the process from now on.
         while node_lock.owner(directory) != pid and os.waitpid(pid, os.WNOHANG)[0] == 0:
             time.sleep(0.001)
+
+
+def start_api(cluster: LocalCluster, command: str, port: int | None, default_port: int, *, detach: bool) -> str:
+    """Start the registry or the REST proxy, with HTTPS if the cluster is secured. Return its URL. Raises OSError."""
+    stop(cluster, command)
+    listener = listen(HOST, port, default_port)
+    is_secure = has_secure_clients(cluster.directory)
+    url = f"{'https' if is_secure else 'http'}://{HOST}:{listener.getsockname()[1]}"
+    arguments = ["--key-store", str(cluster.nodes[0].directory / "node.pem")] if is_secure else []
+    start(cluster, command, listener, detach=detach, arguments=arguments)
+    return url
 
 
 def stop(cluster: LocalCluster, command: str) -> None:

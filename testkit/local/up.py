@@ -45,6 +45,7 @@ from testkit.local.network_faults import partitionable
 from testkit.local.proxy_process import start_proxy, stop_proxy, wait_for_proxy
 from testkit.local.readiness import brokers_seen_by, brokers_seen_with_login, latest_problem_in_log
 from testkit.local.registry_process import start_registry, stop_registry
+from testkit.local.rest_proxy_process import start_rest_proxy, stop_rest_proxy
 from testkit.local.secure_clients import (
     JSON_FILE,
     LIBRDKAFKA_FILE,
@@ -80,6 +81,8 @@ def run_up(
     with_registry: bool = False,
     tiered: bool = False,
     faults: bool = False,
+    rest_proxy_port: int | None = None,
+    with_rest_proxy: bool = False,
 ) -> int:
     """Run `blumfeld up` and return its exit code. Raises ClusterError and ConfigError."""
     started_at = time.monotonic()
@@ -104,10 +107,14 @@ def run_up(
             # These outlive nodes that were killed, and still hold their ports.
             stop_console(cluster)
             stop_registry(cluster)
+            stop_rest_proxy(cluster)
             stop_proxy(cluster)
-            _check_server_ports(
-                cluster, console_port if with_console else None, registry_port if with_registry else None
-            )
+            server_ports = {
+                "console": console_port if with_console else None,
+                "schema registry": registry_port if with_registry else None,
+                "REST proxy": rest_proxy_port if with_rest_proxy else None,
+            }
+            _check_server_ports(cluster, server_ports)
         except (OSError, ClusterError):
             if is_new:
                 # The cluster can then be created again on other ports.
@@ -127,11 +134,13 @@ def run_up(
         except ClusterError:
             stop_all(cluster, 5.0)
             raise
-        cluster = replace(cluster, schema_registry_url=None, faults_url=None, proxy_servers=None)
+        cluster = replace(cluster, schema_registry_url=None, faults_url=None, proxy_servers=None, rest_proxy_url=None)
         if faults:
             cluster = start_proxy(cluster, detach=detach)
         if with_registry:
             cluster = start_registry(cluster, registry_port, detach=detach)
+        if with_rest_proxy:
+            cluster = start_rest_proxy(cluster, rest_proxy_port, detach=detach)
         cluster.save()
         count = len(cluster.nodes)
         click.echo(f"{count} node{'s are' if count > 1 else ' is'} up after {time.monotonic() - started_at:.2f} s")
@@ -146,6 +155,8 @@ def run_up(
             click.echo(f"bootstrap servers with faults: {cluster.proxy_servers}\nfaults API: {cluster.faults_url}")
         if cluster.schema_registry_url:
             click.echo(f"schema registry: {cluster.schema_registry_url}")
+        if cluster.rest_proxy_url:
+            click.echo(f"REST proxy: {cluster.rest_proxy_url}")
         if (store := cluster.nodes[0].config().store) is not None:
             click.echo(f"object store: {store.url}")
         if binds := [bind for node in cluster.nodes if (bind := node.config().metrics_bind)]:
@@ -172,10 +183,10 @@ def _check_node_ports(node: LocalNode, *, is_new: bool) -> None:
         raise
 
 
-def _check_server_ports(cluster: LocalCluster, console_port: int | None, registry_port: int | None) -> None:
+def _check_server_ports(cluster: LocalCluster, ports: dict[str, int | None]) -> None:
     """Raise ClusterError or OSError if a chosen port is taken, or will be once the nodes run."""
     owners = {bind.port: f"node {node.node_id}" for node in cluster.nodes for _, bind in node_ports(node.config())}
-    for name, port in (("console", console_port), ("schema registry", registry_port)):
+    for name, port in ports.items():
         if port:
             if port in owners:
                 raise ClusterError(f"{owners[port]} uses port {port}; choose another port for the {name}")
@@ -314,6 +325,7 @@ def _monitor(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQ
             click.echo("stopping")
             stop_console(cluster)
             stop_registry(cluster)
+            stop_rest_proxy(cluster)
             stop_proxy(cluster)
             for node_id in stop_all(cluster.reloaded()):
                 click.echo(f"node {node_id} did not stop in time and was killed")

@@ -65,6 +65,7 @@ def variables_for(bootstrap_servers: str, handle: ClusterHandle | None) -> dict[
     variables = dict.fromkeys(("KAFKA_BOOTSTRAP_SERVERS", "BOOTSTRAP_SERVERS"), bootstrap_servers)
     if handle is not None:
         variables["SCHEMA_REGISTRY_URL"] = handle.local.schema_registry_url or ""
+        variables["KAFKA_REST_URL"] = handle.local.rest_proxy_url or ""
         variables[DIRECTORY_VARIABLE] = str(handle.local.directory)
         if handle.local.faults_url:
             variables["BLUMFELD_FAULTS_URL"] = handle.local.faults_url

@@ -32,6 +32,7 @@ from testkit.local.cluster import ClusterError, LocalCluster, LocalNode, create,
 from testkit.local.free_ports import free_ports
 from testkit.local.proxy_process import start_proxy, stop_proxy
 from testkit.local.registry_process import start_registry, stop_registry
+from testkit.local.rest_proxy_process import start_rest_proxy, stop_rest_proxy
 from testkit.local.up import fork_node, wait_until_in_service
 
 #: Commands are much shorter than this, so each arrives in one read.
@@ -67,7 +68,7 @@ def _run_cluster(directory: Path, nodes: int, assignments: Sequence[str], respon
         return 1
     handler = _CommandHandler(cluster, response_fd)
     try:
-        start_registry(cluster, 0, detach=False).save()
+        start_rest_proxy(start_registry(cluster, 0, detach=False), 0, detach=False).save()
         if not handler.respond(lambda: handler.start(cluster.nodes, started_at)):
             return 1
         while command := _next_command(parent):
@@ -75,6 +76,7 @@ def _run_cluster(directory: Path, nodes: int, assignments: Sequence[str], respon
         return 0
     finally:
         stop_registry(cluster)
+        stop_rest_proxy(cluster)
         stop_proxy(cluster)
         # A test may have added nodes.
         with suppress(ClusterError, OSError):

@@ -1,4 +1,4 @@
-"""Decides which HTTP requests the console, the fault proxy and the schema registry serve. No I/O.
+"""Decides which requests our HTTP servers serve. No I/O.
 
 Any web page can make a browser send requests to a loopback address, directly or through a DNS name that it points there
 (DNS rebinding). So the Host header must be one of ours, and API requests must come from our own page.

@@ -56,7 +56,15 @@ class _Known:
 class JsonDecoder:
     """Decodes either the keys or the values of records. It blocks while it fetches a schema."""
 
-    def __init__(self, registry: SchemaRegistry, field: str, warn: Callable[[str], None] = log_warning) -> None:
+    def __init__(
+        self,
+        registry: SchemaRegistry,
+        field: str,
+        warn: Callable[[str], None] = log_warning,
+        *,
+        uses_avro_encoding: bool = False,
+    ) -> None:
+        self._uses_avro_encoding = uses_avro_encoding
         self._registry = registry
         self._field = field
         self._warn = warn
@@ -105,7 +113,8 @@ class JsonDecoder:
             raise ValueError(f"schema {schema_id} was not looked up, because many other ids are unknown")
         try:
             entry = self._registry.find(schema_id, subject)
-            codec = codec_of(entry.schema, self._registry.imports(entry.schema, entry.subject), warn=self._warn)
+            imports = self._registry.imports(entry.schema, entry.subject)
+            codec = codec_of(entry.schema, imports, warn=self._warn, uses_avro_encoding=self._uses_avro_encoding)
         except (SchemaRegistryError, ValueError) as error:
             is_general = isinstance(error, SchemaRegistryError) and error.status != 404
             reason = str(error) if is_general else f"schema {schema_id}: {error}"
@@ -125,6 +134,7 @@ def json_encoder(
     *,
     read_as: str = "",
     warn: Callable[[str], None] = log_warning,
+    uses_avro_encoding: bool = False,
 ) -> Callable[[bytes], bytes]:
     """Return a function that encodes JSON with a subject's latest version, or with the schema of an id.
 
@@ -138,7 +148,8 @@ def json_encoder(
             f"for {read_as}, the id {entry.id} names a schema of another context -> give readers the registry "
             f"URL/contexts/{context}"
         )
-    codec = codec_of(entry.schema, registry.imports(entry.schema, entry.subject), message, warn)
+    imports = registry.imports(entry.schema, entry.subject)
+    codec = codec_of(entry.schema, imports, message, warn, uses_avro_encoding=uses_avro_encoding)
     return lambda text: id_prefix(entry.id) + codec.encode_json(text)
 
 

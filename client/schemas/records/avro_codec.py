@@ -8,7 +8,7 @@ from client.schemas.avro.types import Type
 from client.schemas.format import InvalidSchema, parse
 from client.schemas.records.avro_binary import Binary
 from client.schemas.records.avro_bytes import WholeBytes
-from client.schemas.records.avro_json import JsonNotation
+from client.schemas.records.avro_json import AvroEncodingNotation, JsonNotation
 from client.schemas.records.avro_python import PythonNotation
 from client.schemas.records.avro_reader import Reader
 from client.schemas.records.avro_scalars import logical_type
@@ -16,13 +16,22 @@ from client.schemas.records.avro_writer import Notation, Writer
 from client.schemas.records.codec import dump_json, load_exact_json, log_warning
 
 _JSON: Final = JsonNotation()
+_AVRO_ENCODING: Final = AvroEncodingNotation()
 _PYTHON: Final = PythonNotation()
 
 
 class AvroCodec:
     """See `Codec`. `warn` is called once for each ambiguity, such as named branches that a value fits alike."""
 
-    def __init__(self, text: str, imports: Mapping[str, str], warn: Callable[[str], None] = log_warning) -> None:
+    def __init__(
+        self,
+        text: str,
+        imports: Mapping[str, str],
+        warn: Callable[[str], None] = log_warning,
+        *,
+        uses_avro_encoding: bool = False,
+    ) -> None:
+        self._json = _AVRO_ENCODING if uses_avro_encoding else _JSON
         self._root = Parser().parse(parse("AVRO", text, imports, strict=False).formatted("resolved"), strict=False)
         is_decimal = logical_type(self._root) == "decimal"
         try:
@@ -44,10 +53,10 @@ class AvroCodec:
         return self._read(_PYTHON, data, (reader or self)._root, "strict")
 
     def encode_json(self, text: bytes) -> bytes:
-        return self._write(_JSON, load_exact_json(text), '{"%s": value}')
+        return self._write(self._json, load_exact_json(text), '{"%s": value}')
 
     def decode_json(self, data: bytes) -> str:
-        return dump_json(self._read(_JSON, data, self._root, "surrogateescape"))
+        return dump_json(self._read(self._json, data, self._root, "surrogateescape"))
 
     def ambiguity(self, data: bytes) -> str | None:
         return self._binary.ambiguity(data) if isinstance(self._binary, WholeBytes) else None

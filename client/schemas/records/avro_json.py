@@ -74,6 +74,24 @@ class JsonNotation(Notation):
         return next(iter(value.items())) if isinstance(value, dict) and len(value) == 1 else None
 
 
+class AvroEncodingNotation(JsonNotation):
+    """Avro's own JSON encoding: each union names its branch, and a logical type is the type below it.
+
+    A union's value may also be written without the name.
+    """
+
+    names_every_branch = True
+
+    def to_bare(self, type: Type, value: Any) -> tuple[Any, Fit]:
+        return Notation.to_bare(self, type, value) if logical_type(type) else super().to_bare(type, value)
+
+    def from_bare(self, type: Type, logical: str, bare: Any) -> Any:
+        return super().from_bare(type, "", bare)
+
+    def must_fit_exactly(self, branch: Type, value: Any) -> bool:
+        return False
+
+
 def _units(logical: str, text: str) -> int:
     """Raises ValueError, also for a time with more digits than the type has, or with a zone that the type lacks."""
     value = (date if logical == "date" else time if logical.startswith("time-") else datetime).fromisoformat(text)

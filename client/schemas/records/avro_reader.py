@@ -46,6 +46,9 @@ class Reader:
             return _refusal(f"the reader's {wanted.label} cannot read {written.label}")
         convert, named = self._single(written, branch), self._notation.named
 
+        if self._notation.names_every_branch and wanted.kind == "union" and branch.kind != "null":
+            return lambda bare, judge: named(branch.label, convert(bare, judge))
+
         def to_union(bare: Any, judge: Writer) -> Any:
             value = convert(bare, judge)
             return value if value is None or judge.implies(wanted, branch, value) else named(branch.label, value)

@@ -35,6 +35,8 @@ class Notation:
     omits_null = False
     #: The key with which a record may name its own type.
     type_key: str | None = None
+    #: Whether a union's value is read with the name of its branch even where no other branch would fit.
+    names_every_branch = False
 
     def to_bare(self, type: Type, value: Any) -> tuple[Any, Fit]:
         """Convert a scalar. Raises ValueError or ArithmeticError."""

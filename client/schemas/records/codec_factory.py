@@ -12,8 +12,13 @@ def codec_of(
     imports: Mapping[str, str],
     message: str | None = None,
     warn: Callable[[str], None] = log_warning,
+    *,
+    uses_avro_encoding: bool = False,
 ) -> Codec:
-    """`message` names the Protobuf message that `encode_json` writes; by default the first. Raises ValueError."""
+    """`message` names the Protobuf message that `encode_json` writes; by default the first. Raises ValueError.
+
+    With `uses_avro_encoding`, the JSON of an Avro value is that of Avro's specification, and not the one for people.
+    """
     if schema.schema_type == "PROTOBUF":
         from client.schemas.records.protobuf_codec import ProtobufCodec
 
@@ -23,7 +28,7 @@ def codec_of(
     if schema.schema_type == "AVRO":
         from client.schemas.records.avro_codec import AvroCodec
 
-        return AvroCodec(schema.text, imports, warn)
+        return AvroCodec(schema.text, imports, warn, uses_avro_encoding=uses_avro_encoding)
     if schema.schema_type == "JSON":
         from client.schemas.records.json_codec import JsonCodec
 

@@ -230,6 +230,9 @@ Argo CD runs the check job before it creates the secrets of a new application, s
 {{- if and .Values.registry.enabled .Values.auth.existingSecret (not .Values.tls.existingSecret) -}}
   {{- fail "the registry takes passwords only over HTTPS: set tls.existingSecret" -}}
 {{- end -}}
+{{- if and .Values.restProxy.enabled .Values.auth.existingSecret (not .Values.tls.existingSecret) -}}
+  {{- fail "the REST proxy takes passwords only over HTTPS: set tls.existingSecret" -}}
+{{- end -}}
 {{- if and .Values.metrics.podMonitor.enabled (not .Values.metrics.enabled) -}}
   {{- fail "metrics.podMonitor needs metrics.enabled" -}}
 {{- end -}}

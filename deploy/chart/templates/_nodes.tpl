@@ -52,7 +52,7 @@
   {{- $_ := set $keys "super.users" (printf "User:admin;%s" (get $keys "super.users")) -}}
 {{- end -}}
 {{- if not .hasBrokers -}}
-  {{- $keys = omit $keys "blumfeld.brokers" "log.dirs" "blumfeld.registry.listener" -}}
+  {{- $keys = omit $keys "blumfeld.brokers" "log.dirs" "blumfeld.registry.listener" "blumfeld.rest.listener" -}}
 {{- end -}}
 {{- $variables := list "POD" "NAMESPACE" "KAFKA_NODE_ID" "KAFKA_BLUMFELD_MACHINE" "EXTERNAL_HOST" -}}
 {{- range $key, $value := $keys }}

@@ -9,10 +9,10 @@ from collections.abc import Collection, Iterable, Mapping
 from hashlib import blake2b
 from typing import Any, Final
 
-from broker.coordinator.groups.consumer.linear_patterns import LinearPattern, PatternError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.linear_patterns import LinearPattern, PatternError
 
 #: The longest pattern, in characters. A pattern is part of a record key, where a string has at most 32767 bytes.
 PATTERN_LENGTH_MAX: Final = 8000

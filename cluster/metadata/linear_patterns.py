@@ -1,4 +1,4 @@
-"""Regular expressions for topic names in RE2's syntax, for platforms where RE2 is not available.
+"""Regular expressions for topic names in RE2's syntax, without the library RE2, which is optional.
 
 A pattern is compiled to a DFA. Matching never backtracks, and its cost depends only on the length of the name. Topic
 names use few characters (`ALPHABET`), so most DFAs are small; a pattern that needs a large one is rejected.

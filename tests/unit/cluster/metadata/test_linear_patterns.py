@@ -7,9 +7,9 @@ import re2
 from hypothesis import given
 from hypothesis import strategies as st
 
-from broker.coordinator.groups.consumer.linear_patterns import ALPHABET, LinearPattern, PatternError
 from broker.coordinator.groups.consumer.subscriptions import TopicPattern
 from cluster.errors import KafkaError
+from cluster.metadata.linear_patterns import ALPHABET, LinearPattern, PatternError
 
 PIECES = (
     r"a b k K s 1 _ - . * + ? | ( ) (?: (?i) (?i: (?-i) (?P<x> (?<y> (?= (?- (?) (?s) (?m) (?U) ^ $ {2} {1,2} {0,} "

@@ -1,0 +1,1 @@
+"""`blumfeld rest-proxy`."""

@@ -1,0 +1,70 @@
+"""`blumfeld rest-proxy`: serves records over HTTP for any cluster."""
+
+import socket
+from dataclasses import replace
+
+import click
+
+from cli.nodes.errors import reporting_errors
+from cli.options import HELP_OPTIONS, target_options
+from cli.schema.options import registry_options
+from tools.registry_target import RegistryTarget
+
+
+@click.command(context_settings=HELP_OPTIONS)
+@click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
+@click.option("--port", type=click.IntRange(0, 65535), default=8082, show_default=True, help="The port to listen on.")
+@click.option("--key-store", metavar="FILE", help="Serve HTTPS with the key and certificate in this PEM file.")
+@click.option(
+    "--allow-origin",
+    "origins",
+    multiple=True,
+    metavar="URL",
+    help="Serve the web pages of this origin, such as https://app.example.com. May be repeated.",
+)
+@click.option("--allow-anonymous", is_flag=True, help="Ask for no login, and use that of the client settings.")
+@click.option("--registry-logins", is_flag=True, help="Log in to an HTTPS registry as the caller, as to the cluster.")
+@click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
+@target_options
+@registry_options
+def rest_proxy(
+    host: str,
+    port: int,
+    key_store: str | None,
+    origins: tuple[str, ...],
+    allow_anonymous: bool,
+    registry_logins: bool,
+    descriptor: int | None,
+    registry: RegistryTarget,
+) -> None:
+    """Produce and consume over HTTP, with the API of Confluent's REST proxy, for any Kafka-compatible cluster.
+
+    If the client settings use SASL, each request needs the login of one of the cluster's users, and runs as that user.
+    Ctrl-C stops the proxy.
+
+    \b
+      blumfeld rest-proxy -b kafka:9092 --registry http://registry:8081
+      curl localhost:8082/topics/orders/records -d '{"id": 1}'
+    """
+    from cli import failures
+    from cluster.config.tls import CertificateStores, Store
+    from node.runtime.logs import set_up_logging
+    from testkit.local.on_demand import listen
+    from tools.rest.server import certificate_of, serve
+    from tools.rest.settings import RestSettings
+
+    store = Store(key="--key-store", path=key_store)
+    settings = RestSettings(
+        registry=replace(registry, takes_cluster_login=registry_logins),
+        certificate=CertificateStores(key_store=store, trust_store=None) if key_store else None,
+        allowed_origins=frozenset(origins),
+        allows_anonymous=allow_anonymous,
+    )
+    with reporting_errors("the REST proxy cannot start"):
+        settings.check(host)
+        certificate_of(settings)
+        listener = listen(host, port, port) if descriptor is None else socket.socket(fileno=descriptor)
+    address = f"{f'[{host}]' if ':' in host else host}:{listener.getsockname()[1]}"
+    click.echo(f"REST proxy: {'https' if key_store else 'http'}://{address}")
+    set_up_logging("rest-proxy")
+    failures.run(serve(listener, settings))

@@ -1,0 +1,70 @@
+"""HTTP Basic logins for the schema registry and the REST proxy, which keep no users and ask the cluster instead."""
+
+import base64
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from client.config import ClientConfig
+from client.errors import AuthenticationError
+from client.network.client import Cluster
+from cluster.config.addresses import is_loopback
+from cluster.config.values import ConfigError
+from cluster.errors import ErrorCode
+from cluster.wire.messages.metadata import MetadataRequest, MetadataResponse
+
+#: A changed password or a removed right takes effect after this time.
+REMEMBERED_MS: Final = 30_000
+CONCURRENT_LOGINS_MAX: Final = 4
+NO_LOGIN: Final = "Unauthorized: log in as a user of the cluster, with HTTP Basic"
+WRONG_LOGIN: Final = "Unauthorized: the cluster has no user with this name and password"
+_MECHANISMS: Final = ("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN")
+
+
+class Login(NamedTuple):
+    #: The SASL mechanism with which the cluster has accepted the password.
+    mechanism: str
+    response: MetadataResponse
+
+
+def needs_login(client: ClientConfig, host: str, *, has_certificate: bool, server: str, instead: str) -> bool:
+    """Raises ConfigError if `server` on `host` would give away its own rights or its users' passwords.
+
+    `instead` ends that message with the way to serve callers without a login.
+    """
+    has_key = client.ssl_keystore_location or client.ssl_keystore_key or client.ssl_key_location
+    if not (client.uses_sasl or (client.uses_tls and has_key)):
+        return False
+    if not client.uses_sasl:
+        raise ConfigError(f"{server} checks passwords only on a SASL listener: connect it to one, {instead}")
+    if not has_certificate and not is_loopback(host):
+        raise ConfigError(f"passwords need TLS on {host or 'all addresses'}: give {server} a key store, {instead}")
+    return True
+
+
+def read_basic(header: str) -> tuple[str, str] | None:
+    """Return the user and the password of an Authorization header, or None if it has no such pair."""
+    scheme, _, encoded = header.partition(" ")
+    try:
+        user, _, password = base64.b64decode(encoded.strip(), validate=True).decode().partition(":")
+    except ValueError:
+        return None
+    is_valid = scheme.lower() == "basic" and user and password and "\0" not in user + password
+    return (user, password) if is_valid else None
+
+
+async def log_in(own: ClientConfig, user: str, password: str, request: MetadataRequest) -> Login | None:
+    """Send `request` as that user. Return None if the cluster refuses the password. Raises KafkaError."""
+    # PLAIN shows the password to the network, so without TLS it is used only if the server itself uses it.
+    mechanisms = [each for each in _MECHANISMS if each != "PLAIN" or own.uses_tls or each == own.sasl_mechanism]
+    for mechanism in sorted(mechanisms, key=lambda each: each != own.sasl_mechanism):
+        cluster = Cluster(
+            replace(own, sasl_mechanism=mechanism, sasl_username=user, sasl_password=password, sasl_jaas_config="")
+        )
+        try:
+            return Login(mechanism, await (await cluster.any_connection()).call(request))
+        except AuthenticationError as error:
+            if error.code not in (ErrorCode.SASL_AUTHENTICATION_FAILED, ErrorCode.UNSUPPORTED_SASL_MECHANISM):
+                raise
+        finally:
+            await cluster.close()
+    return None

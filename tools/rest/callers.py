@@ -1,0 +1,107 @@
+"""The Kafka clients of each caller. With logins they connect as that user, so the user's ACLs and quotas apply."""
+
+import asyncio
+import hmac
+import secrets
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Final
+
+from client.admin.admin import Admin
+from client.config import Setting, client_config, producer_config
+from client.consumer.consumer import Consumer
+from client.network.client import Cluster
+from client.producer.producer import Producer
+from cluster.wire.messages.metadata import MetadataRequest
+from tools.http.logins import CONCURRENT_LOGINS_MAX, NO_LOGIN, REMEMBERED_MS, WRONG_LOGIN, log_in, read_basic
+from tools.registry_target import RegistryTarget
+from tools.rest.errors import Code, RestError
+from tools.rest.schemas import Schemas
+from tools.rest.settings import RestSettings, admin_settings, consumer_settings, producer_settings
+from tools.rest.topic_limits import TopicLimitsCache
+
+CALLERS_MAX: Final = 100
+IDLE_S: Final = 300.0
+
+
+class Caller:
+    """The clients of one login. `user` is "" on a proxy without logins."""
+
+    def __init__(self, user: str, registry: RegistryTarget) -> None:
+        self.user = user
+        self._target = target = registry.target
+        cluster = Cluster(client_config(admin_settings(target)))
+        self.admin = Admin(cluster=cluster)
+        settings = producer_settings(target)
+        self.producer: Producer = Producer(settings)
+        self.limits = TopicLimitsCache(cluster, producer_config(settings).max_request_size)
+        self.schemas = Schemas(registry)
+        #: When the cluster has last accepted the password, and when the last request ended.
+        self.checked_s = self.used_s = time.monotonic()
+        self.requests = 0
+
+    def new_consumer(self, settings: dict[str, Setting]) -> Consumer:
+        """Raises ConfigError."""
+        return Consumer(consumer_settings(self._target) | settings)
+
+    @contextmanager
+    def in_use(self) -> Iterator[None]:
+        self.requests += 1
+        try:
+            yield
+        finally:
+            self.requests, self.used_s = self.requests - 1, time.monotonic()
+
+    async def close(self) -> None:
+        await self.producer.close(timeout_ms=0)
+        await self.admin.close()
+
+
+class Callers:
+    def __init__(self, settings: RestSettings, *, needs_login: bool) -> None:
+        self._settings = settings
+        self._needs_login = needs_login
+        self._key = secrets.token_bytes(32)
+        #: By the hash of the Authorization header.
+        self._callers: dict[bytes, Caller] = {}
+        self._logins = asyncio.Semaphore(CONCURRENT_LOGINS_MAX)
+
+    async def find(self, authorization: str) -> Caller:
+        """Return the caller with this Authorization header. Raises RestError and KafkaError."""
+        if not self._needs_login:
+            return self._callers.get(b"") or self._callers.setdefault(b"", Caller("", self._settings.registry))
+        key = hmac.digest(self._key, authorization.encode(), "sha256")
+        if not self._is_checked(key):
+            if (credentials := read_basic(authorization)) is None:
+                raise RestError(Code.NOT_LOGGED_IN, NO_LOGIN)
+            async with self._logins:
+                if not self._is_checked(key):
+                    await self._log_in(key, *credentials)
+        return self._callers[key]
+
+    def _is_checked(self, key: bytes) -> bool:
+        return key in self._callers and time.monotonic() < self._callers[key].checked_s + REMEMBERED_MS / 1000
+
+    async def _log_in(self, key: bytes, user: str, password: str) -> None:
+        request = MetadataRequest(topics=[], allow_auto_topic_creation=False)
+        login = await log_in(self._settings.client(), user, password, request)
+        if login is None:
+            raise RestError(Code.NOT_LOGGED_IN, WRONG_LOGIN)
+        if len(self._callers) >= CALLERS_MAX:
+            await self.close_idle(idle_s=0)
+        if key not in self._callers:
+            if len(self._callers) >= CALLERS_MAX:
+                raise RestError(Code.TOO_MANY, f"{CALLERS_MAX} users have requests in progress -> try again later")
+            registry = self._settings.registry
+            own = {"sasl.mechanism": login.mechanism, "sasl.username": user, "sasl.password": password}
+            settings = registry.target.settings | own | {"sasl.jaas.config": ""}
+            self._callers[key] = Caller(user, replace(registry, target=replace(registry.target, settings=settings)))
+        self._callers[key].checked_s = time.monotonic()
+
+    async def close_idle(self, idle_s: float = IDLE_S) -> None:
+        """Close the clients of the callers that have had no request for so long."""
+        since_s = time.monotonic() - idle_s
+        idle = [key for key, each in self._callers.items() if not each.requests and each.used_s <= since_s]
+        await asyncio.gather(*[self._callers.pop(key).close() for key in idle])
