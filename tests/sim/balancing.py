@@ -26,7 +26,7 @@ from cluster.wire.messages.cluster_admin import (
 from tests.sim.clients import set_config
 from tests.sim.loop import Violation
 from tests.sim.schedule import Fault, FaultKind
-from tests.sim.world import CLIENT_PORT
+from tests.sim.world import CLIENT_PORT, _config
 
 NEWCOMER = 4
 #: A move may be applied this long after it was chosen, because a controller may be paused in between.
@@ -175,7 +175,7 @@ class Balancing:
 def add_broker(world, node):
     """Start a new machine that runs only a broker."""
     keys = {
-        **world.machines[1].config.properties.explicit,
+        **_config(1, world.scenario.properties).properties.explicit,
         "node.id": str(node),
         "process.roles": "broker",
         "listeners": f"PLAINTEXT://node-{node}:{CLIENT_PORT}",
