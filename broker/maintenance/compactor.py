@@ -3,9 +3,9 @@
 On a busy disk, a short pass spends most of its time waiting for syncs. So a few short passes run together: one works
 while the others wait for the disk. Together they get the memory and the share of the event loop of a single pass.
 
-A pass writes new segments before it frees the old ones, and may use half of the free space for that. So an active
-segment is rolled before it outgrows the free space. While the disk is short of space, the log with the most dirty bytes
-is compacted first, whatever its dirty ratio, and with its active segment.
+A pass writes new segments before it frees the old ones, and may use half of the free space for that, or nearly all on a
+full disk. So an active segment is rolled before it outgrows the free space. While the disk is short of space, the log
+with the most dirty bytes is compacted first, whatever its dirty ratio, and with its active segment.
 """
 
 import asyncio
@@ -32,7 +32,7 @@ from broker.replication.partition import Partition
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.seams import Clock
-from cluster.storage import FULL
+from cluster.storage import FREE_BYTES_MIN, FULL
 from cluster.tasks.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
@@ -203,9 +203,10 @@ class Compactor:
         partition, dirty, time = due
         partition_log, free_bytes = partition.log, self._free_bytes
         latest = OffsetMap.of_size(map_bytes // passes)
-        compaction = CompactionPass(
-            partition_log, dirty, latest, time, partition.purge_limit, free_bytes // 2 // passes
-        )
+        # A full disk takes no appends, so only the metadata needs the rest.
+        spared_bytes = min(free_bytes // 2, FREE_BYTES_MIN if self._replicas.is_disk_full else LONG_MAX)
+        usable_bytes = (free_bytes - spared_bytes) // passes
+        compaction = CompactionPass(partition_log, dirty, latest, time, partition.purge_limit, usable_bytes)
         started_ms, steps = self._clock.now_ms(), compaction.steps()
         try:
             while (sync := await self._pacer.run_until_wait(steps)) is not None:
@@ -228,8 +229,9 @@ class Compactor:
             if compaction.bytes_written >= compaction.bytes_before:
                 self._too_large[partition_log] = free_bytes
                 log.warning(
-                    "%s: compaction waits: the live records of a segment need more than half of the %d free bytes",
+                    "%s: compaction waits: the live records of a segment need more than %d of the %d free bytes",
                     partition_log.partition,
+                    usable_bytes,
                     free_bytes,
                 )
             return False

@@ -192,3 +192,13 @@ def test_a_segment_whose_live_records_do_not_fit_holds_up_no_other_compaction():
         assert await latest_values(site) == distinct | latest
 
     small_disks(16 * 2**20).run(story)
+
+
+def test_a_full_disk_is_compacted_although_its_live_records_need_most_of_the_reserve():
+    async def story(site):
+        await create_compacted(site)
+        latest = await overwrite(site, 14, 250)
+        assert any(each.text.endswith("has a full disk") for each in await site.admin.describe_history(limit=1000))
+        assert await latest_values(site) == latest
+
+    small_disks(32 * 2**20).run(story)
