@@ -17,7 +17,7 @@ enum {
 };
 static const int FIELD_SIZES[] = {8, 4, 4, 1, 4, 2, 4, 8, 8, 8, 2, 4, 4};
 
-/* The items of `context`, the tuple of the arguments of `functions_for`. */
+/* The items of `context`, the tuple of the arguments of `bind_functions`. */
 enum { HEADER_CLASS, FIELD_NAMES, CHECKSUM };
 
 static void read_fields(const uint8_t *at, int64_t fields[FIELD_COUNT])
@@ -111,23 +111,55 @@ static PyObject *intact_batches(PyObject *context, PyObject *const *arguments, P
     return batches ? Py_BuildValue("Nn", batches, position) : NULL;
 }
 
+static PyObject *skip_adjacent(PyObject *context, PyObject *const *arguments, Py_ssize_t count)
+{
+    enum { POSITION, OFFSET, END_OFFSET, EPOCH, NUMBER_COUNT };
+    Py_buffer buffer;
+    int64_t numbers[NUMBER_COUNT], fields[FIELD_COUNT];
+    if (count != 1 + NUMBER_COUNT)
+        return PyErr_Format(PyExc_TypeError, "a buffer and %d numbers are needed", NUMBER_COUNT);
+    for (int number = 0; number < NUMBER_COUNT; number++)
+        if ((numbers[number] = PyLong_AsLongLong(arguments[1 + number])) == -1 && PyErr_Occurred())
+            return NULL;
+    int64_t position = numbers[POSITION], offset = numbers[OFFSET], end_offset = numbers[END_OFFSET];
+    if (position < 0 || offset < 0)
+        return PyErr_Format(PyExc_ValueError, "the position and the offset must not be negative");
+    if (PyObject_GetBuffer(arguments[0], &buffer, PyBUF_SIMPLE) < 0)
+        return NULL;
+    while (offset < end_offset && position <= buffer.len - HEADER_SIZE) {
+        char *batch = (char *)buffer.buf + position;
+        read_fields((const uint8_t *)batch, fields);
+        int64_t delta = fields[LAST_OFFSET_DELTA];
+        bool is_in_place = fields[BASE_OFFSET] == offset && delta >= 0 && delta < end_offset - offset;
+        is_in_place = is_in_place && fields[LEADER_EPOCH] == numbers[EPOCH];
+        if (!is_in_place || !is_intact(context, batch, buffer.len - position, fields))
+            break;
+        position += fields[BATCH_SIZE];
+        offset += delta + 1;
+    }
+    PyBuffer_Release(&buffer);
+    return PyErr_Occurred() ? NULL : Py_BuildValue("LL", (long long)position, (long long)offset);
+}
+
 static PyMethodDef bound[] = {
     {"unpack_header", (PyCFunction)(void (*)(void))unpack_header, METH_FASTCALL, NULL},
     {"intact_batches", (PyCFunction)(void (*)(void))intact_batches, METH_FASTCALL, NULL},
+    {"skip_adjacent", (PyCFunction)(void (*)(void))skip_adjacent, METH_FASTCALL, NULL},
 };
 
-static PyObject *functions_for(PyObject *module, PyObject *context)
+static PyObject *bind_functions(PyObject *module, PyObject *context)
 {
     PyObject *type, *names, *checksum;
     if (!PyArg_ParseTuple(context, "O!O!O", &PyType_Type, &type, &PyTuple_Type, &names, &checksum))
         return NULL;
     if (PyTuple_Size(names) != FIELD_COUNT)
         return PyErr_Format(PyExc_ValueError, "a header has %d fields", FIELD_COUNT);
-    return Py_BuildValue("NN", PyCFunction_New(&bound[0], context), PyCFunction_New(&bound[1], context));
+    return Py_BuildValue("NNN", PyCFunction_New(&bound[0], context), PyCFunction_New(&bound[1], context),
+                         PyCFunction_New(&bound[2], context));
 }
 
 static PyMethodDef functions[] = {
-    {"functions_for", functions_for, METH_VARARGS, "Both functions, for a class, its fields and a CRC-32C function."},
+    {"bind_functions", bind_functions, METH_VARARGS, "All functions, for a class, its fields and a CRC-32C function."},
     {NULL, NULL, 0, NULL},
 };
 

@@ -3,6 +3,10 @@ from collections.abc import Callable
 from cluster.records.batch import Batches, BatchHeader
 from cluster.seams import Buffer
 
-def functions_for(
+def bind_functions(
     cls: type[BatchHeader], fields: tuple[str, ...], crc32c: Callable[[Buffer], int], /
-) -> tuple[Callable[[Buffer, int], BatchHeader], Callable[[Buffer, int], tuple[Batches, int]]]: ...
+) -> tuple[
+    Callable[[Buffer, int], BatchHeader],
+    Callable[[Buffer, int], tuple[Batches, int]],
+    Callable[[Buffer, int, int, int, int], tuple[int, int]],
+]: ...

@@ -1,7 +1,7 @@
 """Parse, verify and update the 61-byte header of a record batch (magic 2).
 
 Records are not decoded, and the buffer is never copied. Every replica parses every batch, so `_batch.c` has faster
-versions of two functions. Source: KIP-98; the record batch section of the protocol guide.
+versions of three functions. Source: KIP-98; the record batch section of the protocol guide.
 """
 
 from collections.abc import Iterator
@@ -19,6 +19,8 @@ from cluster.seams import Buffer
 #: base offset, batch length, leader epoch, magic, crc, attributes, last offset delta, base timestamp, max timestamp,
 #: producer id, producer epoch, base sequence, record count.
 HEADER: Final = Struct(">qiibIhiqqqhii")
+#: The same up to the last offset delta.
+HEADER_PREFIX: Final = Struct(">qiibIhi")
 HEADER_SIZE: Final = 61
 #: Size of the base offset and length fields, which `batch_length` does not include.
 LOG_OVERHEAD: Final = 12
@@ -164,12 +166,31 @@ def intact_batches_in_python(buffer: Buffer, count_max: int) -> tuple[Batches, i
     return batches, position
 
 
-try:
-    from cluster.records._batch import functions_for
+def skip_adjacent_in_python(buffer: Buffer, position: int, offset: int, end_offset: int, epoch: int) -> tuple[int, int]:
+    """Return the position and the offset after the intact batches of `epoch` that go on from these without a gap.
 
-    unpack_header, intact_batches = functions_for(BatchHeader, tuple(BatchHeader.__dataclass_fields__), crc32c)
+    No such batch reaches `end_offset`.
+    """
+    view, size = memoryview(buffer), len(buffer)
+    while position + HEADER_SIZE <= size:
+        base_offset, length, leader_epoch, magic, crc, _, delta = HEADER_PREFIX.unpack_from(view, position)
+        end = position + LOG_OVERHEAD + length
+        is_in_place = base_offset == offset <= offset + delta < end_offset and leader_epoch == epoch
+        is_whole = magic == MAGIC and length >= BATCH_LENGTH_MIN and end <= size
+        if not (is_in_place and is_whole and crc32c(view[position + CRC_START : end]) == crc):
+            break
+        position, offset = end, offset + delta + 1
+    return position, offset
+
+
+try:
+    from cluster.records._batch import bind_functions
+
+    _fields = tuple(BatchHeader.__dataclass_fields__)
+    unpack_header, intact_batches, skip_adjacent = bind_functions(BatchHeader, _fields, crc32c)
 except ImportError:
     unpack_header, intact_batches = unpack_header_in_python, intact_batches_in_python
+    skip_adjacent = skip_adjacent_in_python
 
 
 def parse_header(buffer: Buffer, position: int = 0) -> BatchHeader:

@@ -5,7 +5,6 @@ are verified on every read, so that damage is never served. The one exception is
 to an in-sync follower, which verifies their checksums itself.
 """
 
-from struct import Struct
 from typing import Final, NamedTuple
 
 from crc32c import crc32c
@@ -16,7 +15,15 @@ from broker.log.read.tail import BatchTail
 from broker.log.storage.scan import LogCorrupt
 from broker.log.storage.segment import Segment
 from broker.log.storage.segments import SegmentList
-from cluster.records.batch import BATCH_LENGTH_MIN, CRC_START, HEADER_SIZE, LOG_OVERHEAD, MAGIC
+from cluster.records.batch import (
+    BATCH_LENGTH_MIN,
+    CRC_START,
+    HEADER_PREFIX,
+    HEADER_SIZE,
+    LOG_OVERHEAD,
+    MAGIC,
+    skip_adjacent,
+)
 from cluster.seams import Buffer, Payload, WouldBlock
 from cluster.structures.bounded_dicts import evict_oldest
 
@@ -29,9 +36,6 @@ VERIFY_SIZE_MAX: Final = 2**20
 RECENT_SIZE_MAX: Final = 16 * 1024
 #: The number of read positions that are remembered.
 HINTS_MAX: Final = 64
-
-#: base offset, batch length, leader epoch, magic, crc, attributes, last offset delta.
-_HEADER_PREFIX: Final = Struct(">qiibIhi")
 
 
 class LogSlice(NamedTuple):
@@ -265,7 +269,7 @@ class LogReader:
         data = segment.file.pread(min(max(max_bytes, HEADER_SIZE), left), start)
         if len(data) < HEADER_SIZE:
             raise LogCorrupt(segment.file.path, start, expected_offset, "the batch is corrupt or missing")
-        first_offset, first_length = _HEADER_PREFIX.unpack_from(data)[:2]
+        first_offset, first_length = HEADER_PREFIX.unpack_from(data)[:2]
         if max_bytes < first_length + LOG_OVERHEAD <= left:
             if not min_one_batch:
                 return self._empty_chunk(offset)
@@ -283,7 +287,7 @@ class LogReader:
 
         `data` was read at `start` of the segment, and must hold all of its first batch.
         """
-        view, size, unpack = memoryview(data), len(data), _HEADER_PREFIX.unpack_from
+        view, size, unpack = memoryview(data), len(data), HEADER_PREFIX.unpack_from
         gaps, end_offset = segment.gap_index.between(start, start + size), segment.next_offset
         end, offset = 0, first_offset
         known_epoch = epoch_end_offset = -1
@@ -307,6 +311,8 @@ class LogReader:
             if last_offset >= limit_offset:
                 return end, offset
             end, offset = batch_end, last_offset + 1
+            if end < size and not gaps:
+                end, offset = skip_adjacent(data, end, offset, min(limit_offset, epoch_end_offset, end_offset), epoch)
         if end == 0:
             raise LogCorrupt(segment.file.path, start, first_offset, "the batch is corrupt")
         return end, offset

@@ -119,3 +119,36 @@ def test_batches_are_intact_up_to_any_cut_or_changed_byte():
         for bit in range(8):
             changed = data[:at] + bytes([data[at] ^ 1 << bit]) + data[at + 1 :]
             assert count_in(changed) == (3 if is_offset_or_epoch else at // size)
+
+
+def adjacent(epochs):
+    """Batches of two records from offset 10 on."""
+    batches = [bytearray(two_records()) for _ in epochs]
+    for number, (each, epoch) in enumerate(zip(batches, epochs, strict=True)):
+        batch.stamp(each, 10 + 2 * number, epoch, 0)
+    return b"".join(batches)
+
+
+def test_adjacent_batches_are_skipped_up_to_any_cut_or_changed_bit():
+    data = adjacent([7] * 3)
+    size = len(data) // 3
+    for skip in (batch.skip_adjacent, batch.skip_adjacent_in_python):
+        assert skip(data, 0, 10, 16, 7) == (3 * size, 16)
+        assert skip(data, size, 12, 15, 7) == (2 * size, 14)
+        for at in range(len(data)):
+            before = (at // size * size, 10 + at // size * 2)
+            assert skip(data[:at], 0, 10, 16, 7) == before
+            for bit in range(8):
+                assert skip(data[:at] + bytes([data[at] ^ 1 << bit]) + data[at + 1 :], 0, 10, 16, 7) == before
+
+
+@given(
+    st.lists(st.integers(6, 7), max_size=4),
+    st.binary(max_size=70),
+    st.sampled_from([0, 1, len(two_records()), 2**62]),
+    st.sampled_from([0, 10, 12, 2**63 - 1]),
+    st.sampled_from([-(2**63), 0, 11, 12, 15, 100, 2**63 - 1]),
+)
+def test_c_and_python_skip_the_same_batches(epochs, rest, position, offset, end_offset):
+    arguments = (adjacent(epochs) + rest, position, offset, end_offset, 7)
+    assert batch.skip_adjacent(*arguments) == batch.skip_adjacent_in_python(*arguments)
