@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from cluster import PACKAGE_PREFIX
 
 if TYPE_CHECKING:
+    from client.admin.access_checks import AccessCheck as AccessCheck
     from client.admin.admin import Admin as Admin
     from client.admin.admin import AlterOperation as AlterOperation
     from client.admin.admin import ConfigChange as ConfigChange
@@ -91,6 +92,8 @@ if TYPE_CHECKING:
     from cluster.metadata.log_ends import LogEnd as LogEnd
     from cluster.records.batch import TimestampType as TimestampType
     from cluster.records.record import Headers as Headers
+    from cluster.security.acls import Access as Access
+    from cluster.security.acls import AccessReason as AccessReason
     from cluster.security.acls import Acl as Acl
     from cluster.security.acls import AclFilter as AclFilter
     from cluster.security.acls import AclOperation as AclOperation
@@ -118,6 +121,7 @@ _MODULES = {
     "client.admin.cluster": ("DamagedOffsets", "ElectionType", "LogDir", "Reassignment", "ReplicaSize", "TieredLog"),
     "client.admin.features": ("FeatureDescription",),
     "client.admin.groups": ("GroupDescription", "GroupListing", "GroupMember", "PartitionLag", "RebalanceEvent"),
+    "client.admin.access_checks": ("AccessCheck",),
     "client.admin.history": ("Decision",),
     "client.admin.quorum": ("QuorumDescription", "Voter"),
     "client.admin.quotas": ("ClientQuota",),
@@ -161,7 +165,16 @@ _MODULES = {
     "cluster.metadata.log_ends": ("LogEnd",),
     "cluster.records.batch": ("TimestampType",),
     "cluster.records.record": ("Headers",),
-    "cluster.security.acls": ("Acl", "AclFilter", "AclOperation", "AclResourceType", "PatternType", "Permission"),
+    "cluster.security.acls": (
+        "Access",
+        "AccessReason",
+        "Acl",
+        "AclFilter",
+        "AclOperation",
+        "AclResourceType",
+        "PatternType",
+        "Permission",
+    ),
     "cluster.security.scram": ("ScramMechanism",),
 }
 _EXPORTS = {name: module for module, names in _MODULES.items() for name in names}

@@ -7,8 +7,9 @@ import logging
 from collections import Counter
 from typing import Final
 
+from broker.security.recent_denials import RecentDenials
 from cluster.seams import Clock
-from cluster.security.acls import AclOperation, AclResourceType
+from cluster.security.acls import Access, AclOperation, AclResourceType
 
 #: The documented name of this logger is `broker.refusals`.
 log = logging.getLogger(__name__.removesuffix("security.audit_log") + "refusals")
@@ -26,6 +27,7 @@ class AuditLog:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
+        self.recent = RecentDenials()
         self._until_ms = 0
         #: The lines logged in this interval.
         self._logged: set[str] = set()
@@ -35,6 +37,7 @@ class AuditLog:
 
     def log_denial(self, principal: str, host: str, operation: AclOperation, kind: AclResourceType, name: str) -> None:
         """Log that `principal` was denied an operation."""
+        self.recent.add(Access(principal, host, operation, kind, name), self._clock.wall_ms())
         now_ms = self._clock.now_ms()
         if now_ms >= self._until_ms:
             self._until_ms = now_ms + INTERVAL_MS

@@ -132,14 +132,14 @@ class Authorizer:
 class Subject:
     """The permissions of one principal at one address."""
 
-    __slots__ = ("_allowed", "_allowed_on_any", "_authorizer", "_entries", "_is_super_user", "readable", "writable")
+    __slots__ = ("_allowed", "_allowed_on_any", "_authorizer", "_entries", "is_super_user", "readable", "writable")
 
     def __init__(
         self, authorizer: Authorizer, entries: Collection["_AclIndex"], *, is_super_user: bool = False
     ) -> None:
         self._authorizer = authorizer
         self._entries = entries
-        self._is_super_user = is_super_user
+        self.is_super_user = is_super_user
         #: The cached bit field of allowed operations for each resource.
         self._allowed: dict[Resource, int] = {}
         self._allowed_on_any: dict[tuple[AclOperation, AclResourceType], bool] = {}
@@ -156,7 +156,7 @@ class Subject:
 
     def operations(self, resource: Resource) -> int:
         """Return the allowed operations as a bit field, including those that do not apply to this resource type."""
-        if self._is_super_user:
+        if self.is_super_user:
             return ALL_OPERATIONS
         allowed = self._allowed.get(resource)
         if allowed is None:

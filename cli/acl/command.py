@@ -1,4 +1,4 @@
-"""`blumfeld acl`: add, list, remove."""
+"""`blumfeld acl`: add, list, remove, check, denials."""
 
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
@@ -152,3 +152,44 @@ def remove(dry_run: bool, style: str, target: Target, **options: Any) -> None:
     if filters == [AclFilter()]:
         raise click.UsageError("specify the entries to remove: --principal alice, or --topic orders")
     failures.run(run.remove(target, filters, style, dry_run=dry_run))
+
+
+@acl.command()
+@click.argument("user")
+@_PRODUCER
+@_CONSUMER
+@_OPERATION
+@_options(*_RESOURCES)
+@click.option(
+    "--host", default="", metavar="ADDRESS", help="The client's address; without it, no entry for a host applies."
+)
+@format_option("table", "json")
+@target_options
+def check(user: str, host: str, style: str, target: Target, **options: Any) -> None:
+    """Ask a broker whether USER may do something, and which entry decides that. Exit with 4 if anything is denied.
+
+    Without --operation, --producer or --consumer, every operation on the resources is checked.
+
+    \b
+      blumfeld acl check alice --producer --topic orders
+      blumfeld acl check bob --operation read --group billing --host 10.0.0.7
+    """
+    from cli.acl import checks, run
+    from cli.acl.rules import RuleError, accesses
+
+    try:
+        wanted = accesses(run.rules(pattern=None, **options), user, host)
+    except RuleError as error:
+        raise click.UsageError(str(error)) from None
+    failures.run(checks.check(target, wanted, style))
+
+
+@acl.command()
+@click.option("--principal", "principals", multiple=True, metavar="USER", help="Only the denials of this user.")
+@format_option("table", "json")
+@target_options
+def denials(principals: tuple[str, ...], style: str, target: Target) -> None:
+    """List what the brokers have denied recently, each with the command that would allow it."""
+    from cli.acl import checks
+
+    failures.run(checks.denials(target, principals, style))

@@ -12,6 +12,7 @@ from cluster.security.acls import (
     CLUSTER_NAME,
     OPERATIONS,
     WILDCARD,
+    Access,
     Acl,
     AclFilter,
     AclOperation,
@@ -19,7 +20,7 @@ from cluster.security.acls import (
     PatternType,
     Permission,
 )
-from cluster.security.hosts import host_error
+from cluster.security.hosts import address_of, host_error
 
 _TOPIC, _GROUP, _CLUSTER = AclResourceType.TOPIC, AclResourceType.GROUP, AclResourceType.CLUSTER
 _TRANSACTION = AclResourceType.TRANSACTIONAL_ID
@@ -123,6 +124,22 @@ def build_filters(rules: Rules) -> list[AclFilter]:
         for host in hosts.get(permission) or (None,)
         for resource_type, name in resources
         for operation in _operations(rules, resource_type, AclOperation.ANY)
+    ]
+    return list(dict.fromkeys(result))
+
+
+def accesses(rules: Rules, user: str, host: str) -> list[Access]:
+    """Return the accesses to check. Raises RuleError."""
+    if not any(rules.resources.values()):
+        raise RuleError("specify a resource: --topic, --group, --transactional-id or --cluster")
+    if host and address_of(host) is None:
+        raise RuleError(f"--host takes one IP address, not {host!r}")
+    result = [
+        Access(normalize_principal(user), host, operation, resource_type, name)
+        for resource_type, names in rules.resources.items()
+        for name in names
+        for given in _operations(rules, resource_type)
+        for operation in (sorted(OPERATIONS[resource_type]) if given is AclOperation.ALL else (given,))
     ]
     return list(dict.fromkeys(result))
 

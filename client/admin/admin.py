@@ -16,6 +16,7 @@ from enum import IntEnum
 from functools import lru_cache, partial
 from typing import Final, TypeVar
 
+from client.admin.access_checks import AccessChecksAdmin
 from client.admin.acls import AclAdmin
 from client.admin.calls import error_or_none
 from client.admin.cluster import ClusterAdmin
@@ -159,6 +160,7 @@ class Admin(
     FeatureAdmin,
     ClusterAdmin,
     QuorumAdmin,
+    AccessChecksAdmin,
     HistoryAdmin,
     UserAdmin,
     AclAdmin,

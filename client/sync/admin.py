@@ -21,6 +21,8 @@ class Admin(Facade[admin.Admin]):
     describe_cluster = blocking(admin.Admin.describe_cluster)
     describe_quorum = blocking(admin.Admin.describe_quorum)
     describe_history = blocking(admin.Admin.describe_history)
+    check_access = blocking(admin.Admin.check_access)
+    list_denials = blocking(admin.Admin.list_denials)
     unregister_broker = blocking(admin.Admin.unregister_broker)
     describe_features = blocking(admin.Admin.describe_features)
     update_features = blocking(admin.Admin.update_features)

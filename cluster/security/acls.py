@@ -6,7 +6,7 @@ Source: KIP-11, KIP-140 (ACL requests), KIP-290 (prefixed names), KIP-1276 (addr
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.structures.value_class import value_class
 
@@ -122,6 +122,31 @@ class Acl:
     host: str
     operation: AclOperation
     permission: Permission
+
+
+class Access(NamedTuple):
+    """An operation of a principal on one resource. Only entries for all hosts apply to an empty `host`."""
+
+    principal: str
+    host: str
+    operation: AclOperation
+    resource_type: AclResourceType
+    resource_name: str
+
+
+class AccessReason(IntEnum):
+    """Why an access is allowed or denied."""
+
+    SUPER_USER = 1
+    ALLOW_ENTRY = 2
+    #: No ACL matches the resource, and allow.everyone.if.no.acl.found is true.
+    RESOURCE_WITHOUT_ENTRIES = 3
+    DENY_ENTRY = 4
+    NO_ALLOW_ENTRY = 5
+
+    @property
+    def is_allowed(self) -> bool:
+        return self < AccessReason.DENY_ENTRY
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -3,6 +3,7 @@ others.
 """
 
 import json
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -57,3 +58,30 @@ def read_all_securely(config: dict[str, str]) -> list[bytes | None]:
     with Consumer(config, auto_offset_reset="earliest", group_id="all") as consumer:
         consumer.subscribe(["orders"])
         return [record.value for record in consumer.poll(10_000)]
+
+
+def test_the_commands_that_the_denials_name_let_a_producer_write(tmp_path):
+    here = ("--dir", str(tmp_path))
+    blumfeld("up", "--secure", "--port", str(free_ports(3)), "--detach", "--no-console", *here)
+    try:
+        blumfeld("topic", "create", "orders", "-p", "1", *here)
+        subprocess.run([*COMMAND, "user", "create", "alice", *here], input="her own", text=True, check=True)
+        blumfeld("acl", "add", "--deny-principal", "*", "--operation", "write", "--topic", "*", *here)
+        alice = (*here, "-X", "sasl.username=alice", "-X", "sasl.password=her own")
+        refused = blumfeld("acl", "check", "alice", "--operation", "write", "--topic", "orders", *here, check=False)
+        assert refused.returncode == 4
+        assert "because an entry denies User:* write on topic *" in refused.stdout
+        assert "super.users" in blumfeld("acl", "check", "admin", "--cluster", *here).stdout
+        for _ in range(6):
+            if not subprocess.run([*COMMAND, "produce", "orders", *alice], input=b"one", check=False).returncode:
+                break
+            for denial in json.loads(blumfeld("acl", "denials", "--format", "json", *here).stdout):
+                for cure in denial["cures"]:
+                    blumfeld(*shlex.split(cure)[1:], *here)
+        assert blumfeld("consume", "orders", "--from", "beginning", "-e", *here).stdout == "one\n"
+        assert (
+            "now allowed  User:alice from 127.0.0.1: write on topic orders" in blumfeld("acl", "denials", *here).stdout
+        )
+        assert blumfeld("acl", "denials", *alice, check=False).returncode == 4
+    finally:
+        blumfeld("down", *here)

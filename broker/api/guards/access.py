@@ -11,11 +11,13 @@ from broker.coordinator.effects import Caller
 from broker.requests.responses import RequestContext
 from broker.security.audit_log import AuditLog
 from broker.security.authorizer import AccessRules, Authorizer, Resource, Subject, access_rules
+from broker.security.explanations import explain
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock
-from cluster.security.acls import AclOperation, AclResourceType
+from cluster.security.acls import Access, AccessReason, Acl, AclOperation, AclResourceType
+from cluster.tasks.steps import Steps
 
 #: The error code for a denial on each resource type.
 DENIAL_CODES: Final = {
@@ -49,6 +51,7 @@ class AccessControl:
     def __init__(self, *, rules: AccessRules, audit_log: AuditLog, creates_topics: bool, deletes_topics: bool) -> None:
         self._rules = rules
         self._audit_log = audit_log
+        self.recent_denials: Final = audit_log.recent
         self.creates_topics: Final = creates_topics
         self.deletes_topics: Final = deletes_topics
         #: The metadata that guards use.
@@ -89,6 +92,9 @@ class AccessControl:
         return {
             name for name in topics if not self.allows(context, AclOperation.DESCRIBE, (AclResourceType.TOPIC, name))
         }
+
+    def explain(self, access: Access) -> Steps[tuple[AccessReason, list[Acl]]]:
+        return explain(access, self._authorizer, self.image.acls)
 
     def log_denial(self, context: RequestContext, operation: AclOperation, resource: Resource) -> None:
         self._audit_log.log_denial(context.principal, context.host, operation, *resource)

@@ -8,6 +8,8 @@ from collections.abc import Iterable
 from itertools import groupby
 from typing import Final
 
+from broker.api.guards.access import AccessControl
+from broker.api.security.access_checks import check_accesses
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
@@ -51,9 +53,10 @@ _TIMEOUT_MS: Final = 30_000
 
 
 class AclsApi:
-    """Handles the ACL APIs. `enabled` says whether an authorizer is configured."""
+    """Handles the ACL APIs. `enabled` says whether an authorizer is configured, which is then `access`."""
 
-    def __init__(self, *, controller: Controller, enabled: bool) -> None:
+    def __init__(self, *, controller: Controller, enabled: bool, access: AccessControl | None = None) -> None:
+        self._access = access
         self._controller = controller
         self._enabled = enabled
 
@@ -63,6 +66,8 @@ class AclsApi:
     ) -> HandlerResult[DescribeAclsResponse]:
         if not self._enabled:
             return DescribeAclsResponse(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED)
+        if request.access_question is not None and self._access is not None:
+            return in_turns(check_accesses(self._access, request.access_question))
         requested = _filter(request)
         if isinstance(requested, str):
             return DescribeAclsResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=requested)

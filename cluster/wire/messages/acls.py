@@ -5,6 +5,8 @@ Source: KIP-140, KIP-290 (prefixed patterns).
 
 from __future__ import annotations
 
+from cluster.wire.messages.access_checks import AccessAnswer, AccessQuestion
+from cluster.wire.messages.groups import PRIVATE_TAG
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int8, int16, int32
 
 #: v1 pattern types (KIP-290), v2 flexible, v3 user resources (KIP-373). CreateAcls and DeleteAcls have the same
@@ -20,6 +22,7 @@ class DescribeAclsRequest(Request["DescribeAclsResponse"], api=DESCRIBE_ACLS):
     host_filter: str | None = field("0+", nullable="0+")
     operation: int8 = field("0+")
     permission_type: int8 = field("0+")
+    access_question: AccessQuestion | None = field("2+", tag=PRIVATE_TAG)
 
 
 class DescribeAclsResponse(Response, api=DESCRIBE_ACLS):
@@ -27,6 +30,7 @@ class DescribeAclsResponse(Response, api=DESCRIBE_ACLS):
     error_code: int16 = field("0+")
     error_message: str | None = field("0+", nullable="0+")
     resources: Array[DescribeAclsResource] = field("0+")
+    access_answer: AccessAnswer | None = field("2+", tag=PRIVATE_TAG)
 
 
 class DescribeAclsResource(Struct):

@@ -1,0 +1,109 @@
+"""Says why an access is allowed or denied, and which commands would allow it. No I/O."""
+
+import shlex
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any, Final
+
+from client.admin.access_checks import AccessCheck
+from cluster.security.acls import (
+    WILDCARD,
+    Access,
+    AccessReason,
+    Acl,
+    AclOperation,
+    AclResourceType,
+    PatternType,
+    Permission,
+)
+
+_RESOURCE_OPTIONS: Final = {
+    AclResourceType.TOPIC: "--topic",
+    AclResourceType.GROUP: "--group",
+    AclResourceType.TRANSACTIONAL_ID: "--transactional-id",
+    AclResourceType.DELEGATION_TOKEN: "--delegation-token",
+    AclResourceType.USER: "--user-principal",
+}
+_REASONS: Final = {
+    AccessReason.SUPER_USER: "the user is in super.users",
+    AccessReason.RESOURCE_WITHOUT_ENTRIES: "no entry names the resource, and allow.everyone.if.no.acl.found is true",
+    AccessReason.NO_ALLOW_ENTRY: "no entry allows that",
+}
+
+
+def merge_denials(checks: Iterable[AccessCheck]) -> list[AccessCheck]:
+    """Add up the denials of several brokers. The most recent comes first, and has its broker's decision."""
+    merged: dict[Access, AccessCheck] = {}
+    for check in sorted(checks, key=lambda each: -(each.last_denied_ms or 0)):
+        later = merged.get(check.access)
+        merged[check.access] = check if later is None else replace(later, denials=later.denials + check.denials)
+    return list(merged.values())
+
+
+def access_text(access: Access) -> str:
+    resource = _resource_text(access.resource_type, access.resource_name)
+    return f"{access.principal}{access.host and f' from {access.host}'}: {_name(access.operation)} on {resource}"
+
+
+def reason_text(check: AccessCheck) -> str:
+    return _REASONS.get(check.reason) or "; ".join(map(_entry_text, check.entries))
+
+
+def cures(check: AccessCheck) -> list[str]:
+    """Return the commands that a denied access needs next. After deny entries, it may need an allow entry too."""
+    access = check.access
+    if check.reason is AccessReason.DENY_ENTRY:
+        return [
+            _command(
+                "remove",
+                *("--deny-principal", each.principal, "--deny-host", each.host, "--operation", _name(each.operation)),
+                *_resource_options(each.resource_type, each.resource_name),
+                *("--resource-pattern-type", each.pattern_type.name.lower()),
+            )
+            for each in check.entries
+        ]
+    # A client chooses its names, and in an entry this one would mean all users or all resources.
+    is_wildcard = WILDCARD in (access.resource_name, access.principal.partition(":")[2])
+    if check.reason.is_allowed or is_wildcard:
+        return []
+    resource = _resource_options(access.resource_type, access.resource_name)
+    return [_command("add", "--allow-principal", access.principal, "--operation", _name(access.operation), *resource)]
+
+
+def as_json(check: AccessCheck) -> dict[str, Any]:
+    access = check.access
+    return {
+        **access._asdict(),
+        "operation": access.operation.name,
+        "resource_type": access.resource_type.name,
+        "is_allowed": check.reason.is_allowed,
+        "reason": check.reason.name,
+        "why": reason_text(check),
+        "cures": cures(check),
+        "denials": check.denials,
+        "last_denied_ms": check.last_denied_ms,
+    }
+
+
+def _entry_text(acl: Acl) -> str:
+    resource = _resource_text(acl.resource_type, acl.resource_name)
+    verb = "allows" if acl.permission is Permission.ALLOW else "denies"
+    host = "" if acl.host == WILDCARD else f" from {acl.host}"
+    prefix = " as a prefix" if acl.pattern_type is PatternType.PREFIXED else ""
+    return f"an entry {verb} {acl.principal}{host} {_name(acl.operation)} on {resource}{prefix}"
+
+
+def _resource_text(kind: AclResourceType, name: str) -> str:
+    return "the cluster" if kind is AclResourceType.CLUSTER else f"{kind.name.lower().replace('_', ' ')} {name}"
+
+
+def _name(operation: AclOperation) -> str:
+    return operation.name.lower().replace("_", "-")
+
+
+def _resource_options(kind: AclResourceType, name: str) -> tuple[str, ...]:
+    return ("--cluster",) if kind is AclResourceType.CLUSTER else (_RESOURCE_OPTIONS[kind], name)
+
+
+def _command(*arguments: str) -> str:
+    return shlex.join(("blumfeld", "acl", *arguments))
