@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from broker.log.deletion.set_aside import SetAside
 from cluster.seams import Disk, File, Job, ResultT, WouldBlock
+from cluster.storage import FULL
 
 #: Per log directory. A lookup in a sealed segment needs up to three files at a time.
 OPEN_FILES_MAX: Final = 256
@@ -167,9 +168,21 @@ class FileCache:
             self.settle_ignoring_vanished(directory)
 
     def check_deferred(self, directory: str | None = None) -> None:
-        """Forget the deferred changes that are done, in `directory` or in all. Raises the OSError of a failed one."""
+        """Forget the deferred changes that are done, in `directory` or in all. Raises the OSError of a failed one.
+
+        All that have found the disk full count as one, so that none is reported after the disk has free space again.
+        """
+        no_space: OSError | None = None
         for each in tuple(self._changes) if directory is None else (directory,):
-            self._settle(each, [change for change in self._changes.get(each, ()) if change.job.done()])
+            for change in [change for change in self._changes.get(each, ()) if change.job.done()]:
+                try:
+                    self._settle(each, [change])
+                except OSError as error:
+                    if error.errno not in FULL or isinstance(error, SyncFailed):
+                        raise
+                    no_space = error
+        if no_space is not None:
+            raise no_space
 
     def _settle(self, directory: str, due: list[_Change]) -> None:
         for change in reversed(due):

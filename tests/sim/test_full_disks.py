@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import math
+from unittest.mock import Mock
 
 import pytest
 
@@ -91,6 +92,24 @@ def test_an_eligible_replica_leads_although_its_disk_is_full():
         assert await site.admin.delete_records({KEY: HIGH_WATERMARK}) == {KEY: RECORDS}
 
     Site(seed=2).run(story)
+
+
+def test_writes_that_failed_while_the_disk_was_full_do_not_make_it_count_as_full_again():
+    async def story(site):
+        application = await started(site)
+        machine = site.world.machines[1]
+        machine.media["broker"].health.full, machine.disk_trouble_until_s = True, math.inf
+        await site.until(lambda: site.image.brokers[1].is_disk_full)
+        await asyncio.sleep(10)
+        machine.media["broker"].health.full = False
+        await site.until(lambda: not site.image.brokers[1].is_disk_full)
+        on_full = machine.running["broker"].server._replicas._on_disk_full = Mock()
+        await asyncio.sleep(10)
+        on_full.assert_not_called()
+        await application.check()
+
+    often = {"replica.high.watermark.checkpoint.interval.ms": "200", "log.flush.offset.checkpoint.interval.ms": "200"}
+    Site(seed=2, settings=often).run(story)
 
 
 def incarnations(site):
