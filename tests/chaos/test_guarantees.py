@@ -49,10 +49,8 @@ class Site:
         for other in set(rows.NODES) - {node}:
             self._lab.network.cut_pair(node, other)
 
-    def hide_port(self, node):
-        self._lab.network.cut(
-            *(Cut(other, node, (NODE_PORT,), only_to_ports=True) for other in set(rows.NODES) - {node})
-        )
+    def hide_port(self, node, sources=rows.NODES):
+        self._lab.network.cut(*(Cut(other, node, (NODE_PORT,), only_to_ports=True) for other in set(sources) - {node}))
 
     def shift_clock(self, node, skew_ms):
         self._lab.intercepts[node].jump_clock(skew_ms)

@@ -154,6 +154,16 @@ async def one_port_is_hidden_from_the_other_nodes(site):
     await application.check()
 
 
+async def one_broker_reaches_no_other_broker(site):
+    application = await started(site)
+    for node in (2, 3):
+        site.hide_port(node, sources=(1,))
+    await asyncio.sleep(SLOW_START_S)
+    await application.check()
+    health = await check_health(application.admin, 10_000)
+    assert {each.leader_id for each in health.partitions} <= {2, 3}
+
+
 async def a_disk_has_a_foreign_folder(site):
     application = await started(site)
     await site.down({1: "stop"})
@@ -176,5 +186,6 @@ ROWS = (
     one_clock_is_days_behind,
     one_file_has_wrong_settings,
     one_port_is_hidden_from_the_other_nodes,
+    one_broker_reaches_no_other_broker,
     a_disk_has_a_foreign_folder,
 )

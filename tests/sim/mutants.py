@@ -80,6 +80,7 @@ from tests.sim import balancing_mutants as balancing
 from tests.sim import storage_mutants as storage
 from tests.sim import tiering_mutants as tiering
 from tests.sim.disk import Inode, SimFile
+from tests.sim.lasting import mutants as lasting
 from tests.sim.run import run
 from tests.sim.scenario import (
     Scenario,
@@ -93,6 +94,7 @@ from tests.sim.scenario import (
     draw_with_voter_changes,
     draw_without_share_group,
 )
+from tests.sim.schedule import LastingKind
 
 Patch = pytest.MonkeyPatch
 
@@ -867,6 +869,22 @@ MUTANTS: Final = (
     Mutant(balancing.only_the_first_active_controller_balances, ("B5",), draw=draw_with_balancing),
     Mutant(balancing.an_unclean_election_takes_the_first_live_replica, ("U1",), draw=draw_with_unclean_elections),
     Mutant(balancing.brokers_report_their_logs_without_the_last_epoch, ("U1",), draw=draw_with_unclean_elections),
+    Mutant(lasting.compaction_ignores_the_free_space, ("L8",), draw=lasting.seeds_with(LastingKind.SMALL_DISKS)),
+    Mutant(
+        lasting.a_leader_that_no_follower_reaches_keeps_leading,
+        ("L8: for 90.0 s there is no write",),
+        draw=lasting.seeds_with_a_hidden_broker,
+    ),
+    Mutant(lasting.no_leadership_leaves_a_blocked_link, ("L8",), draw=lasting.seeds_with(LastingKind.BROKER_PORT)),
+    Mutant(
+        lasting.a_leader_checks_timestamps_by_its_own_clock, ("L8",), draw=lasting.seeds_with(LastingKind.WRONG_CLOCK)
+    ),
+    Mutant(
+        lasting.an_unreachable_broker_gets_its_leaderships_back,
+        ("L9",),
+        draw=lasting.seeds_with_a_hidden_broker,
+    ),
+    Mutant(lasting.the_status_always_advises_to_wait, ("L10",), draw=lasting.seeds_with(LastingKind.GONE)),
     Mutant(changes_of_voters_overlap, test=f"{_VOTERS}::test_only_one_change_is_in_flight"),
     Mutant(
         a_new_leader_changes_the_voters_at_once,

@@ -68,8 +68,8 @@ class Site(StoryCluster):
             self.world.network.cut(*link)
         return links
 
-    def hide_port(self, node):
-        for other in set(NODES) - {node}:
+    def hide_port(self, node, sources=NODES):
+        for other in set(sources) - {node}:
             self.world.network.hide(f"node-{other}", self.image.brokers[node].node_endpoint)
 
     def shift_clock(self, node, skew_ms):
