@@ -31,6 +31,8 @@ _PROPERTIES = {
     "log.cleaner.backoff.ms": "3000",
     "log.retention.check.interval.ms": "3000",
 }
+#: These faults can start a process twice a second, which takes much time and memory.
+_RESTARTING = {LastingKind.RESTARTS, LastingKind.DEAD_DISK, LastingKind.FULL_DISK}
 _ROLES = (("broker",), ("controller",), ("controller", "broker"), ("controller", "broker"))
 _RESTARTS = (FaultKind.KILL_BROKER, FaultKind.KILL_CONTROLLER, FaultKind.KILL_NODE, FaultKind.STOP_BROKER)
 _OUTAGES = (FaultKind.KILL_BROKER, FaultKind.STOP_BROKER, FaultKind.STOP_BROKER, FaultKind.PAUSE_BROKER)
@@ -55,7 +57,7 @@ def draw_lasting(seed: int, duration_s: float = 40.0) -> Scenario:
     faults += _last_outages(rng, duration_s)
     group = replace(draw_group(rng, 0, (drawn.topics[0].name,)), members=2, static_members=0)
     groups, copying = rng.choice((((group,), None), ((), draw_copying(rng)), ((), None)))
-    if not groups and copying is None and LastingKind.RESTARTS not in kinds:
+    if not groups and copying is None and _RESTARTING.isdisjoint(kinds):
         lasting = replace(lasting, idle_s=_IDLE_S)
     return replace(
         drawn,
