@@ -29,7 +29,7 @@ from client.network.retry import STALE_METADATA, TRANSIENT, TRANSIENT_OR_UNKNOWN
 from client.network.stalls import StallWatch
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
-from cluster.host.clock import SystemClock
+from cluster.host.steady_clock import SteadyClock
 from cluster.ids import Endpoint, TopicPartition, Uuid
 from cluster.seams import Clock, Rng
 from cluster.tasks.await_shared import await_shared
@@ -79,7 +79,7 @@ class Cluster:
     ) -> None:
         self.config = config
         self._auto_create = auto_create
-        self.clock: Clock = clock or SystemClock()
+        self.clock: Clock = clock or SteadyClock()
         self.rng: Rng = rng or _system_rng()
         self.metadata = MetadataCache()
         self.problems = ProblemLog(self.clock)

@@ -4,7 +4,6 @@ import atexit
 import os
 import sys
 import threading
-import time
 import weakref
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
@@ -15,6 +14,7 @@ from typing import Any, Concatenate, Final, Generic, ParamSpec, Self, TypeVar
 from client.producer.sender import EXIT_FLUSH_MS
 from client.sync.log_relay import relay
 from client.sync.loop_thread import LoopThread
+from cluster.host.steady_clock import steady_s
 
 InnerT = TypeVar("InnerT")
 Inner_co = TypeVar("Inner_co", covariant=True)
@@ -202,9 +202,9 @@ def _other_threads() -> list[threading.Thread]:
 
 
 def _flush_all(**_signal_arguments: object) -> None:
-    end_s = time.monotonic() + EXIT_FLUSH_MS / 1000
+    end_s = steady_s() + EXIT_FLUSH_MS / 1000
     # A client stays open, because an exit handler that runs later may still use it.
     for facade, _ in _open.copy().values():
         if (client := facade()) is not None and client._process_id == os.getpid():
-            client._flush_at_exit(max(round((end_s - time.monotonic()) * 1000), 1))
+            client._flush_at_exit(max(round((end_s - steady_s()) * 1000), 1))
     relay().flush()

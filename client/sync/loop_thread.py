@@ -18,6 +18,7 @@ from client.errors import closed_error
 from client.network.problem_log import log
 from client.sync.log_relay import muted, relay, relay_calling_handlers, relay_client_loggers
 from client.threads import start_on
+from cluster.host.steady_clock import SteadyEventLoop
 
 ResultT = TypeVar("ResultT")
 
@@ -26,7 +27,7 @@ _Mailbox: TypeAlias = "queue.SimpleQueue[Callable[[], None] | None] | queue.Queu
 _mailbox: Final[ContextVar[_Mailbox]] = ContextVar("mailbox")
 
 
-class _Loop(asyncio.SelectorEventLoop):
+class _Loop(SteadyEventLoop):
     async def getaddrinfo(self, *args: Any, **kwargs: Any) -> Any:
         try:
             return await super().getaddrinfo(*args, **kwargs)

@@ -27,6 +27,7 @@ from cluster.config.properties import BrokerProperties, parse_properties, render
 from cluster.config.store import URL_KEY
 from cluster.config.text import decode_text
 from cluster.diagnostics.printable import printable
+from cluster.host.steady_clock import steady_s
 from cluster.structures.value_class import value_class
 from node.runtime import node_lock
 from node.runtime.paths import PATH_KEYS, absolute, relative
@@ -333,9 +334,9 @@ def signal_node(node: LocalNode, signal_number: signal.Signals, *, whole_group: 
 
 def wait_until_down(node: LocalNode, timeout_s: float) -> bool:
     """Wait for all of a node's processes to exit. Return False on timeout."""
-    deadline = time.monotonic() + timeout_s
+    deadline = steady_s() + timeout_s
     while node.pid is not None:
-        if time.monotonic() > deadline:
+        if steady_s() > deadline:
             return False
         time.sleep(0.01)
     return True
@@ -349,8 +350,8 @@ def stop_all(cluster: LocalCluster, timeout_s: float = 30.0) -> list[int]:
             # A paused node must be resumed before it can handle SIGTERM.
             signal_node(node, signal.SIGCONT, whole_group=True)
             signal_node(node, signal.SIGTERM, whole_group=False)
-    deadline = time.monotonic() + timeout_s
-    slow = [node for node in running if not wait_until_down(node, max(0.1, deadline - time.monotonic()))]
+    deadline = steady_s() + timeout_s
+    slow = [node for node in running if not wait_until_down(node, max(0.1, deadline - steady_s()))]
     _kill(slow, _KILL_TIMEOUT_S)
     return [node.node_id for node in slow]
 

@@ -1,9 +1,9 @@
 """Reads whole topics for the assertions of a test."""
 
-import time
 from collections.abc import Iterator
 
 from client import ConsumerRecord, TopicPartition, sync
+from cluster.host.steady_clock import steady_s
 
 
 def committed_records(
@@ -17,9 +17,9 @@ def committed_records(
         bootstrap_servers=servers, auto_offset_reset="earliest", isolation_level="read_committed"
     ) as consumer:
         consumer.assign(list(ends))
-        deadline, seen = time.monotonic() + timeout_s, 0
+        deadline, seen = steady_s() + timeout_s, 0
         while (ends := {key: end for key, end in ends.items() if consumer.position(key) < end}) or seen < count:
-            if time.monotonic() > deadline:
+            if steady_s() > deadline:
                 unread = f"{', '.join(map(str, ends))} cannot be read to the end; a transaction may be open"
                 raise TimeoutError(
                     f"after {timeout_s:g} s, {unread if ends else f'{seen} of {count} records are there'}"
@@ -28,4 +28,4 @@ def committed_records(
             yield from records
             seen += len(records)
             if any(each.offset < ends.get(TopicPartition(*each[:2]), 0) for each in records):
-                deadline = time.monotonic() + timeout_s
+                deadline = steady_s() + timeout_s
