@@ -224,6 +224,7 @@ def up(
                 with_registry=not no_registry,
                 rest_proxy_port=rest_proxy_port,
                 with_rest_proxy=not no_rest_proxy,
+                write=click.echo,
             )
         )
 

@@ -13,8 +13,6 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-import click
-
 from cluster.config.properties import parse_assignments
 from cluster.host.rng import SystemRng
 from cluster.ids import Endpoint, format_uuid
@@ -63,6 +61,7 @@ DEFAULT_NODES = 3
 READY_TIMEOUT_S = 30.0
 #: The number of lines at the end of a node's log that are searched for the reason it exited.
 LOG_LINES_MAX = 50
+_print = partial(print, flush=True)
 
 
 def run_up(
@@ -83,8 +82,9 @@ def run_up(
     faults: bool = False,
     rest_proxy_port: int | None = None,
     with_rest_proxy: bool = False,
+    write: Callable[[str], None] = _print,
 ) -> int:
-    """Run `blumfeld up` and return its exit code. Raises ClusterError and ConfigError."""
+    """Run `blumfeld up`, whose lines go to `write`, and return its exit code. Raises ClusterError and ConfigError."""
     started_at = time.monotonic()
     if detach and directory is None:
         raise ClusterError("--detach needs a directory, so that the cluster can be stopped later: add --dir DIR")
@@ -97,7 +97,7 @@ def run_up(
             raise ClusterError("the fault proxy cannot read TLS; use --faults with a cluster without --secure")
         if with_sasl:
             check_secure_allowed(directory, settings)
-        cluster = _find_or_create(directory.absolute(), nodes, port, settings)
+        cluster = _find_or_create(directory.absolute(), nodes, port, settings, write)
         try:
             if metrics_port is not None:
                 set_metrics_ports(cluster, metrics_port)
@@ -143,34 +143,34 @@ def run_up(
             cluster = start_rest_proxy(cluster, rest_proxy_port, detach=detach)
         cluster.save()
         count = len(cluster.nodes)
-        click.echo(f"{count} node{'s are' if count > 1 else ' is'} up after {time.monotonic() - started_at:.2f} s")
-        click.echo(describe_build())
+        write(f"{count} node{'s are' if count > 1 else ' is'} up after {time.monotonic() - started_at:.2f} s")
+        write(describe_build())
         if has_secure_clients(directory):
             on_bootstrapped(cluster)
-            _print_client_settings(directory, rewrite_client_files(cluster))
+            _print_client_settings(directory, rewrite_client_files(cluster), write)
         else:
-            click.echo(f"bootstrap servers: {cluster.bootstrap_servers}")
+            write(f"bootstrap servers: {cluster.bootstrap_servers}")
         if faults:
             wait_for_proxy(cluster)
-            click.echo(f"bootstrap servers with faults: {cluster.proxy_servers}\nfaults API: {cluster.faults_url}")
+            write(f"bootstrap servers with faults: {cluster.proxy_servers}\nfaults API: {cluster.faults_url}")
         if cluster.schema_registry_url:
-            click.echo(f"schema registry: {cluster.schema_registry_url}")
+            write(f"schema registry: {cluster.schema_registry_url}")
         if cluster.rest_proxy_url:
-            click.echo(f"REST proxy: {cluster.rest_proxy_url}")
+            write(f"REST proxy: {cluster.rest_proxy_url}")
         if (store := cluster.nodes[0].config().store) is not None:
-            click.echo(f"object store: {store.url}")
+            write(f"object store: {store.url}")
         if binds := [bind for node in cluster.nodes if (bind := node.config().metrics_bind)]:
-            click.echo(f"metrics: {' '.join(f'http://{bind}/metrics' for bind in binds)}")
+            write(f"metrics: {' '.join(f'http://{bind}/metrics' for bind in binds)}")
         if with_console:
             # A secured cluster's console acts as its super user, so other users of this machine must not reach it.
             needs_token = has_secure_clients(directory)
             url = start_console(cluster, listen(HOST, console_port), needs_token=needs_token, detach=detach)
-            click.echo(f"console: {url}")
+            write(f"console: {url}")
         if detach:
-            click.echo(f"stop them with: blumfeld down --dir {directory}")
+            write(f"stop them with: blumfeld down --dir {directory}")
             return 0
-        click.echo("Ctrl-C stops them")
-        _monitor(cluster, pids, signals)
+        write("Ctrl-C stops them")
+        _monitor(cluster, pids, signals, write)
         return 0
 
 
@@ -247,7 +247,9 @@ def _tail(node: LocalNode) -> str:
     return "\n".join("  " + line for line in (reasons[-2:] or lines[-5:]))
 
 
-def _find_or_create(directory: Path, nodes: int | None, port: int | None, settings: dict[str, str]) -> LocalCluster:
+def _find_or_create(
+    directory: Path, nodes: int | None, port: int | None, settings: dict[str, str], write: Callable[[str], None]
+) -> LocalCluster:
     if not (directory / CLUSTER_FILE).exists():
         cluster_id = format_uuid(SystemRng().uuid())
         return create(directory, nodes or DEFAULT_NODES, port or DEFAULT_PORT, cluster_id, settings)
@@ -265,16 +267,16 @@ def _find_or_create(directory: Path, nodes: int | None, port: int | None, settin
         raise ClusterError(f"the cluster in {directory} is already running; {advice}")
     if settings:
         reconfigure(cluster, settings)
-    click.echo(f"starting the existing cluster in {directory}")
+    write(f"starting the existing cluster in {directory}")
     return cluster
 
 
-def _print_client_settings(directory: Path, settings: Mapping[str, str]) -> None:
+def _print_client_settings(directory: Path, settings: Mapping[str, str], write: Callable[[str], None]) -> None:
     """Print the client settings of a secured cluster. The password was generated for this cluster only."""
-    click.echo("clients log in over TLS:\n")
+    write("clients log in over TLS:\n")
     for key, value in settings.items():
-        click.echo(f"  {key}={value}")
-    click.echo(f"""
+        write(f"  {key}={value}")
+    write(f"""
   blumfeld        blumfeld topic list --dir {directory}
   Java, kafka-*   --command-config {directory / CLIENT_FILE}
   librdkafka      kcat -F {directory / LIBRDKAFKA_FILE} -L
@@ -307,7 +309,9 @@ def _node_main(node: LocalNode) -> int:
         return 1
 
 
-def _monitor(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQueue) -> None:
+def _monitor(
+    cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQueue, write: Callable[[str], None]
+) -> None:
     """Report nodes that exit, and stop the cluster when a termination signal arrives."""
     nodes = {pid: node for node, pid in pids.items()}
     while True:
@@ -315,18 +319,18 @@ def _monitor(cluster: LocalCluster, pids: dict[LocalNode, int], signals: SignalQ
         for pid, code in reap():
             node = nodes.pop(pid, None)
             if node is not None and node.removal_marker_file.exists():
-                click.echo(f"node {node.node_id} was stopped by `blumfeld node remove`")
+                write(f"node {node.node_id} was stopped by `blumfeld node remove`")
             elif node is not None and node.pid is None:
-                click.echo(
+                write(
                     f"node {node.node_id} exited ({describe_exit(code)}); "
                     f"start it again with: blumfeld node start {node.node_id} --dir {cluster.directory}"
                 )
         if received in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-            click.echo("stopping")
+            write("stopping")
             stop_console(cluster)
             stop_registry(cluster)
             stop_rest_proxy(cluster)
             stop_proxy(cluster)
             for node_id in stop_all(cluster.reloaded()):
-                click.echo(f"node {node_id} did not stop in time and was killed")
+                write(f"node {node_id} did not stop in time and was killed")
             return
