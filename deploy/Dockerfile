@@ -35,7 +35,9 @@ COPY deploy/server.properties /etc/blumfeld/server.properties
 COPY deploy/health.py /usr/local/bin/blumfeld-health
 # Testcontainers starts a node through the scripts of Kafka's images, and edits them first.
 COPY --chown=1000:0 deploy/kafka-scripts /etc/confluent/docker
-RUN mkdir -p /etc/kafka/docker && ln -s /etc/confluent/docker/run /etc/kafka/docker/ \
+# The module for Rust writes its script into /opt/kafka.
+RUN install -d -m 775 -o 1000 -g 0 /opt/kafka && mkdir -p /etc/kafka/docker \
+    && ln -s /etc/confluent/docker/run /etc/kafka/docker/ \
     && ln -s /etc/confluent/docker/kafka-storage /etc/confluent/docker/zookeeper-server-start /usr/local/bin/
 
 ENV LANG=C.UTF-8 HOME=/tmp PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import time
 from functools import cache
 from pathlib import Path
 
@@ -79,17 +80,69 @@ def test_a_module_starts_a_node_with_transactions_and_groups(install, image, var
     with subprocess.Popen([*install(), image, variant], env=os.environ | ENVIRONMENT, **pipes) as module:
         address = module.stdout.readline().strip()
         assert address, "the module has not started the container"
-        producer = Producer({"bootstrap.servers": address, "transactional.id": "writer"})
-        producer.init_transactions(60)
-        producer.begin_transaction()
-        producer.produce("orders", b"first")
-        producer.commit_transaction(60)
-        consumer = Consumer({"bootstrap.servers": address, "group.id": "readers", "auto.offset.reset": "earliest"})
-        consumer.subscribe(["orders"])
-        record = consumer.poll(60)
-        consumer.close()
-        assert record.value() == b"first"
+        write_and_read(address)
     assert module.returncode == 0
+
+
+def write_and_read(address):
+    producer = Producer({"bootstrap.servers": address, "transactional.id": "writer"})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("orders", b"first")
+    producer.commit_transaction(60)
+    consumer = Consumer({"bootstrap.servers": address, "group.id": "readers", "auto.offset.reset": "earliest"})
+    consumer.subscribe(["orders"])
+    record = consumer.poll(60)
+    consumer.close()
+    assert record.value() == b"first"
+
+
+#: What the modules for Rust and .NET do, whose toolchains the tests do not install: their own variables, the place
+#: and the commands of their start script, and the phrase that they await.
+REPLAYS = {
+    "rust": (
+        {"KAFKA_PROCESS_ROLES": "broker,controller", "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER"},
+        "/opt/kafka/testcontainers_start.sh",
+        "export KAFKA_ADVERTISED_LISTENERS={}; /etc/kafka/docker/run",
+        "Kafka Server started",
+    ),
+    "dotnet": (
+        {"KAFKA_ZOOKEEPER_CONNECT": "localhost:2181", "KAFKA_NODE_ID": "1"},
+        "/tmp/testcontainers.sh",
+        "zookeeper-server-start & export KAFKA_ADVERTISED_LISTENERS={},; /etc/confluent/docker/run",
+        "[KafkaServer id=1] started",
+    ),
+}
+
+
+@pytest.mark.parametrize("module", REPLAYS)
+def test_the_replayed_steps_of_a_module_start_a_node(module):
+    def docker(*arguments):
+        return subprocess.check_output(["docker", *arguments], text=True, timeout=60, stderr=subprocess.STDOUT).strip()
+
+    variables, file, script, phrase = REPLAYS[module]
+    variables = variables | {
+        "CLUSTER_ID": "MkU3OEVBNTcwNTJENDM2Qk",
+        "KAFKA_BROKER_ID": "1",
+        "KAFKA_LISTENERS": "PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
+        "KAFKA_INTER_BROKER_LISTENER_NAME": "BROKER",
+        "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@localhost:9094",
+        "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1",
+    }
+    options = ["-p", "127.0.0.1::9092", "--entrypoint", "bash", *(f"--env={k}={v}" for k, v in variables.items())]
+    waiting = f"until [ -s {file} ]; do sleep 0.1; done; bash {file}"
+    container = docker("run", "--detach", *options, "blumfeld", "-c", waiting).split()[-1]
+    try:
+        address = docker("port", container, "9092")
+        script = script.format(f"PLAINTEXT://{address},BROKER://localhost:9093")
+        docker("exec", container, "sh", "-c", f'echo "$0" > {file}', script)
+        while phrase not in (log := docker("logs", container)):
+            assert docker("inspect", "-f", "{{.State.Running}}", container) == "true", log
+            time.sleep(0.5)
+        write_and_read(address)
+    finally:
+        docker("rm", "--force", "--volumes", container)
 
 
 def test_kafka_storage_passes_on_the_first_cluster_id_and_users_unchanged():
