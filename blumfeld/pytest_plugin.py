@@ -8,6 +8,7 @@ import os
 import re
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any
+from weakref import WeakKeyDictionary
 
 import pytest
 
@@ -23,9 +24,10 @@ _NAME_LENGTH_MAX = 249 - 9
 #: Maximum number of controller decisions shown in a test's failure report.
 _DECISIONS_MAX = 50
 
-_clusters = pytest.StashKey[list["Cluster"]]()
-_specs = pytest.StashKey[dict[str, "_ClusterSpec"]]()
-_test_start_time = pytest.StashKey[float]()
+# pytest 6 has no stash, and lacks the public names of many types, so those annotations are strings.
+_clusters: WeakKeyDictionary["pytest.Config", list["Cluster"]] = WeakKeyDictionary()
+_specs: WeakKeyDictionary["pytest.Config", dict[str, "_ClusterSpec"]] = WeakKeyDictionary()
+_test_start_times: WeakKeyDictionary[pytest.Item, float] = WeakKeyDictionary()
 
 
 class _ClusterSpec:
@@ -41,7 +43,7 @@ class _ClusterSpec:
         return " ".join([*words, "faults"] if self.faults else words)
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
+def pytest_addoption(parser: "pytest.Parser") -> None:
     parser.getgroup("blumfeld").addoption(
         "--blumfeld-bootstrap",
         metavar="HOST:PORT",
@@ -49,16 +51,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
-def pytest_configure(config: pytest.Config) -> None:
+def pytest_configure(config: "pytest.Config") -> None:
     external = config.getoption("--blumfeld-bootstrap")
     if external and not all(re.fullmatch(r".+:\d+", address) for address in external.split(",")):
         raise pytest.UsageError(f"--blumfeld-bootstrap={external}: expected a comma-separated list of HOST:PORT")
     config.addinivalue_line("markers", _MARKER)
-    config.stash[_clusters] = []
-    config.stash[_specs] = {}
+    _clusters[config] = []
+    _specs[config] = {}
 
 
-def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+def pytest_generate_tests(metafunc: "pytest.Metafunc") -> None:
     """Parametrize the cluster fixture from the marker, so that pytest groups tests that need the same cluster."""
     if "blumfeld_cluster" not in metafunc.fixturenames:
         return
@@ -66,7 +68,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "nodes" in options or "settings" in options or options.get("faults"):
         spec = _ClusterSpec(options.get("nodes", _NODES), options.get("settings", {}), options.get("faults", False))
         # pytest reuses a fixture only if the parameter is the same object.
-        spec = metafunc.config.stash[_specs].setdefault(repr(spec), spec)
+        spec = _specs[metafunc.config].setdefault(repr(spec), spec)
         metafunc.parametrize("blumfeld_cluster", [spec], ids=[repr(spec)], indirect=True, scope="session")
 
 
@@ -80,23 +82,23 @@ def _marker_options(test: pytest.Item) -> dict[str, Any]:
     return options
 
 
-def _run_cluster(config: pytest.Config, spec: _ClusterSpec) -> Iterator["Cluster"]:
+def _run_cluster(config: "pytest.Config", spec: _ClusterSpec) -> Iterator["Cluster"]:
     from blumfeld.testing import local_cluster
 
     with local_cluster(spec.nodes, settings=spec.settings, faults=spec.faults) as cluster:
-        config.stash[_clusters].append(cluster)
+        _clusters[config].append(cluster)
         yield cluster
-        config.stash[_clusters].remove(cluster)
+        _clusters[config].remove(cluster)
 
 
 @pytest.fixture(scope="session")
-def _blumfeld_default_cluster(request: pytest.FixtureRequest) -> Iterator["Cluster"]:
+def _blumfeld_default_cluster(request: "pytest.FixtureRequest") -> Iterator["Cluster"]:
     """The default cluster. It runs for the whole session, even while clusters for marked tests run."""
     yield from _run_cluster(request.config, _ClusterSpec(_NODES, {}))
 
 
 @pytest.fixture(scope="session")
-def blumfeld_cluster(request: pytest.FixtureRequest) -> Iterator["Cluster"]:
+def blumfeld_cluster(request: "pytest.FixtureRequest") -> Iterator["Cluster"]:
     """A three-node cluster shared by the whole session; see `blumfeld.testing.Cluster`."""
     external = request.config.getoption("--blumfeld-bootstrap")
     spec = getattr(request, "param", None)
@@ -113,7 +115,7 @@ def blumfeld_cluster(request: pytest.FixtureRequest) -> Iterator["Cluster"]:
 
 
 @pytest.fixture
-def blumfeld_topic(blumfeld_cluster: "Cluster", request: pytest.FixtureRequest) -> Iterator[str]:
+def blumfeld_topic(blumfeld_cluster: "Cluster", request: "pytest.FixtureRequest") -> Iterator[str]:
     """The name of a new topic, derived from the test's name. The topic is deleted after the test."""
     _reset_first(request)
     with blumfeld_cluster.topic(*_name_and_partitions(request.node)) as name:
@@ -121,7 +123,7 @@ def blumfeld_topic(blumfeld_cluster: "Cluster", request: pytest.FixtureRequest) 
 
 
 @pytest.fixture
-def blumfeld_queue(blumfeld_cluster: "Cluster", request: pytest.FixtureRequest) -> Iterator[str]:
+def blumfeld_queue(blumfeld_cluster: "Cluster", request: "pytest.FixtureRequest") -> Iterator[str]:
     """The name of a new topic, and of a share group that delivers from its first record. Both are deleted later."""
     _reset_first(request)
     with blumfeld_cluster.queue(*_name_and_partitions(request.node)) as name:
@@ -141,7 +143,7 @@ def blumfeld_chaos(blumfeld_cluster: "Cluster") -> "Cluster":
 
 
 @pytest.fixture
-def blumfeld_clean(blumfeld_cluster: "Cluster", monkeypatch: pytest.MonkeyPatch) -> "Cluster":
+def blumfeld_clean(blumfeld_cluster: "Cluster", monkeypatch: "pytest.MonkeyPatch") -> "Cluster":
     """The same cluster after a `reset`, with its `environment` set. Skips the test if the cluster is external."""
     if not blumfeld_cluster.is_local:
         pytest.skip(f"{blumfeld_cluster.bootstrap_servers} is external and may hold other data: cannot reset it")
@@ -151,7 +153,7 @@ def blumfeld_clean(blumfeld_cluster: "Cluster", monkeypatch: pytest.MonkeyPatch)
     return blumfeld_cluster
 
 
-def _reset_first(request: pytest.FixtureRequest) -> None:
+def _reset_first(request: "pytest.FixtureRequest") -> None:
     """A later reset would delete the topic that the calling fixture creates."""
     if "blumfeld_clean" in request.fixturenames:
         request.getfixturevalue("blumfeld_clean")
@@ -163,12 +165,10 @@ def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") 
     """Add the controllers' decisions during a failed test, with their causes, to the test's report."""
     report: pytest.TestReport = (yield).get_result()
     if call.when == "setup":
-        item.stash[_test_start_time] = call.start
+        _test_start_times[item] = call.start
     cluster: Cluster | None = getattr(item, "funcargs", {}).get("blumfeld_cluster")
     if report.failed and cluster is not None and cluster.is_local:
-        report.sections.append(
-            ("controller decisions during the test", _decisions(cluster, item.stash[_test_start_time]))
-        )
+        report.sections.append(("controller decisions during the test", _decisions(cluster, _test_start_times[item])))
 
 
 def _decisions(cluster: "Cluster", since: float) -> str:
@@ -187,7 +187,7 @@ def _decisions(cluster: "Cluster", since: float) -> str:
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Heal the clusters before fixture teardown, so that teardown and the next test see healthy nodes."""
-    for cluster in item.config.stash[_clusters]:
+    for cluster in _clusters[item.config]:
         cluster.forget_acknowledged()
         cluster.heal()
 

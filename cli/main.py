@@ -2,6 +2,7 @@
 
 import atexit
 import gc
+import os
 from importlib import import_module
 from typing import Any
 
@@ -57,6 +58,11 @@ _MODULES = {
     "fault-proxy": "cli.fault.command",
     "rest-proxy": "cli.rest_proxy.command",
 }
+#: The subcommands that start or signal processes, or lock files.
+_NEEDS_UNIX = {
+    *("demo", "up", "down", "run", "node", "chaos", "fault", "fault-proxy", "console", "registry", "verify"),
+    *("backup", "restore", "store", "mirror", "salvage", "serve", "config", "completion"),
+}
 
 
 def load_command(name: str) -> click.Command:
@@ -85,6 +91,8 @@ class LazyGroup(click.Group):
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        if cmd_name in _NEEDS_UNIX and not hasattr(os, "fork"):
+            raise click.ClickException(f"blumfeld {cmd_name} needs Linux or macOS -> run it in WSL, or in a container")
         return load_command(cmd_name) if cmd_name in COMMANDS or cmd_name in _MODULES else None
 
     def invoke(self, ctx: click.Context) -> Any:

@@ -186,6 +186,9 @@ def _resolve_target(
         )
         if configured:
             servers = configured
+        elif not hasattr(os, "getuid"):
+            # Windows has no local clusters.
+            servers = ",".join(_local_servers())
         elif has_own_cluster_file(Path(), os.getuid()):
             directory = Path()
             servers = read_bootstrap_servers(directory)

@@ -1,6 +1,5 @@
 """Inspects the directory of a local cluster, to find its client settings and to diagnose why it is unreachable."""
 
-import fcntl
 import json
 from pathlib import Path
 from typing import Final
@@ -92,6 +91,9 @@ def find_temporary_cluster(server: str, root: Path, user_id: int) -> Path | None
 
 def _is_locked(lock: Path) -> bool:
     """Return whether a node holds the lock. The process id in the file is unreliable, as it may have been reused."""
+    # Imported late, because the commands for other clusters must load on Windows.
+    import fcntl
+
     try:
         with lock.open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)

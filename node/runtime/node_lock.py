@@ -1,9 +1,13 @@
 """The lock file that gives a running node exclusive use of its directory and records its pid."""
 
-import fcntl
 import os
 import time
+from contextlib import suppress
 from pathlib import Path
+
+# `blumfeld.testing` imports this module on Windows too, where it can only use an external cluster.
+with suppress(ImportError):
+    import fcntl
 
 LOCK_FILE = "node.lock"
 

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from testkit.local.cluster import ClusterError, LocalCluster, LocalNode, signal_node, wait_until_down
-from testkit.local.network_faults import PARTITION_SIGNAL
 
 _EXIT_TIMEOUT_S: Final = 60.0
 
@@ -58,6 +57,9 @@ def resume(node: LocalNode) -> None:
 
 def cut_off(node: LocalNode) -> None:
     """Partition the node from the other nodes. Clients can still reach it."""
+    # Imported late, because `blumfeld.testing` must load on Windows.
+    from testkit.local.network_faults import PARTITION_SIGNAL
+
     pid = node.pid
     if pid is not None and not _holds_pid(node.partitionable_marker_file, pid):
         raise ClusterError(f"node {node.node_id} was started without support for this; stop it and start it again")

@@ -4,6 +4,7 @@ This module imports little, to keep the startup of test suites and of `blumfeld 
 """
 
 import json
+import os
 import subprocess
 import sys
 import tempfile
@@ -14,7 +15,6 @@ from pathlib import Path
 from typing import IO, Any
 
 from testkit.local.cluster import ClusterError, LocalCluster, load, print_ignored_settings
-from testkit.local.proxy_process import wait_for_proxy
 from tools.local_cluster import DIRECTORY_VARIABLE, TEST_DIRECTORY_PREFIX
 
 #: Timeout for the helper process to kill its nodes and exit.
@@ -36,6 +36,9 @@ class ClusterHandle:
 
     def start_proxy(self) -> None:
         """Raises ClusterError."""
+        # Imported late, because `blumfeld.testing` must load on Windows.
+        from testkit.local.proxy_process import wait_for_proxy
+
         self._call({"start_proxy": True})
         self.local = self.local.reloaded()
         wait_for_proxy(self.local)
@@ -73,18 +76,28 @@ def variables_for(bootstrap_servers: str, handle: ClusterHandle | None) -> dict[
 
 
 @contextmanager
-def helper_cluster(nodes: int, settings: Mapping[str, str], *, faults: bool = False) -> Iterator[ClusterHandle]:
+def helper_cluster(
+    nodes: int,
+    settings: Mapping[str, str],
+    *,
+    faults: bool = False,
+    port: int | None = None,
+    registry_port: int | None = None,
+) -> Iterator[ClusterHandle]:
     """Run a cluster of `nodes` nodes, with `settings` added to server.properties, for a `with` block.
 
-    Raises ClusterError.
+    The first node and the registry use free ports, unless their ports are given. Raises ClusterError.
     """
+    if not hasattr(os, "fork"):
+        raise ClusterError("a local cluster needs Linux or macOS -> use WSL, or a container and --blumfeld-bootstrap")
     with (
         tempfile.TemporaryDirectory(prefix=TEST_DIRECTORY_PREFIX, ignore_cleanup_errors=True) as directory,
         tempfile.TemporaryFile("w+") as stderr_file,
     ):
         assignments = [f"{key}={value}" for key, value in settings.items()]
+        arguments = [directory, f"{nodes}:{port or 0}:{registry_port or 0}", *assignments]
         helper = subprocess.Popen(
-            [sys.executable, "-P", "-m", f"{__package__}.cluster_process", directory, str(nodes), *assignments],
+            [sys.executable, "-P", "-m", f"{__package__}.cluster_process", *arguments],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=stderr_file,

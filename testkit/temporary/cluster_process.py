@@ -1,6 +1,6 @@
 """A helper process that runs a cluster for its parent, such as a test, and ends it when the parent exits.
 
-    python -P -m blumfeld.testkit.temporary.cluster_process DIRECTORY NODES [KEY=VALUE ...]
+    python -P -m blumfeld.testkit.temporary.cluster_process DIRECTORY NODES[:PORT:REGISTRY_PORT] [KEY=VALUE ...]
 
 It forks the nodes, including restarted ones, so that they start quickly. It writes a line of JSON when the cluster is
 up, and one in response to each JSON command on standard input. When standard input closes, which happens however the
@@ -41,18 +41,22 @@ _COMMAND_BYTES_MAX = 4096
 
 def main(arguments: Sequence[str]) -> int:
     """Return the exit code: 0 if the cluster started and ran until the parent was done."""
-    directory, nodes, *assignments = arguments
+    directory, layout, *assignments = arguments
+    # A port of 0 is any free port.
+    nodes, port, registry_port, *_ = map(int, f"{layout}:0:0".split(":"))
     # Reserve the original standard output for responses, and redirect all other output to standard error.
     response_fd = os.dup(1)
     os.dup2(2, 1)
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
     try:
-        return _run_cluster(Path(directory), int(nodes), assignments, response_fd)
+        return _run_cluster(Path(directory), nodes, port, registry_port, assignments, response_fd)
     finally:
         shutil.rmtree(directory, ignore_errors=True)
 
 
-def _run_cluster(directory: Path, nodes: int, assignments: Sequence[str], response_fd: int) -> int:
+def _run_cluster(
+    directory: Path, nodes: int, port: int, registry_port: int, assignments: Sequence[str], response_fd: int
+) -> int:
     parent = os.getppid()
     load_roles()
     # Imported before the fork, together with the roles.
@@ -62,13 +66,14 @@ def _run_cluster(directory: Path, nodes: int, assignments: Sequence[str], respon
     started_at = time.monotonic()
     try:
         cluster_id = format_uuid(SystemRng().uuid())
-        cluster = create(directory, nodes, free_ports(nodes), cluster_id, parse_assignments(assignments))
+        cluster = create(directory, nodes, port or free_ports(nodes), cluster_id, parse_assignments(assignments))
     except (ClusterError, ConfigError, OSError) as error:
         _write_response(response_fd, {"error": str(error)})
         return 1
     handler = _CommandHandler(cluster, response_fd)
     try:
-        start_rest_proxy(start_registry(cluster, 0, detach=False), 0, detach=False).save()
+        if not handler.respond(lambda: _start_servers(cluster, registry_port)):
+            return 1
         if not handler.respond(lambda: handler.start(cluster.nodes, started_at)):
             return 1
         while command := _next_command(parent):
@@ -82,6 +87,10 @@ def _run_cluster(directory: Path, nodes: int, assignments: Sequence[str], respon
         with suppress(ClusterError, OSError):
             cluster = load(directory)
         kill_all(cluster)
+
+
+def _start_servers(cluster: LocalCluster, registry_port: int) -> None:
+    start_rest_proxy(start_registry(cluster, registry_port, detach=False), 0, detach=False).save()
 
 
 class _CommandHandler:

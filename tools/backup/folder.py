@@ -9,7 +9,6 @@ manifest therefore always describes a complete backup.
 """
 
 import asyncio
-import fcntl
 import hashlib
 import os
 import secrets
@@ -21,7 +20,6 @@ from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
 from cluster.errors import KafkaError
-from cluster.host.disk import sync_descriptor
 from cluster.ids import TopicPartition
 from cluster.records.batch import HEADER_SIZE, LOG_OVERHEAD, BatchHeader, iterate_batches
 from cluster.seams import Buffer
@@ -35,6 +33,12 @@ from tools.backup.manifest import (
     parse_manifest,
     render_manifest,
 )
+
+# Windows has no backups, but other commands import this module there.
+with suppress(ImportError):
+    import fcntl
+
+    from cluster.host.disk import sync_descriptor
 
 #: Batches are fetched, read and restored in chunks of about this size. A larger batch is a chunk of its own.
 CHUNK_BYTES: Final = 2 * 2**20

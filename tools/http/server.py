@@ -50,6 +50,8 @@ async def guard(app: ASGIApp, policy: AccessPolicy, scope: Scope, receive: Recei
             MutableHeaders(scope=message).update({**_HEADERS, "cache-control": cache})
         await send(message)
 
+    # Before 0.49.1, starlette needs quadratic time for a long list of ranges. No file here is large enough for ranges.
+    scope = {**scope, "headers": [each for each in scope["headers"] if each[0] != b"range"]}
     refusal = policy.check(scope["method"], scope["path"], Headers(scope=scope))
     await (app if refusal is None else error_response(*refusal))(scope, receive, send_with_headers)
 

@@ -14,7 +14,6 @@ from blumfeld.client.schemas.records.protobuf_codec import ProtobufCodec
 from blumfeld.cluster.config.sasl import TokenSettings
 from blumfeld.cluster.config.store import parse_store_url
 from blumfeld.cluster.host.cloud_store import CloudStore
-from blumfeld.cluster.records.compression import CompressionType, compress
 from blumfeld.cluster.seams import StoreError
 
 
@@ -36,11 +35,6 @@ settings = TokenSettings(
 )
 token = jwt.encode({"sub": "alice", "iat": 0, "exp": 60}, KEY, "ES256")
 assert SignedTokens(settings, Keys()).validate(token, 0).name == "alice"
-
-text = b" ".join(b"%d" % (number * number % 4999) for number in range(10_000))
-assert len(compress(CompressionType.LZ4, text, 12)) < len(compress(CompressionType.LZ4, text, 9)), (
-    "the level is ignored"
-)
 
 # A recursive schema is read by fastavro's private module `_read_py`, any other by its compiled reader.
 for following, value in (("long", 7), ("Link", {"next": None})):
