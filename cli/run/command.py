@@ -1,8 +1,10 @@
 """`blumfeld run`: its options, with those of --chaos."""
 
+import os
 import shlex
 import shutil
 import sys
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +25,10 @@ class _ClusterStartFailed(click.ClickException):
 @click.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
 @click.option("-n", "--nodes", type=click.IntRange(1, 99), default=3, show_default=True, help="Number of nodes.")
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
+@click.option(
+    "--port", type=click.IntRange(1, 65000), help="For a COMMAND with a fixed address: the port of the first node."
+)
+@click.option("--registry-port", type=click.IntRange(1, 65535), help="The same for the schema registry.")
 @click.option("--faults", is_flag=True, help=FAULTS_HELP)
 @click.option("--chaos", is_flag=True, help="Find out whether COMMAND loses records. The options below belong to this.")
 @click.option(
@@ -36,17 +42,38 @@ class _ClusterStartFailed(click.ClickException):
     metavar="TOPIC",
     help="Create and compare this topic; may be repeated.  [default: compare all that COMMAND writes]",
 )
+@click.option(
+    "--dead-letter",
+    "dead_letters",
+    multiple=True,
+    metavar="TOPIC[=PATH]",
+    help="Create this topic for dead letters, which have the input's id at PATH; may be repeated.",
+)
+@click.option(
+    "--drive",
+    metavar="SHELL",
+    help="Instead of --input: calls COMMAND for each id on its standard input, and prints the accepted ids.",
+)
+@click.option("--every-input", is_flag=True, help="An input without an output is lost, even without a fault.")
 @click.option("--exactly-once", is_flag=True, help="Doubled records fail, too.")
 @click.option(
     "--id-field",
     "id_fields",
     multiple=True,
     metavar="PATH",
-    help="Compare outputs by this JSON field, by @key, or by a word such as @1; may be repeated.",
+    help="Compare outputs by this JSON field, @key, @header.NAME, or a word such as @1; may be repeated.",
 )
 @click.option("--totals", is_flag=True, help="Outputs are growing counts or sums: compare the last one of each key.")
 @click.option("--check", metavar="SHELL", help="Prints a line for each record that COMMAND has stored outside Kafka.")
 @click.option("--reset", metavar="SHELL", help="Runs before each scenario, and deletes what COMMAND has stored.")
+@click.option(
+    "--sink",
+    "sinks",
+    multiple=True,
+    metavar="VARIABLE[=URL]",
+    help="Faults also hit the database or API whose address COMMAND takes from VARIABLE; may be repeated.",
+)
+@click.option("--two-instances", is_flag=True, help="COMMAND can run twice at once, as the scenario frozen needs.")
 @click.option("--scenario", "scenarios", multiple=True, metavar="NAME", help="Only this scenario; may be repeated.")
 @click.option("--skip", multiple=True, metavar="NAME", help="Not this scenario; may be repeated.")
 @click.option(
@@ -79,7 +106,14 @@ class _ClusterStartFailed(click.ClickException):
 @click.option("--junit", type=click.Path(dir_okay=False, path_type=Path), help="Write the results as JUnit XML.")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 def run(
-    nodes: int, assignments: tuple[str, ...], faults: bool, chaos: bool, command: tuple[str, ...], **options: Any
+    nodes: int,
+    assignments: tuple[str, ...],
+    port: int | None,
+    registry_port: int | None,
+    faults: bool,
+    chaos: bool,
+    command: tuple[str, ...],
+    **options: Any,
 ) -> None:
     """Run COMMAND with its own temporary cluster.
 
@@ -103,6 +137,8 @@ def run(
         raise click.UsageError(f"{stray[0].opts[0]} needs --chaos")
     if chaos and faults:
         raise click.UsageError("--chaos chooses its own faults -> omit --faults")
+    if port and faults:
+        raise click.UsageError("the proxy of --faults chooses its own ports -> omit --port")
     if shutil.which(command[0]) is None:
         click.echo(f"blumfeld run: there is no command {command[0]}", err=True)
         sys.exit(127)
@@ -110,8 +146,10 @@ def run(
         with reporting_errors("the cluster cannot start"):
             settings = parse_assignments(assignments)
             if chaos:
-                sys.exit(_run_chaos(nodes, settings, command=command, **options))
-            sys.exit(run_with_cluster(command, nodes, settings, faults=faults))
+                sys.exit(
+                    _run_chaos(nodes, settings, command=command, port=port, registry_port=registry_port, **options)
+                )
+            sys.exit(run_with_cluster(command, nodes, settings, faults=faults, port=port, registry_port=registry_port))
     except click.UsageError:
         raise
     except click.ClickException as error:
@@ -127,6 +165,8 @@ def _run_chaos(
     scenarios: tuple[str, ...],
     skip: tuple[str, ...],
     junit: Path | None,
+    dead_letters: tuple[str, ...],
+    sinks: tuple[str, ...],
     **options: Any,
 ) -> int:
     from cli.failures import EXIT_INTERRUPTED
@@ -134,6 +174,7 @@ def _run_chaos(
     from testkit.verdict.plan import Plan
     from testkit.verdict.run import run_scenarios
     from testkit.verdict.scenarios import SCENARIOS
+    from testkit.verdict.sinks import parse_sink
     from testkit.verdict.stage import BadInput
 
     if unknown := {*scenarios, *skip} - SCENARIOS.keys():
@@ -143,11 +184,28 @@ def _run_chaos(
         words = tuple(shlex.split(input_options))
     except ValueError as error:
         raise click.UsageError(f"--input-options: {error}") from None
-    plan = Plan(inputs=_input_files(inputs), input_options=words, scenarios=chosen, **options)
-    if plan.totals and (plan.id_fields or plan.check):
-        raise click.UsageError("--totals compares topics by key -> omit --id-field and --check")
+    try:
+        parsed_sinks = tuple(parse_sink(each, os.environ) for each in sinks)
+    except ValueError as error:
+        raise click.UsageError(f"--sink: {error}") from None
+    if options["drive"] and (inputs or options["totals"] or options["two_instances"]):
+        raise click.UsageError(
+            "--drive is for a service that reads no topic -> omit --input, --totals, --two-instances"
+        )
+    plan = Plan(
+        inputs={} if options["drive"] else _input_files(inputs),
+        input_options=words,
+        scenarios=chosen,
+        dead_letters={topic: path for topic, _, path in (each.partition("=") for each in dead_letters)},
+        sinks=parsed_sinks,
+        **options,
+    )
+    if plan.totals and (plan.check or plan.every_input):
+        raise click.UsageError("--totals compares topics by key -> omit --check and --every-input")
     if both := plan.inputs.keys() & plan.outputs:
         raise click.UsageError(f"{min(both)} cannot be both --input and --output")
+    if "" in plan.dead_letters or plan.inputs.keys() & plan.dead_letters:
+        raise click.UsageError("--dead-letter needs a topic that is no --input")
     try:
         if junit:
             junit.parent.mkdir(parents=True, exist_ok=True)
@@ -155,7 +213,7 @@ def _run_chaos(
     except OSError as error:
         raise click.UsageError(f"--junit: {junit} cannot be written: {error.strerror}") from None
     try:
-        results = run_scenarios(plan, nodes, settings, _command_line)
+        results = run_scenarios(plan, nodes, settings, _command_line, partial(click.echo, nl=False))
     except BadInput as error:
         click.echo()
         raise click.UsageError(str(error)) from None
@@ -171,7 +229,9 @@ def _input_files(inputs: tuple[str, ...]) -> dict[str, Path]:
     files = {}
     for topic, _, name in (each.partition("=") for each in inputs or ("",)):
         if not topic or not name or topic in files:
-            raise click.UsageError("--chaos needs one --input TOPIC=FILE for each topic that the program reads")
+            raise click.UsageError(
+                "--chaos needs one --input TOPIC=FILE for each topic that the program reads, or --drive"
+            )
         files[topic] = Path(name).expanduser()
         if not files[topic].is_file():
             raise click.UsageError(f"--input: there is no file {name}")
@@ -184,11 +244,13 @@ def _given_options() -> list[click.Parameter]:
 
 
 def _command_line(scenario: str) -> str:
-    """Return the current command line, for this scenario alone."""
+    """Return the current command line, for this scenario alone and without passwords."""
+    from testkit.verdict.passwords import shell_line
+
     values, words = click.get_current_context().params, ["blumfeld", "run"]
     for option in _given_options():
         if (name := option.name or "") not in ("scenarios", "skip", "junit", "command"):
             for value in values[name] if option.multiple else [values[name]]:
                 text = f"{value}ms" if name.endswith("_ms") else str(value)
                 words += option.opts[-1:] if value is True else [option.opts[-1], text]
-    return shlex.join([*words, "--scenario", scenario, "--", *values["command"]])
+    return shell_line([*words, "--scenario", scenario, "--", *values["command"]])

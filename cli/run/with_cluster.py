@@ -17,13 +17,21 @@ _TERMINAL_SIGNALS: Final = (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP)
 _HANDLED_SIGNALS: Final = (*_TERMINAL_SIGNALS, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
 
 
-def run_with_cluster(command: Sequence[str], nodes: int, settings: Mapping[str, str], *, faults: bool = False) -> int:
+def run_with_cluster(
+    command: Sequence[str],
+    nodes: int,
+    settings: Mapping[str, str],
+    *,
+    faults: bool = False,
+    port: int | None = None,
+    registry_port: int | None = None,
+) -> int:
     """Run `command` and return its exit code, using the shell's convention for signals. Raises ClusterError,
     OSError.
     """
     signals = _Signals()
     try:
-        with helper_cluster(nodes, settings, faults=faults) as cluster:
+        with helper_cluster(nodes, settings, faults=faults, port=port, registry_port=registry_port) as cluster:
             signals.defer()
             process = subprocess.Popen(command, env={**os.environ, **variables_for(cluster.client_servers, cluster)})
             signals.forward_to(process)

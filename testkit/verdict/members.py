@@ -12,6 +12,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.codec import decode_versioned, encode_versioned, peek_version
 from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
 from cluster.wire.messages.groups import JoinGroupRequest, JoinGroupRequestProtocol, SyncGroupRequest
+from cluster.wire.messages.share_groups import ShareGroupHeartbeatRequest
 from cluster.wire.messages.streams_groups import StreamsGroupHeartbeatRequest
 from tools.test_support.groups import EVICTABLE, evict
 from tools.test_support.topics import TopicAdmin, checked
@@ -19,6 +20,8 @@ from tools.test_support.topics import TopicAdmin, checked
 _LEAVING_EPOCH: Final = -1
 _LEAVE_TIMEOUT_MS: Final = 5000
 _HEARTBEAT_S: Final = 0.2
+#: The members of these types of group can only be removed by a heartbeat in their name.
+_HEARTBEATS: Final[dict[str, Any]] = {"streams": StreamsGroupHeartbeatRequest, "share": ShareGroupHeartbeatRequest}
 
 
 class GroupAdmin(TopicAdmin):
@@ -35,11 +38,9 @@ class GroupAdmin(TopicAdmin):
                 continue
             if found.type in EVICTABLE:
                 evicted += len(await evict(self, group))
-            elif found.type == "streams":
+            elif heartbeat := _HEARTBEATS.get(found.type):
                 for member in found.members:
-                    leave = StreamsGroupHeartbeatRequest(
-                        group_id=group, member_id=member.member_id, member_epoch=_LEAVING_EPOCH
-                    )
+                    leave = heartbeat(group_id=group, member_id=member.member_id, member_epoch=_LEAVING_EPOCH)
                     evicted += not (await self._ask(leave)).error_code
         return evicted
 

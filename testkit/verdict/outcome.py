@@ -2,23 +2,19 @@
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from client import ConsumerRecord
 from cluster.ids import TopicPartition
-from testkit.verdict.judge import (
-    Finding,
-    Output,
-    Reference,
-    Undecided,
-    Verdict,
-    compare,
-    conclude,
-    is_beyond_repair,
-    make_reference,
-)
+from testkit.verdict.accounting import describe_inputs, judge_every_input
+from testkit.verdict.causes import Evidence
+from testkit.verdict.fields import Output
+from testkit.verdict.findings import Finding, Undecided, Verdict
+from testkit.verdict.judge import compare, conclude, is_beyond_repair
+from testkit.verdict.reference import Reference, make_reference
 from testkit.verdict.stage import INTERNAL_TOPIC, Stage
+from testkit.verdict.tracing import Tracer
 from testkit.verdict.trial import Profile, Trial, new_trial
 from tools.verify.exit_codes import EXIT_LOST, EXIT_VIOLATION
 
@@ -30,10 +26,19 @@ _LOOK_S: Final = 0.2
 _USUAL_PAUSE_S: Final = 7.0
 #: Longer than the 30 s between the commits of Kafka Streams.
 _LONG_PAUSE_S: Final = 35.0
-_QUIET_S: Final = 1.5
+QUIET_S: Final = 1.5
 _ROUNDS_MAX: Final = 4
 #: A program that keeps working is awaited for this many times --timeout.
 _BUSY_TIMEOUTS_MAX: Final = 3
+
+
+class Failure(Exception):
+    """The error for a program that loses records without any fault, so that there can be no reference."""
+
+    def __init__(self, finding: Finding, evidence: Evidence) -> None:
+        super().__init__(finding.reason)
+        self.finding = finding
+        self.evidence = evidence
 
 
 class Outcome:
@@ -47,6 +52,7 @@ class Outcome:
         self._stage = trial.stage
         self._profile = trial.profile
         self._records: list[ConsumerRecord] = []
+        self._decoded: list[Output] = []
         self._rows: list[Output] = []
         self._writes_read = 0
         self.check_code = 0
@@ -54,12 +60,23 @@ class Outcome:
     @property
     def outputs(self) -> list[Output]:
         ignored = {*self._profile.ignored, *self._stage.plan.inputs}
+        named = {*self._stage.plan.outputs, *self._stage.plan.dead_letters}
         return self._rows + [
-            Output(each.topic, each.key, each.value)
-            for each in self._records
-            if each.topic in self._stage.plan.outputs
-            or not (each.topic in ignored or INTERNAL_TOPIC.search(each.topic))
+            each
+            for each in self._decoded
+            if each.topic in named or not (each.topic in ignored or INTERNAL_TOPIC.search(each.topic))
         ]
+
+    async def _read(self, *, is_final: bool = False) -> None:
+        # The dead letters of a share group are written by the brokers.
+        topics = self._trial.traffic.written | self._stage.plan.dead_letters.keys()
+        records = await self._stage.read(topics, is_final=is_final)
+        if records != self._records:
+            self._records, self._decoded = records, await self._stage.decode(records)
+
+    @property
+    def row_count(self) -> int:
+        return len(self._rows)
 
     async def check(self) -> None:
         if self._stage.plan.check:
@@ -69,21 +86,39 @@ class Outcome:
     async def _read_new_records(self) -> None:
         traffic = self._trial.traffic
         # A write is seen before the broker has it, so read again for a moment.
-        if self._writes_read != traffic.writes or self._trial.idle_s < _QUIET_S:
+        if self._writes_read != traffic.writes or self._trial.idle_s < QUIET_S:
             self._writes_read = traffic.writes
-            self._records = await self._stage.read(set(traffic.written))
+            await self._read()
 
     async def collect(self) -> None:
         """Read everything, once the program has stopped."""
-        self._records = await self._stage.read(set(self._trial.traffic.written), is_final=True)
+        await self._read(is_final=True)
         await self.check()
         if self.check_code not in (0, *_CHECK_VERDICTS):
             raise Undecided(f"the check command ended with {self.check_code} -> end with 0, 11 (lost) or 12 (doubled)")
 
-    def finding(self, reference: Reference) -> Finding:
+    @property
+    def own_finding(self) -> Finding | None:
+        """The failure that a check command has found by itself, if any."""
         if verdict := _CHECK_VERDICTS.get(self.check_code):
             return Finding(verdict, f"the check command ended with {self.check_code}", self._rows)
-        return compare(reference, self.outputs)
+        return None
+
+    def finding(self, reference: Reference) -> Finding:
+        read_topics = {key.topic for start in self._trial.traffic.starts for key in start.last_fetch}
+        return self.own_finding or compare(reference, self.outputs, read_topics)
+
+    async def _group_offsets(self, group: str) -> dict[TopicPartition, int]:
+        admin = self._stage.admin
+        if group in self._trial.traffic.share_groups:
+            return {each.partition: each.start_offset or 0 for each in await admin.list_share_group_offsets(group)}
+        return {key: each.offset for key, each in (await admin.list_group_offsets(group)).items()}
+
+    async def reread_count(self) -> int:
+        """Return how much of the input the last start has asked for, or a share group can still deliver."""
+        if not self._trial.traffic.share_groups:
+            return self._trial.reread_count
+        return 0 if await self.is_committed() else len(self._stage.records)
 
     async def is_committed(self, *, with_input: bool = True) -> bool:
         """Return whether the groups have committed the input, and the records that the program wrote for itself."""
@@ -92,11 +127,12 @@ class Outcome:
             next((start.subscriptions for start in reversed(self._trial.traffic.starts) if start.subscriptions), ())
         )
         offered = self._trial.traffic.offered
-        if any(offered.get(key, 0) < end for key, end in ends.items()):
+        # A share group also passes the records that it has given up.
+        if not self._trial.traffic.share_groups and any(offered.get(key, 0) < end for key, end in ends.items()):
             return False
         ends |= {TopicPartition(each.topic, each.partition): each.offset + 1 for each in self._records}
         for group, topic in subscriptions:
-            found = {key: each.offset for key, each in (await self._stage.admin.list_group_offsets(group)).items()}
+            found = await self._group_offsets(group)
             if any(key.topic == topic and found.get(key, 0) < end for key, end in ends.items()):
                 return False
         return True
@@ -129,7 +165,7 @@ class Outcome:
             if changed > started + gap_s + trial.timeout_s:
                 raise Undecided("the program keeps writing after its input -> name the topics that count with --output")
             before = self._writes_read, len(self._rows)
-            await asyncio.sleep(min(quiet_s(), _QUIET_S) / 2)
+            await asyncio.sleep(min(quiet_s(), QUIET_S) / 2)
             await self._read_new_records()
             await self.check()
             if before != (self._writes_read, len(self._rows)):
@@ -147,7 +183,7 @@ class Outcome:
 
 
 async def take_reference(stage: Stage) -> tuple[Reference, Profile]:
-    """Run the program twice without faults."""
+    """Run the program twice without faults. Raises Failure."""
     profile = Profile()
     plan = stage.plan
     first, subscriptions, is_committed = await _undisturbed(stage, profile, _USUAL_PAUSE_S)
@@ -160,18 +196,31 @@ async def take_reference(stage: Stage) -> tuple[Reference, Profile]:
     # A group whose id changes with each start is left out.
     profile.subscriptions = subscriptions & again
     profile.outputs = {each.topic for each in first} - {_CHECK}
-    reference = make_reference(first, second, len(stage.records), plan.id_fields, totals=plan.totals)
-    if plan.check:
+    check_the_sinks(stage, profile)
+    tracer = Tracer(await stage.decode(stage.records), first, plan.id_fields, plan.dead_letters)
+    reference = make_reference(first, second, len(stage.records), plan.id_fields, totals=plan.totals, tracer=tracer)
+    await check_the_check(stage, first)
+    return reference, profile
+
+
+def check_the_sinks(stage: Stage, profile: Profile) -> None:
+    """Raise Undecided if the program has bypassed the relay."""
+    if stage.plan.sinks and not profile.sink_use.is_used:
+        names = " or ".join(each.variable for each in stage.plan.sinks)
+        raise Undecided(f"the program sent nothing to the address in {names} -> take the address from that variable")
+
+
+async def check_the_check(stage: Stage, outputs: Sequence[Output]) -> None:
+    """Raise Undecided if the check command could not show a loss."""
+    if stage.plan.check:
         await stage.reset()
-        code, printed = await stage.run(["sh", "-c", plan.check])
+        code, printed = await stage.run(["sh", "-c", stage.plan.check])
         lines_after_reset = sum(bool(line.strip()) for line in printed.splitlines())
-        lines_after_run = sum(each.topic == _CHECK for each in first)
-        if code == 0 and lines_after_reset >= lines_after_run:
+        if code == 0 and lines_after_reset >= sum(each.topic == _CHECK for each in outputs):
             raise Undecided(
                 "the check command finds as much after a reset as after a run -> let --check print a line for each "
                 "stored record, and let --reset delete them"
             )
-    return reference, profile
 
 
 async def _undisturbed(
@@ -182,6 +231,7 @@ async def _undisturbed(
         outcome = Outcome(trial)
         traffic = trial.traffic
         named = set(stage.plan.outputs)
+        trial.sink_use = profile.sink_use
         await trial.start()
         # What is written before any input, such as an announcement of the start, is not an output.
         profile.ignored |= traffic.written - named
@@ -190,7 +240,7 @@ async def _undisturbed(
             trial.unfed.sort(key=lambda each: -each.partition)
             for share in (0.13, 0.3):
                 await trial.feed(share)
-                await trial.until(lambda: trial.has_fetched_all, _QUIET_S)
+                await trial.until(lambda: trial.has_fetched_all, QUIET_S)
         await trial.feed()
 
         def quiet_s() -> float:
@@ -208,10 +258,35 @@ async def _undisturbed(
         await outcome.collect()
         if outcome.check_code:
             raise Undecided(f"the check command ended with {outcome.check_code} after a run without faults")
+        if stage.plan.every_input and (await outcome.is_committed() or idle_limit_s > _USUAL_PAUSE_S):
+            await _require_every_input(trial, outcome)
         profile.apis |= traffic.apis
         profile.ignored |= traffic.written - named if named else set()
         subscriptions = {each for start in traffic.starts for each in start.subscriptions}
         return outcome.outputs, subscriptions, await outcome.is_committed()
+
+
+async def _require_every_input(trial: Trial, outcome: Outcome) -> None:
+    """Raise Failure if an input has no output, even after a further start."""
+    plan = trial.stage.plan
+    inputs = await trial.stage.decode(trial.stage.records)
+
+    def finding() -> Finding:
+        return judge_every_input(Tracer(inputs, outcome.outputs, plan.id_fields, plan.dead_letters), outcome.outputs)
+
+    if finding().is_whole:
+        return
+    await trial.start()
+    await outcome.run(trial.profile.pause_s + _USUAL_PAUSE_S)
+    await outcome.linger(lambda: 0 if finding().is_whole else outcome.patience_s)
+    await trial.stop()
+    await outcome.collect()
+    unfinished = "" if await outcome.is_committed() else "the program has not committed its input -> let it commit"
+    if (found := finding()).is_whole:
+        return
+    if (found := conclude(found, unfinished=unfinished)).verdict is Verdict.LOST:
+        raise Failure(found, trial.evidence)
+    raise Undecided(found.reason)
 
 
 async def finish(trial: Trial, reference: Reference) -> Finding:
@@ -228,13 +303,13 @@ async def finish(trial: Trial, reference: Reference) -> Finding:
         if number == 0:
             # The next start can still write the missing records.
             return 2 * profile.linger_s
-        return max(2 * profile.linger_s, _QUIET_S if profile.has_lost else outcome.patience_s)
+        return max(2 * profile.linger_s, QUIET_S if profile.has_lost else outcome.patience_s)
 
     await trial.start()
     await trial.feed()
     for number in range(_ROUNDS_MAX):
         earlier_count = len(outcome.outputs)
-        idle_limit_s = profile.pause_s + (_QUIET_S if profile.needs_stop else _USUAL_PAUSE_S) * 2**number
+        idle_limit_s = profile.pause_s + (QUIET_S if profile.needs_stop else _USUAL_PAUSE_S) * 2**number
         if not await outcome.run(idle_limit_s, enough) and trial.is_running and not profile.needs_stop:
             trial.retry_reason = (
                 "the program stalled, and its new start can hide a loss -> let it exit on such an error"
@@ -246,13 +321,15 @@ async def finish(trial: Trial, reference: Reference) -> Finding:
             await trial.stop()
         await outcome.collect()
         finding = outcome.finding(reference)
+        trial.inputs_text = describe_inputs(reference.tracer, reference.records, outcome.outputs)
+        new_count = len(outcome.outputs) - earlier_count
         is_over = (
             number > 0
-            and is_beyond_repair(reference, outcome.outputs, trial.reread_count, len(outcome.outputs) - earlier_count)
+            and is_beyond_repair(reference, outcome.outputs, await outcome.reread_count(), new_count)
             and await outcome.is_committed(with_input=False)
         )
         if is_over or (finding.is_whole and (not plan.exactly_once or await outcome.is_committed())):
-            return conclude(finding, unfired=trial.unfired)
+            return conclude(finding, unfinished="" if finding.is_whole else trial.loss_excuse, unfired=trial.unfired)
         if number + 1 < _ROUNDS_MAX:
             await trial.start()
     unfinished = "the program reads a part of its input again at each start -> let it commit its last records"

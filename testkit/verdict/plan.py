@@ -1,7 +1,9 @@
 """What the user asked `blumfeld run --chaos` to do."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
+
+from testkit.verdict.sinks import Sink
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -21,3 +23,11 @@ class Plan:
     hold_ms: int
     settle_ms: int
     timeout_ms: int
+    every_input: bool = False
+    #: For each topic of dead letters, the path of their id, or "".
+    dead_letters: dict[str, str] = field(default_factory=dict)
+    sinks: tuple[Sink, ...] = ()
+    drive: str | None = None
+    two_instances: bool = False
+    port: int | None = None
+    registry_port: int | None = None

@@ -12,12 +12,19 @@ from typing import IO
 class Program:
     """A command in a session of its own. It runs as long as any process of that session does."""
 
-    def __init__(self, command: Sequence[str], variables: Mapping[str, str], output: IO[bytes], log: IO[bytes]) -> None:
-        """Raises OSError."""
+    def __init__(
+        self,
+        command: Sequence[str],
+        variables: Mapping[str, str],
+        output: IO[bytes],
+        log: IO[bytes],
+        given: IO[bytes] | None = None,
+    ) -> None:
+        """`given` is the standard input. Raises OSError."""
         self._process = subprocess.Popen(
             command,
             env={**os.environ, **variables},
-            stdin=subprocess.DEVNULL,
+            stdin=given or subprocess.DEVNULL,
             stdout=output,
             stderr=log,
             start_new_session=True,

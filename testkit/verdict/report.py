@@ -7,7 +7,9 @@ from dataclasses import dataclass
 from typing import Final
 from xml.etree import ElementTree
 
-from testkit.verdict.judge import Finding, Output, Verdict
+from testkit.verdict.fields import Output
+from testkit.verdict.findings import Finding, Verdict
+from testkit.verdict.passwords import without_passwords
 from tools.verify.exit_codes import EXIT_LOST, EXIT_UNDECIDED, EXIT_VIOLATION
 
 REFERENCE: Final = "reference"
@@ -29,6 +31,11 @@ class Result:
     requests: Sequence[str] = ()
     log: Sequence[str] = ()
     repeat: str = ""
+    #: The fact in the requests that points to `habit`. Without one, the habit is what the scenario usually exposes.
+    evidence: str = ""
+    #: What has become of the inputs.
+    inputs: str = ""
+    broker_warnings: Sequence[str] = ()
 
     @property
     def needs_attention(self) -> bool:
@@ -38,7 +45,7 @@ class Result:
 def verdict_text(result: Result) -> str:
     verdict, reason, _ = result.finding
     allowed = " (allowed without --exactly-once)" if verdict is Verdict.DOUBLED and not result.is_failure else ""
-    return _plain(f"{verdict:<10}{reason}{allowed}".rstrip())
+    return plain(f"{verdict:<10}{without_passwords(reason)}{allowed}".rstrip())
 
 
 def details(result: Result) -> str:
@@ -47,25 +54,28 @@ def details(result: Result) -> str:
         records.append(f"and {more} more")
     sections = {
         "fault": [result.fault],
+        "inputs": [result.inputs[:_WIDTH_MAX]],
         "records": records,
         "requests": result.requests,
-        "printed": [_COLOR.sub("", line)[:_WIDTH_MAX] for line in result.log],
-        "likely": [result.habit],
+        "printed": [without_passwords(_COLOR.sub("", line))[:_WIDTH_MAX] for line in result.log],
+        "brokers": result.broker_warnings,
+        "seen": [result.evidence],
+        "likely" if result.evidence else "possible": [result.habit],
         "repeat": [result.repeat],
     }
     return "\n".join(
-        f"  {'' if number else title:<10}{_plain(line)}"
+        f"  {'' if number else title:<10}{plain(line)}"
         for title, lines in sections.items()
         for number, line in enumerate(filter(None, lines))
     )
 
 
 def _record_text(record: Output) -> str:
-    key, value = ("null" if each is None else each.decode(errors="backslashreplace") for each in record[1:])
+    key, value = ("null" if each is None else each.decode(errors="backslashreplace") for each in record[1:3])
     return f"{record.topic}: {'' if record.key is None else f'key {key}, '}{value}"[:_WIDTH_MAX]
 
 
-def _plain(text: str) -> str:
+def plain(text: str) -> str:
     """Escape what a terminal would obey, and what XML cannot hold."""
     return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
 

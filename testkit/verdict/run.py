@@ -1,30 +1,38 @@
-"""Runs the reference and the scenarios on one cluster, and prints their progress and results."""
+"""Runs the reference and the scenarios on one cluster, and reports their progress and results."""
 
 import asyncio
 import logging
 import signal
+import socket
 import time
 from collections.abc import Callable, Mapping
 from contextlib import aclosing
 from dataclasses import replace
+from functools import partial
 from typing import IO, Final
-
-import click
 
 from client.network.problem_log import log as client_log
 from client.wording import count
 from cluster.errors import KafkaError
 from testkit.local.cluster import HOST, ClusterError
 from testkit.proxy.relay import Proxy
+from testkit.proxy.sink_relay import SinkRelay
 from testkit.temporary.cluster_handle import ClusterHandle, helper_cluster
-from testkit.verdict.judge import VALUE, Finding, Reference, Undecided, Verdict
+from testkit.verdict.accounting import describe_inputs
+from testkit.verdict.broker_warnings import BrokerWarnings
+from testkit.verdict.causes import DELIVERIES_MAX, Evidence, Habit
+from testkit.verdict.coverage import untested
+from testkit.verdict.driven import DrivenTrial, finish_driven, take_driven_reference
+from testkit.verdict.fields import VALUE
+from testkit.verdict.findings import Finding, Undecided, Verdict
 from testkit.verdict.members import GroupAdmin
-from testkit.verdict.outcome import finish, take_reference
+from testkit.verdict.outcome import Failure, finish, take_reference
 from testkit.verdict.plan import Plan
-from testkit.verdict.report import REFERENCE, Result, details, summary, verdict_text
-from testkit.verdict.scenarios import LATEST, SCENARIOS, used_features
+from testkit.verdict.reference import Reference
+from testkit.verdict.report import REFERENCE, Result, details, plain, summary, verdict_text
+from testkit.verdict.scenarios import SCENARIOS, destinations_of, used_features
 from testkit.verdict.stage import Stage
-from testkit.verdict.trial import Profile, new_trial
+from testkit.verdict.trial import Destination, Profile, Trial, new_trial_of
 from tools.target import Target
 
 _SETTINGS: Final = {
@@ -32,45 +40,64 @@ _SETTINGS: Final = {
     # The cluster must not remove any output.
     "log.cleaner.enable": "false",
     "log.retention.ms": "-1",
+    # The crashes of a scenario must not use up a record's deliveries.
+    "group.share.delivery.count.limit": str(DELIVERIES_MAX),
+    "group.share.max.delivery.count.limit": str(DELIVERIES_MAX),
     # The rest saves time.
     "offsets.topic.num.partitions": "1",
     "transaction.state.log.num.partitions": "1",
+    "share.coordinator.state.topic.num.partitions": "1",
     "group.initial.rebalance.delay.ms": "0",
     "group.streams.initial.rebalance.delay.ms": "0",
     **{
         f"group.{kind}.{bound}heartbeat.interval.ms": "500"
-        for kind in ("consumer", "streams")
+        for kind in ("consumer", "share", "streams")
         for bound in ("", "min.")
     },
 }
 _ATTEMPTS_MAX: Final = 3
 _NO_VERDICT: Final = (Undecided, KafkaError, ClusterError, OSError)
+_print: Final = partial(print, end="", flush=True)
 
 
-def run_scenarios(plan: Plan, nodes: int, settings: Mapping[str, str], repeat: Callable[[str], str]) -> list[Result]:
-    """`repeat` returns the command line for one scenario. Raises ClusterError, BadInput and KeyboardInterrupt."""
+def run_scenarios(
+    plan: Plan,
+    nodes: int,
+    settings: Mapping[str, str],
+    repeat: Callable[[str], str],
+    write: Callable[[str], None] = _print,
+) -> list[Result]:
+    """`repeat` returns the command line for one scenario, and `write` gets the report, piece by piece.
+
+    Raises ClusterError, OSError, BadInput and KeyboardInterrupt.
+    """
     # Warnings about a node that a scenario has killed would break the table.
     client_log.setLevel(logging.ERROR)
     with (
-        helper_cluster(nodes, _SETTINGS | dict(settings)) as cluster,
+        helper_cluster(nodes, _SETTINGS | dict(settings), registry_port=plan.registry_port) as cluster,
         (cluster.local.directory / "program.log").open("a+b") as log,
     ):
         try:
-            return asyncio.run(_run(plan, cluster, log, repeat))
+            return asyncio.run(_run(plan, cluster, log, repeat, write))
         except asyncio.CancelledError:
             raise KeyboardInterrupt from None
 
 
-async def _run(plan: Plan, cluster: ClusterHandle, log: IO[bytes], repeat: Callable[[str], str]) -> list[Result]:
+async def _run(
+    plan: Plan, cluster: ClusterHandle, log: IO[bytes], repeat: Callable[[str], str], write: Callable[[str], None]
+) -> list[Result]:
     task = asyncio.current_task()
     assert task is not None
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is not signal.SIG_IGN:
             asyncio.get_running_loop().add_signal_handler(number, task.cancel)
     target = Target(bootstrap_servers=cluster.local.bootstrap_servers, timeout_ms=plan.timeout_ms, settings={})
-    async with aclosing(Proxy()) as proxy, GroupAdmin(target.config()) as admin:
+    async with aclosing(Proxy()) as proxy, aclosing(SinkRelay()) as relay, GroupAdmin(target.config()) as admin:
+        if plan.port is not None:
+            await proxy.port_for(cluster.local.nodes[0].port, socket.create_server((HOST, plan.port)))
         servers = ",".join([f"{HOST}:{await proxy.port_for(node.port)}" for node in cluster.local.nodes])
-        series = _Series(Stage(plan, cluster, target, admin, proxy, servers, log))
+        sinks = {each.variable: each.address_through(await relay.listen(each.host, each.port)) for each in plan.sinks}
+        series = _Series(Stage(plan, cluster, target, admin, proxy, servers, log, [], relay, sinks), write)
         results = []
         for name in (REFERENCE, *plan.scenarios):
             result = await series.run(name)
@@ -80,75 +107,113 @@ async def _run(plan: Plan, cluster: ClusterHandle, log: IO[bytes], repeat: Calla
                 break
     for result in results:
         if result.needs_attention and (text := details(result)):
-            click.echo(f"\n{result.name}: {result.finding.verdict}\n{text}")
-    click.echo("".join(f"\nwarning: {note}" for note in sorted(series.notes)) + f"\n{summary(results)}")
+            write(f"\n{result.name}: {result.finding.verdict}\n{text}\n")
+    lines = [
+        *(f"warning: {note}" for note in sorted(series.notes)),
+        *(f"not tested: {each}" for each in untested(plan, series.reference, results, SCENARIOS)),
+        summary(results),
+    ]
+    write("".join(f"\n{plain(line)}" for line in lines) + "\n")
     return results
 
 
 class _Series:
     """The runs of one command: first the reference, then each scenario."""
 
-    def __init__(self, stage: Stage) -> None:
+    def __init__(self, stage: Stage, write: Callable[[str], None] = _print) -> None:
         self.reference: Reference | None = None
         self.notes: set[str] = set()
         self._stage = stage
+        self._write = write
         self._profile = Profile()
+        self._broker_warnings = BrokerWarnings([node.log_file for node in stage.cluster.local.nodes])
 
     async def run(self, name: str) -> Result:
         started = time.monotonic()
-        click.echo(f"{name:<22}", nl=False)
+        self._write(f"{name:<22}")
         try:
             result = await (self._take_reference() if self.reference is None else self._try(name, self.reference))
+        except Failure as failure:
+            result = _with_cause(Result(name, failure.finding, is_failure=True, fault="none"), failure.evidence)
         except _NO_VERDICT as error:
             result = Result(name, Finding(Verdict.UNDECIDED, str(error)))
-        result = replace(result, seconds=time.monotonic() - started, log=self._stage.log_tail())
-        click.echo(f"{result.seconds:3.0f} s  {verdict_text(result)}")
+        if problem := self._stage.sink_relay.connect_error:
+            self.notes.add(f"the sink at {problem}")
+        warnings = self._broker_warnings.take()
+        if name == REFERENCE and not result.needs_attention:
+            self.notes.update(f"a broker says: {each}" for each in warnings)
+        seconds = time.monotonic() - started
+        result = replace(result, seconds=seconds, log=self._stage.log_tail(), broker_warnings=warnings)
+        self._write(f"{result.seconds:3.0f} s  {verdict_text(result)}\n")
         return result
 
     async def _take_reference(self) -> Result:
         await self._stage.load_input()
-        reference, self._profile = await take_reference(self._stage)
+        take = take_driven_reference if self._stage.plan.drive else take_reference
+        reference, self._profile = await take(self._stage)
         self.reference = reference
-        if not reference.is_distinct and not reference.is_totals:
-            self.notes.add("some outputs are equal, so a doubled one can hide a lost one -> give each record an id")
-        if self._stage.plan.check:
-            self.notes.add(
-                "writes to a database cannot be held, so an automatic or asynchronous commit just before a fast write "
-                "can go unnoticed -> commit only after the write"
-            )
         if reference.is_partial:
-            reason = f"two runs without faults have only {len(reference.records)} records in common"
-            advice = "empty all buffers at SIGTERM; if the output depends on the order of partitions, use --check"
+            reason = (
+                f"two runs without faults have only {len(reference.records)} records in common, so some may be lost"
+            )
+            advice = (
+                "if each input must have an output, pass --every-input; if the output depends on the order of "
+                "partitions, use --check"
+            )
             return Result(REFERENCE, Finding(Verdict.UNDECIDED, f"{reason} -> {advice}"))
         compared = [
             f"; {topic} compared by {', '.join(names)}"
             for topic, names in reference.fields.items()
             if VALUE not in names
         ]
+        inputs = describe_inputs(reference.tracer, reference.records, reference.records)
+        if inputs not in ("", f"{reference.input_count} written"):
+            compared.insert(0, f" ({inputs})")
         reason = f"{count(reference.input_count, 'record')} in, {len(reference.records)} out{''.join(compared)}"
         return Result(REFERENCE, Finding(Verdict.RIGHT, reason))
 
     async def _try(self, name: str, reference: Reference) -> Result:
         scenario = SCENARIOS[name]
         stage = self._stage
-        if not used_features(self._profile, len(stage.cluster.local.nodes))[scenario.needs]:
+        if not used_features(self._profile, len(stage.cluster.local.nodes), stage.plan)[scenario.needs]:
             return Result(name, Finding(Verdict.SKIPPED, f"needs {scenario.needs}"))
+        results = []
+        for destination in destinations_of(scenario, self._profile):
+            results.append(await self._try_at(name, reference, destination))
+            if results[-1].is_failure:
+                break
+        return max(results, key=lambda each: (each.is_failure, each.needs_attention, bool(each.finding.reason)))
+
+    async def _try_at(self, name: str, reference: Reference, destination: Destination | None) -> Result:
+        scenario = SCENARIOS[name]
+        stage = self._stage
         for _ in range(_ATTEMPTS_MAX):
-            async with new_trial(stage, self._profile) as trial:
+            async with new_trial_of(DrivenTrial if stage.plan.drive else Trial, stage, self._profile) as trial:
+                trial.destination = destination or trial.destination
                 await scenario.inject(trial)
                 requests = trial.traffic.story()
                 trial.clear_faults()
-                finding = await finish(trial, reference)
+                finding = await (
+                    finish_driven(trial, reference) if isinstance(trial, DrivenTrial) else finish(trial, reference)
+                )
             is_accepted = finding.verdict is Verdict.RIGHT or (finding.is_whole and not stage.plan.exactly_once)
             if not (trial.retry_reason and is_accepted):
                 break
         else:
             self.notes.add(f"{name}: {trial.retry_reason}")
         self.notes |= trial.traffic.warnings()
-        habit = ""
-        if finding.verdict is Verdict.LOST:
-            self._profile.has_lost = True
-            habit = LATEST if trial.traffic.skipped & trial.ends.keys() else scenario.if_lost
-        elif finding.verdict is Verdict.DOUBLED and stage.plan.exactly_once:
-            habit = scenario.if_doubled
-        return Result(name, finding, is_failure=bool(habit), fault=scenario.what, habit=habit, requests=requests)
+        fault = f"{scenario.what} ({destination.value})" if destination and destination.value else scenario.what
+        result = Result(name, finding, fault=fault, requests=requests, inputs=trial.inputs_text)
+        if is_accepted or finding.verdict is Verdict.UNDECIDED:
+            return result
+        self._profile.has_lost |= finding.verdict is Verdict.LOST
+        if skipped := trial.traffic.skipped & trial.ends.keys():
+            topic, partition = min(skipped)
+            trial.evidence.note(Habit.LATEST, f"the first fetch of {topic}/{partition} began after its records")
+        habit = scenario.if_lost if finding.verdict is Verdict.LOST else scenario.if_doubled
+        return _with_cause(replace(result, is_failure=True, habit=habit), trial.evidence)
+
+
+def _with_cause(result: Result, evidence: Evidence) -> Result:
+    cause = evidence.cause_of(result.finding.verdict)
+    return result if cause is None else replace(result, habit=cause.habit.value, evidence=cause.fact)

@@ -1,18 +1,23 @@
 """The scenarios. Each injects one fault into a trial, and `outcome.finish` then lets the program recover."""
 
 import asyncio
+import os
 import signal
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from client import Producer
 from testkit.local import faults as node_faults
 from testkit.proxy.rules import Fault
-from testkit.verdict.judge import Undecided
+from testkit.proxy.sink_relay import SinkFault
+from testkit.verdict.causes import Habit
+from testkit.verdict.findings import Undecided
 from testkit.verdict.members import GroupAdmin
-from testkit.verdict.trial import Profile, Trial, send
+from testkit.verdict.outcome import Outcome
+from testkit.verdict.plan import Plan
+from testkit.verdict.trial import Destination, Profile, Trial, send
 from tools.test_support.topics import checked
 from tools.test_support.waiting import wait_until
 
@@ -26,6 +31,8 @@ _PATIENCE_S: Final = 2.0
 #: In this time a program begins to work on new records.
 _LEAD_S: Final = 0.08
 _SINK_CRASHES: Final = 4
+#: The time between automatic commits in most libraries.
+_COMMIT_INTERVAL_S: Final = 5.0
 _HEARTBEATS: Final = ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat")
 
 
@@ -48,15 +55,26 @@ async def _feed_until_fired(trial: Trial, has_fired: Callable[[], object], missi
         trial.unfired = f"the program sent no {missing}"
 
 
-def _on_writes(trial: Trial, action: str, **fields: object) -> list[Fault]:
-    return [trial.add_fault(action, "Produce", topic=topic, **fields) for topic in sorted(trial.profile.outputs)]
+def _on_writes(
+    trial: Trial, action: Literal["hold", "refuse", "lose-response"], count: int = 0
+) -> Sequence[Fault | SinkFault]:
+    """Add a fault for each output topic, or for the sinks. A `count` of 0 is no limit."""
+    if trial.destination is Destination.TOPICS:
+        # Libraries do not retry this error, and it is no reason to skip a record.
+        error = "TOPIC_AUTHORIZATION_FAILED" if action == "refuse" else ""
+        topics = sorted(trial.profile.outputs)
+        return [trial.add_fault(action, "Produce", topic=topic, count=count, error=error) for topic in topics]
+    # A fault that fires once must not be spent on a login or a query.
+    pattern = trial.profile.sink_use.write_pattern if count else None
+    is_http = trial.destination is Destination.HTTP
+    return [trial.add_sink_fault(SinkFault("http-error" if is_http else action, count, pattern))]
 
 
-def _fired(faults: list[Fault]) -> bool:
+def _fired(faults: Sequence[Fault | SinkFault]) -> bool:
     return any(each.fired for each in faults)
 
 
-async def _with_work_in_hand(trial: Trial, *, is_buffered: bool = False) -> None:
+async def _with_work_in_hand(trial: Trial, *, is_buffered: bool = False) -> Sequence[Fault | SinkFault]:
     """Let the program fetch records, and hold its writes. Return at the first, or while a few records are buffered."""
     held = _on_writes(trial, "hold")
     await trial.feed(_FEW / len(trial.stage.records) if is_buffered else _PART)
@@ -70,6 +88,7 @@ async def _with_work_in_hand(trial: Trial, *, is_buffered: bool = False) -> None
     elif not await trial.until(has_work, trial.timeout_s / 2, restarts=True):
         trial.unfired = "the program took no records"
     await trial.until(lambda: _fired(held), _PATIENCE_S if held and not is_buffered else _LEAD_S)
+    return held
 
 
 async def _crash(trial: Trial) -> None:
@@ -94,23 +113,28 @@ async def _one_write_held(trial: Trial) -> None:
     for _ in range(_FEW):
         await trial.feed(_PART / _FEW)
         await asyncio.sleep(_LEAD_S)
-    if await trial.until(lambda: trial.traffic.commits, trial.profile.pause_s + _REACTION_S):
+    if await trial.until(lambda: trial.has_offered(0), trial.profile.pause_s + _REACTION_S):
         await _crash(trial)
 
 
 async def _writes_refused(trial: Trial) -> None:
     await trial.start()
-    # Libraries do not retry this error, and it is no reason to skip a record.
-    refused = _on_writes(trial, "refuse", error="TOPIC_AUTHORIZATION_FAILED")
+    refused = _on_writes(trial, "refuse")
     await _feed_until_fired(trial, lambda: _fired(refused), "write")
-    await trial.until(lambda: trial.traffic.commits, _PATIENCE_S)
+    # Programs retry a failed call themselves, and often give up after a few seconds.
+    refusal_s = _PATIENCE_S if trial.destination is Destination.TOPICS else trial.stage.plan.hold_ms / 2000
+    await trial.until(lambda: trial.has_offered(0), refusal_s)
 
 
 async def _ack_lost(trial: Trial) -> None:
     await trial.start()
     lost = _on_writes(trial, "lose-response", count=1)
-    await _feed_until_fired(trial, lambda: _fired(lost) or trial.traffic.acks == 0, "write")
-    if trial.traffic.acks == 0 and not _fired(lost):
+
+    def has_no_responses() -> bool:
+        return trial.destination is Destination.TOPICS and trial.traffic.acks == 0
+
+    await _feed_until_fired(trial, lambda: _fired(lost) or has_no_responses(), "write")
+    if has_no_responses() and not _fired(lost):
         trial.unfired = "with acks=0 there is no response to lose"
 
 
@@ -125,37 +149,56 @@ async def _commits_held(trial: Trial) -> None:
 async def _crash_at_commit(trial: Trial) -> None:
     # Held writes expose an early commit for certain. With a database, a crash has to hit work in progress.
     is_sink = bool(trial.stage.plan.check) and not trial.profile.needs_stop
-    is_periodic = is_sink and trial.profile.pause_s > _PATIENCE_S
-    if is_periodic:
-        shares = [2 * _PART]
-    elif is_sink:
-        shares = [_PART / 2] * _SINK_CRASHES
+    pause_s = trial.profile.pause_s
+    if not is_sink:
+        await _crash_at_next_commit(trial, _PART)
+    elif pause_s > _PATIENCE_S:
+        for awaits_row in (False, True):
+            await _crash_at_commit_during_work(trial, _PART, max(pause_s, _COMMIT_INTERVAL_S), awaits_row=awaits_row)
     else:
-        shares = [_PART]
-    for share in shares:
-        await trial.start()
-        if is_periodic:
-            await _await_periodic_commit(trial)
-        trial.kills_at_commit = True
-        await _feed_until_fired(trial, lambda: not trial.kills_at_commit, "commit", share)
-        trial.kills_at_commit = False
-        await trial.kill()
-        if not trial.unfed:
-            break
+        await _crash_at_commit_during_work(trial, _PART / 2, max(pause_s, 1), awaits_row=True)
+        for _ in range(_SINK_CRASHES - 1):
+            if trial.unfed:
+                await _crash_at_next_commit(trial, _PART / 2)
 
 
-async def _await_periodic_commit(trial: Trial) -> None:
-    """Measure the time between two commits, and return shortly before the third."""
+async def _crash_at_next_commit(trial: Trial, share: float) -> None:
+    await trial.start()
+    trial.kills_at_commit = True
+    await _feed_until_fired(trial, lambda: not trial.kills_at_commit, "commit", share)
+    trial.kills_at_commit = False
+    await trial.kill()
 
-    async def next_commit() -> float:
-        commits = trial.traffic.commits
-        await trial.feed(0)
-        await trial.until(lambda: trial.traffic.commits > commits, 2 * trial.profile.pause_s + _PATIENCE_S)
-        return time.monotonic()
 
-    first = await next_commit()
-    second = await next_commit()
-    await asyncio.sleep(second - first - _LEAD_S)
+async def _crash_at_commit_during_work(trial: Trial, share: float, interval_s: float, *, awaits_row: bool) -> None:
+    """Freeze the program in its work until a periodic commit is due, which then comes before the rest of the work.
+
+    The work begins when the records arrive, or only after the program has waited for a full batch. With `awaits_row`,
+    the first new line of the check command shows that moment.
+    """
+    if not trial.unfed:
+        return
+    await trial.start()
+    outcome = Outcome(trial)
+    await outcome.check()
+    row_count = outcome.row_count
+    trial.kills_at_commit = True
+    await trial.feed(share)
+    if awaits_row:
+        deadline = time.monotonic() + interval_s + _PATIENCE_S
+        while trial.kills_at_commit and outcome.row_count <= row_count and time.monotonic() < deadline:
+            await outcome.check()
+    else:
+        await asyncio.sleep(_LEAD_S)
+    if trial.kills_at_commit:
+        trial.signal(signal.SIGSTOP)
+        await trial.until(lambda: not trial.kills_at_commit, interval_s + _REACTION_S)
+        trial.signal(signal.SIGCONT)
+    if not await trial.until(lambda: not trial.kills_at_commit, 2 * interval_s + _PATIENCE_S):
+        # The program commits only larger batches.
+        await _crash_at_next_commit(trial, share)
+    trial.kills_at_commit = False
+    await trial.kill()
 
 
 async def _transaction_held(trial: Trial) -> None:
@@ -189,9 +232,9 @@ async def _rebalance(trial: Trial) -> None:
     heartbeats = [trial.add_fault("hold", api) for api in _HEARTBEATS]
     await trial.until(lambda: _fired(heartbeats), 2 * _PATIENCE_S)
     async with _second_member(trial) as visit:
-        await _with_work_in_hand(trial, is_buffered=True)
+        held = await _with_work_in_hand(trial, is_buffered=True)
         trial.clear_faults(*heartbeats)
-        if trial.profile.outputs and await trial.until(lambda: trial.traffic.commits and visit.done(), _PATIENCE_S):
+        if held and await trial.until(lambda: trial.traffic.commits and visit.done(), _PATIENCE_S):
             await _crash(trial)
         trial.clear_faults()
         if await _has_rebalanced(trial, visit):
@@ -238,6 +281,40 @@ async def _evicted(trial: Trial) -> None:
     await trial.until(lambda: trial.traffic.current_start.join is not join, 5 * _PATIENCE_S)
 
 
+async def _frozen(trial: Trial) -> None:
+    await trial.start()
+    held = await _with_work_in_hand(trial)
+    await trial.start()
+    trial.signal(signal.SIGSTOP)
+    # The writes of the frozen instance stay on their way, and those of the second instance pass.
+    for fault in held:
+        fault.count = fault.fired
+        if not fault.fired:
+            trial.clear_faults(fault)
+    await trial.stage.admin.evict_all(trial.traffic.groups)
+    frozen_join = trial.traffic.current_start.join
+    second = trial.start_second_instance()
+
+    def has_joined(earlier_join: object) -> bool:
+        return trial.traffic.current_start.join is not earlier_join
+
+    await trial.until(lambda: has_joined(frozen_join) or not second.is_running, trial.timeout_s)
+    if not has_joined(frozen_join):
+        trial.unfired = "the second instance has not joined the group -> let BLUMFELD_INSTANCE choose its ports"
+        return
+    await trial.feed(_PART)
+    await trial.until(lambda: trial.has_offered(1.9 * _PART), trial.profile.pause_s + 5 * _PATIENCE_S)
+    second_join = trial.traffic.current_start.join
+    trial.clear_faults()
+    trial.signal(signal.SIGCONT)
+    await trial.until(lambda: has_joined(second_join), 5 * _PATIENCE_S)
+    second.send(signal.SIGTERM)
+    await trial.until(lambda: not second.is_running, 5 * _PATIENCE_S)
+    await trial.stop()
+    if any(files for *_, files in os.walk(trial.stage.second_state_directory)):
+        trial.loss_excuse = "the files of the second instance may hold them -> pass --skip frozen"
+
+
 async def _backlog(trial: Trial) -> None:
     await trial.feed(_PART)
 
@@ -248,13 +325,15 @@ async def _aborted_input(trial: Trial) -> None:
         await producer.begin()
         await send(producer, trial.next_records(_PART))
         await producer.abort()
+    if trial.evidence.reads_uncommitted:
+        trial.evidence.note(Habit.UNCOMMITTED_READS, "the program fetches with read_uncommitted")
 
 
 async def _leader_killed(trial: Trial) -> None:
     await trial.start()
     stage = trial.stage
     await _with_work_in_hand(trial)
-    topic, partition = trial.traffic.last_hit or min(trial.ends)
+    topic, partition = trial.traffic.last_hit or min(trial.ends or [(min(trial.profile.outputs), 0)])
 
     async def leader() -> int:
         return checked((await stage.admin.describe_topics([topic]))[topic]).partitions[partition].leader_id
@@ -274,6 +353,7 @@ async def _leader_killed(trial: Trial) -> None:
         node_faults.rejoin(node)
     trial.traffic.lines.append(f"-- the leader of {topic}/{partition} is cut off and killed")
     if trial.traffic.acks != -1:
+        trial.evidence.note(Habit.WEAK_ACKS, f"the writes have acks={trial.traffic.acks}")
         trial.retry_reason = "the leader may have acknowledged no write while it was cut off -> set acks=all"
     # A topic with one replica has to wait for the same leader.
     with suppress(TimeoutError):
@@ -282,82 +362,88 @@ async def _leader_killed(trial: Trial) -> None:
 
 
 class Scenario(NamedTuple):
-    """A fault to inject, with what it needs of the program and the likely cause of each failure."""
+    """A fault to inject, with what it needs of the program and the usual cause of each failure."""
 
     inject: Callable[[Trial], Awaitable[None]]
     what: str
     #: A key of `used_features`, if the scenario needs one.
     needs: str
-    #: The likely habit behind each failure, with its cure.
+    #: The usual habit behind each failure, with its cure. It is named only if the requests point to no habit.
     if_lost: str
-    if_doubled: str = (
-        "output and offsets are not one transaction -> send the offsets to the transaction, or store by id"
-    )
+    if_doubled: str = Habit.NO_TRANSACTION.value
 
 
-def used_features(profile: Profile, nodes: int) -> dict[str, bool]:
+_WRITES: Final = "output topics or --sink"
+_PLAIN_WRITES: Final = "writes outside transactions"
+_OFFSET_READS: Final = "a consumer that reads by offset"
+_TWO_INSTANCES: Final = "a group, and --two-instances"
+
+
+def used_features(profile: Profile, nodes: int, plan: Plan | None = None) -> dict[str, bool]:
+    has_offsets = not profile.apis.isdisjoint(("OffsetCommit", "TxnOffsetCommit"))
+    has_group = not profile.apis.isdisjoint(("JoinGroup", *_HEARTBEATS))
+    is_driven = bool(plan and plan.drive)
     return {
         "": True,
-        "output topics": bool(profile.outputs),
-        "writes outside transactions": bool(profile.outputs) and "EndTxn" not in profile.apis,
-        "committed offsets": not profile.apis.isdisjoint(("OffsetCommit", "TxnOffsetCommit")),
+        _WRITES: bool(_destinations(profile, _WRITES)),
+        _PLAIN_WRITES: bool(_destinations(profile, _PLAIN_WRITES)),
+        "committed offsets": has_offsets and not is_driven,
+        "commits": (has_offsets or "ShareFetch" in profile.apis) and not is_driven,
         "transactions": "EndTxn" in profile.apis,
-        "a group": not profile.apis.isdisjoint(("JoinGroup", *_HEARTBEATS)),
-        "three nodes": nodes >= 3,
+        "a group": has_group and not is_driven,
+        _TWO_INSTANCES: has_group and bool(plan and plan.two_instances),
+        _OFFSET_READS: "ShareFetch" not in profile.apis and not is_driven,
+        "three nodes, and topics": nodes >= 3 and bool(profile.outputs or not is_driven),
     }
 
 
-LATEST: Final = "without a committed offset, the consumer starts at the end -> set auto.offset.reset=earliest"
-_EARLY_COMMIT: Final = (
-    "offsets are committed before the work is done -> turn off automatic commits, and commit only once buffers, "
-    "workers and flush() have finished"
-)
-_IGNORED_ERROR: Final = (
-    "a failed write is ignored -> check each delivery's result, and retry or exit without committing"
-)
-_NO_REWIND: Final = "the consumer goes on after a failed commit or an abort -> seek to the committed offsets, or exit"
+def _destinations(profile: Profile, needs: str) -> list[Destination]:
+    has_topics = profile.outputs and (needs == _WRITES or "EndTxn" not in profile.apis)
+    return [*([Destination.TOPICS] if has_topics else []), *([Destination.SINK] if profile.sink_use.is_used else [])]
+
+
+def destinations_of(scenario: Scenario, profile: Profile) -> Sequence[Destination | None]:
+    """Return the writes to hit, each in a trial of its own: one failed write can hide that another is ignored."""
+    if scenario.needs not in (_WRITES, _PLAIN_WRITES):
+        return [None]
+    has_status = scenario.inject is _writes_refused and profile.sink_use.is_http
+    return [*_destinations(profile, scenario.needs), *([Destination.HTTP] if has_status else [])]
+
+
+LATEST: Final = Habit.LATEST.value
+_EARLY_COMMIT: Final = Habit.EARLY_COMMIT.value
+_IGNORED_ERROR: Final = Habit.IGNORED_ERROR.value
+_NO_REWIND: Final = Habit.NO_REWIND.value
 
 SCENARIOS: Final = {
-    "writes-held": Scenario(_writes_held, "writes get no response, then kill -9", "output topics", _EARLY_COMMIT),
+    "writes-held": Scenario(_writes_held, "writes get no response, then kill -9", _WRITES, _EARLY_COMMIT),
     "one-write-held": Scenario(
         _one_write_held,
         "one write gets no response while others do, then kill -9",
-        "writes outside transactions",
-        "an offset is committed before earlier records are done -> commit only up to the first unfinished record",
+        _PLAIN_WRITES,
+        Habit.OVERTAKING_COMMIT.value,
     ),
     "writes-refused": Scenario(
-        _writes_refused, "writes fail for a moment", "output topics", f"{_IGNORED_ERROR}; seek back after an abort"
+        _writes_refused, "writes fail for a moment", _WRITES, f"{_IGNORED_ERROR}; seek back after an abort"
     ),
     "ack-lost": Scenario(
-        _ack_lost,
-        "a write is stored, and its response lost",
-        "output topics",
-        _IGNORED_ERROR,
-        "a retry is stored again -> set enable.idempotence=true, and leave retries to the library",
+        _ack_lost, "a write is stored, and its response lost", _WRITES, _IGNORED_ERROR, Habit.NO_IDEMPOTENCE.value
     ),
     "commits-held": Scenario(
         _commits_held, "offset commits get no response, then kill -9", "committed offsets", _EARLY_COMMIT
     ),
-    "crash-at-commit": Scenario(_crash_at_commit, "kill -9 as a commit arrives", "committed offsets", _EARLY_COMMIT),
+    "crash-at-commit": Scenario(_crash_at_commit, "kill -9 as a commit arrives", "commits", _EARLY_COMMIT),
     "transaction-held": Scenario(
-        _transaction_held,
-        "EndTxn gets no response, then kill -9",
-        "transactions",
-        "offsets are committed outside the transaction -> send them to the transaction, and turn off automatic commits",
+        _transaction_held, "EndTxn gets no response, then kill -9", "transactions", Habit.OFFSETS_OUTSIDE.value
     ),
     "transaction-ack-lost": Scenario(
         _transaction_ack_lost,
         "a transaction commits, and the response is lost",
         "transactions",
         _NO_REWIND,
-        "a commit with an unknown outcome is taken as failed -> retry the commit, not the work",
+        Habit.REPEATED_TRANSACTION.value,
     ),
-    "sigterm": Scenario(
-        _sigterm,
-        "SIGTERM while writes are slow",
-        "",
-        "closing the consumer commits unfinished work -> empty all buffers and flush() before the last commit",
-    ),
+    "sigterm": Scenario(_sigterm, "SIGTERM while writes are slow", "", Habit.COMMIT_AT_CLOSE.value),
     "rebalance": Scenario(
         _rebalance,
         "a second member joins and leaves while writes are slow",
@@ -365,18 +451,25 @@ SCENARIOS: Final = {
         "unfinished work is committed or dropped at a revocation -> finish it and flush() before the commit",
     ),
     "evicted": Scenario(_evicted, "the member's session ends during its work", "a group", _NO_REWIND),
-    "backlog": Scenario(_backlog, "input is there before the first start", "", LATEST),
+    "frozen": Scenario(
+        _frozen,
+        "an instance freezes in its work, a second one takes over, and the first returns",
+        _TWO_INSTANCES,
+        "a late write of the former owner replaces newer data -> write only if the stored offset or version is older",
+        "the former owner still writes -> send the offsets to the transaction, or store by id",
+    ),
+    "backlog": Scenario(_backlog, "input is there before the first start", _OFFSET_READS, LATEST),
     "aborted-input": Scenario(
         _aborted_input,
         "input is aborted, then written again",
-        "",
+        _OFFSET_READS,
         "offsets are taken to have no gaps -> commit the last record's offset plus one",
-        "aborted records are processed -> set isolation.level=read_committed",
+        Habit.UNCOMMITTED_READS.value,
     ),
     "leader-killed": Scenario(
         _leader_killed,
         "a leader is killed before its followers have its last writes",
-        "three nodes",
-        "a write counts as done before it is replicated -> set acks=all, and check each delivery's result",
+        "three nodes, and topics",
+        Habit.WEAK_ACKS.value,
     ),
 }

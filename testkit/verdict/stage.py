@@ -1,5 +1,6 @@
 """What all scenarios share: the cluster, its proxy, the input, and the check and reset commands."""
 
+import asyncio
 import os
 import re
 import shutil
@@ -8,15 +9,19 @@ import sys
 import tempfile
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import IO, Final
 
-from client import Consumer, ConsumerRecord, NewTopic
+from client import Consumer, ConsumerRecord, NewTopic, SchemaRegistry, TimestampType
 from client.producer.partitioner import partition_for_key
 from cluster.ids import TopicPartition
 from testkit.proxy.relay import Proxy
+from testkit.proxy.sink_relay import SinkRelay
 from testkit.temporary.cluster_handle import ClusterHandle, variables_for
-from testkit.verdict.judge import Undecided
+from testkit.verdict.decoding import OutputDecoder
+from testkit.verdict.fields import Output
+from testkit.verdict.findings import Undecided
 from testkit.verdict.members import GroupAdmin
 from testkit.verdict.plan import Plan
 from testkit.verdict.program import Program
@@ -27,6 +32,10 @@ from tools.test_support.waiting import wait_until
 #: The state topics of Kafka Streams, Faust and Quix Streams, and the cluster's own topics.
 INTERNAL_TOPIC: Final = re.compile(r"^(_|changelog__|repartition__)|-(changelog|repartition)$|-subscription-\w+-topic$")
 POLL_S: Final = 0.02
+#: Stands for the topic of the ids that the --drive command gets and prints.
+DRIVE: Final = "--drive"
+#: Numbers of this length are in no record by chance.
+_DRIVEN_IDS: Final = range(7_000_001, 7_000_051)
 _FORMATS: Final = {".csv": "csv", ".json": "json-values"}
 _RECORDS_MIN: Final = 12
 _RECORDS_MAX: Final = 10_000
@@ -54,6 +63,17 @@ class Stage:
     #: Receives what the program and the commands print in the current scenario.
     log: IO[bytes]
     records: list[ConsumerRecord] = field(default_factory=list)
+    sink_relay: SinkRelay = field(default_factory=SinkRelay)
+    #: The sinks' variables, with the addresses of the relay.
+    relayed_sinks: dict[str, str] = field(default_factory=dict)
+
+    @cached_property
+    def _decoder(self) -> OutputDecoder:
+        return OutputDecoder(SchemaRegistry(self.cluster.local.schema_registry_url or ""))
+
+    @property
+    def second_state_directory(self) -> Path:
+        return self.cluster.local.directory / "second-program-state"
 
     @property
     def _state_directory(self) -> Path:
@@ -64,16 +84,33 @@ class Stage:
         """Whether the program may have stored records outside the cluster."""
         return bool(self.plan.reset or self.plan.check) or any(files for *_, files in os.walk(self._state_directory))
 
-    def variables(self, servers: str) -> dict[str, str]:
+    def variables(self, servers: str, state_directory: Path | None = None) -> dict[str, str]:
+        state_directory = state_directory or self._state_directory
         # Kafka Streams keeps its state below java.io.tmpdir by default.
-        java = f'"-Djava.io.tmpdir={self._state_directory}" {os.environ.get("JAVA_TOOL_OPTIONS", "")}'.strip()
+        java = f'"-Djava.io.tmpdir={state_directory}" {os.environ.get("JAVA_TOOL_OPTIONS", "")}'.strip()
         return variables_for(servers, self.cluster) | {
-            "BLUMFELD_STATE_DIR": str(self._state_directory),
+            "BLUMFELD_STATE_DIR": str(state_directory),
             "JAVA_TOOL_OPTIONS": java,
+            **{each.variable: each.address for each in self.plan.sinks},
         }
+
+    def start_program(self, instance: int = 1) -> Program:
+        """Start the program under test, behind the proxy and the sinks' relay. Raises OSError."""
+        variables = self.variables(self.proxy_servers, None if instance == 1 else self.second_state_directory)
+        variables |= self.relayed_sinks | {"BLUMFELD_INSTANCE": str(instance)}
+        return Program(self.plan.command, variables, self.log, self.log)
+
+    async def decode(self, records: Sequence[ConsumerRecord]) -> list[Output]:
+        return await asyncio.to_thread(self._decoder.decode, records)
 
     async def load_input(self) -> None:
         """Read the files with `blumfeld produce`, once, so that all runs get the same times. Raises BadInput."""
+        if self.plan.drive:
+            self.records = [
+                ConsumerRecord(DRIVE, 0, 0, 0, TimestampType.CREATE_TIME, None, b"%d" % each, (), -1)
+                for each in _DRIVEN_IDS
+            ]
+            return
         await self.reset()
         placed = []
         for topic, file in self.plan.inputs.items():
@@ -94,9 +131,11 @@ class Stage:
         """Return to empty topics, no groups and no state."""
         self.log.truncate(0)
         await reset(self.admin, None, self.plan.timeout_ms, keep_topics=False)
-        shutil.rmtree(self._state_directory, ignore_errors=True)
-        self._state_directory.mkdir(exist_ok=True)
-        names = {*self.plan.inputs, *self.plan.outputs}
+        await self.sink_relay.cut_all()
+        for directory in (self._state_directory, self.second_state_directory):
+            shutil.rmtree(directory, ignore_errors=True)
+            directory.mkdir(exist_ok=True)
+        names = {*self.plan.inputs, *self.plan.outputs, *self.plan.dead_letters}
         for name in names:
             await self.admin.create_topic(NewTopic(name=name))
 
@@ -109,7 +148,7 @@ class Stage:
             raise Undecided(f"the reset command ended with {code}")
 
     async def run(self, command: Sequence[str]) -> tuple[int, bytes]:
-        """Run a command that bypasses the proxy. Return its exit code and its standard output."""
+        """Run a command that bypasses the proxy and the relay. Return its exit code and its standard output."""
         with tempfile.TemporaryFile() as output:
             program = Program(command, self.variables(self.target.bootstrap_servers), output, self.log)
 

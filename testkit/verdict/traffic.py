@@ -1,19 +1,26 @@
 """The facts that a program's requests show. No I/O."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from client.wording import count
 from cluster.errors import KafkaError
 from cluster.former_names import add_former_names
-from cluster.ids import TopicPartition
+from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import parse_header
+from cluster.wire.messages.share_fetch import AcknowledgeType
 from testkit.proxy.calls import Call
 from testkit.proxy.rules import Fault
 
 _LINES_MAX: Final = 12
-_EFFECTS: Final = {"hold": "held", "refuse": "refused", "lose-response": "response lost", "delay": "delayed"}
+_EFFECTS: Final = {
+    "hold": "held",
+    "refuse": "refused",
+    "lose-response": "response lost",
+    "delay": "delayed",
+    "http-error": "status 503",
+}
 
 
 def commits_nothing(call: Call) -> bool:
@@ -39,12 +46,14 @@ class ProgramStart:
 class Traffic:
     """A summary of the program's requests in one trial, as the proxy has seen them."""
 
-    def __init__(self, is_ignored: Callable[[str], bool]) -> None:
+    def __init__(self, is_ignored: Callable[[str], bool], topic_names: Mapping[Uuid, str] | None = None) -> None:
         """Writes to an ignored topic, such as periodic metrics, do not count as work."""
         self._is_ignored = is_ignored
+        self._topic_names = {} if topic_names is None else topic_names
         self.starts = [ProgramStart()]
         self.apis: set[str] = set()
         self.groups: set[str] = set()
+        self.share_groups: set[str] = set()
         #: The partitions in which a start began after records, although nothing was committed.
         self.skipped: set[TopicPartition] = set()
         self.written: set[str] = set()
@@ -71,6 +80,11 @@ class Traffic:
             self.progress += 1
             self.lines.append(f"{call.api} {details}" + (f"  [{_EFFECTS[fault.action]}]" if fault else ""))
 
+    def observe_sink(self, action: str) -> None:
+        """Note a request to a sink that a fault has hit."""
+        if (line := f"to the sink  [{_EFFECTS[action]}]") not in self.lines[-1:]:
+            self.lines.append(line)
+
     def _read(self, call: Call, fault: Fault | None) -> str:
         body = call.body
         match call.api:
@@ -80,6 +94,8 @@ class Traffic:
                 return self._read_produce(call, fault)
             case "OffsetCommit" | "TxnOffsetCommit":
                 return self._read_commit(call)
+            case "ShareFetch" | "ShareAcknowledge":
+                return self._read_acknowledgements(body)
             case "EndTxn":
                 self.commits += body.committed and bool(self.writes or self.offered)
                 return "commit" if body.committed else "abort"
@@ -135,6 +151,27 @@ class Traffic:
         self.offered |= raised
         self.commits += bool(raised) and call.api == "OffsetCommit"
         return ", ".join(f"{key.topic}/{key.partition} at {offset}" for key, offset in sorted(raised.items()))
+
+    def _read_acknowledgements(self, body: Any) -> str:
+        """A share group has no positions. The end of the records that a member has settled stands in for both."""
+        self.share_groups.add(body.group_id)
+        parts = []
+        for topic in body.topics:
+            name = self._topic_names.get(topic.topic_id, "")
+            self.current_start.subscriptions.add((body.group_id, name))
+            for each in topic.partitions:
+                key = TopicPartition(name, each.partition_index)
+                ends = [
+                    batch.last_offset + 1
+                    for batch in each.acknowledgement_batches
+                    if {AcknowledgeType.ACCEPT, AcknowledgeType.REJECT}.intersection(batch.acknowledge_types)
+                ]
+                if ends:
+                    self.offered[key] = max(self.offered.get(key, 0), *ends)
+                    parts.append(f"{name}/{key.partition} up to {max(ends)}")
+                self.current_start.last_fetch[key] = self.offered.get(key, 0)
+        self.commits += bool(parts)
+        return ", ".join(parts)
 
     def story(self) -> list[str]:
         """Return the first and the last requests. A fault begins at the first, and a crash follows the last."""

@@ -4,9 +4,10 @@ import asyncio
 import signal
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field
-from typing import Any, Final
+from enum import Enum
+from typing import Any, Final, TypeVar
 
 from client import ConsumerRecord, Producer
 from cluster.former_names import add_former_names
@@ -14,16 +15,31 @@ from cluster.ids import TopicPartition
 from node.runtime.processes import describe_exit
 from testkit.proxy.calls import Call
 from testkit.proxy.rules import Fault
-from testkit.verdict.judge import Undecided
+from testkit.proxy.sink_relay import SinkFault
+from testkit.verdict.causes import Evidence, Habit
+from testkit.verdict.findings import Undecided
 from testkit.verdict.program import Program
+from testkit.verdict.sinks import SinkUse
 from testkit.verdict.stage import INTERNAL_TOPIC, POLL_S, Stage
 from testkit.verdict.traffic import ProgramStart, Traffic, commits_nothing
 from tools.test_support.topics import checked
+from tools.test_support.waiting import wait_until
 
 #: A program that exits this often in a row, without committing or writing anything, is not started again.
 _FUTILE_STARTS_MAX: Final = 5
 #: What Kubernetes allows between SIGTERM and SIGKILL.
 _GRACE_S: Final = 30.0
+
+TrialT = TypeVar("TrialT", bound="Trial")
+
+
+class Destination(Enum):
+    """The writes that the faults of a trial hit."""
+
+    TOPICS = ""
+    SINK = "at the sink"
+    #: The sink responds with an error status, instead of cutting the connection.
+    HTTP = "at the sink, with status 503"
 
 
 @dataclass
@@ -46,6 +62,7 @@ class Profile:
     needs_stop: bool = False
     #: An earlier scenario has shown a loss, which waiting did not repair.
     has_lost: bool = False
+    sink_use: SinkUse = field(default_factory=SinkUse)
 
 
 class Trial:
@@ -58,7 +75,11 @@ class Trial:
     def __init__(self, stage: Stage, profile: Profile, producer: Producer) -> None:
         self.stage = stage
         self.profile = profile
-        self.traffic = Traffic(self._is_ignored)
+        self.traffic = Traffic(self._is_ignored, stage.proxy.topic_names)
+        self.evidence = Evidence()
+        self.destination = Destination.SINK if profile.sink_use.is_used and not profile.outputs else Destination.TOPICS
+        #: Receives the requests to the sinks, from the first input on.
+        self.sink_use = SinkUse()
         self.timeout_s = stage.plan.timeout_ms / 1000
         #: For each input partition, the offset after the last record that was fed.
         self.ends: dict[TopicPartition, int] = {}
@@ -67,10 +88,15 @@ class Trial:
         self.unfired = ""
         #: Why a pass may be chance, if it may. The scenario is then tried again.
         self.retry_reason = ""
+        #: Why a missing record may still exist, if it may.
+        self.loss_excuse = ""
+        #: What has become of the inputs, once the trial is judged.
+        self.inputs_text = ""
         self.kills_at_commit = False
         self.longest_pause_s = 0.0
         self._producer = producer
         self._program: Program | None = None
+        self._second_instance: Program | None = None
         self._active_at = time.monotonic()
         self._futile_starts = 0
         self._work_at_start = 0
@@ -78,16 +104,39 @@ class Trial:
     def on_request(self, call: Call, fault: Fault | None) -> None:
         progress = self.traffic.progress
         commits = self.traffic.commits
+        writes = self.traffic.writes
         was_reading = self.is_reading
         self.traffic.observe(call, fault)
-        if self.kills_at_commit and self.traffic.commits > commits:
-            self.kills_at_commit = False
-            self.signal(signal.SIGKILL)
+        action = fault.action if fault else ""
+        if call.body is not None:
+            self.evidence.on_request(call, action)
+        if self.traffic.writes > writes:
+            self.evidence.on_write(action)
+        if self.traffic.commits > commits:
+            self.evidence.on_commit(is_write_held=self.is_write_held)
+            if self.kills_at_commit:
+                self.kills_at_commit = False
+                self.signal(signal.SIGKILL)
+                self.evidence.note(Habit.EARLY_COMMIT, "the program was killed as its commit arrived")
         if self.traffic.progress > progress:
             self.longest_pause_s = max(self.longest_pause_s, self.idle_s if was_reading else 0)
             self._active_at = time.monotonic()
 
+    def on_sink_request(self, data: bytes, fault: SinkFault | None) -> None:
+        if len(self.unfed) < len(self.stage.records):
+            self.sink_use.observe(data)
+        # The rest of a request follows the bytes whose response is to be lost.
+        if fault or not any(each.fired and each.action == "lose-response" for each in self.stage.sink_relay.faults):
+            self.evidence.on_write(fault.action if fault else "")
+        if fault:
+            self.traffic.observe_sink(fault.action)
+
+    def mark_active(self) -> None:
+        self._active_at = time.monotonic()
+
     def _is_ignored(self, topic: str) -> bool:
+        if topic in self.stage.plan.dead_letters:
+            return False
         named = self.stage.plan.outputs
         return (topic not in named if named else topic in self.profile.ignored) and not INTERNAL_TOPIC.search(topic)
 
@@ -97,6 +146,15 @@ class Trial:
         """Return whether the program has tried to commit this share of the input."""
         offered = sum(self.traffic.offered.get(key, 0) for key in self.ends)
         return self.traffic.commits > 0 and offered >= share * len(self.stage.records)
+
+    @property
+    def is_write_held(self) -> bool:
+        faults = self.stage.proxy.faults.by_id.values()
+        held: list[Fault | SinkFault] = [
+            *(each for each in faults if each.api == "Produce"),
+            *self.stage.sink_relay.faults,
+        ]
+        return any(each.action == "hold" and each.fired for each in held)
 
     @property
     def has_ended_well(self) -> bool:
@@ -151,27 +209,43 @@ class Trial:
         self._work_at_start = work
         self._active_at = time.monotonic()
         self.traffic.starts.append(ProgramStart())
-        stage = self.stage
-        self._program = Program(stage.plan.command, stage.variables(stage.proxy_servers), stage.log, stage.log)
+        self.evidence.is_stopping = False
+        self._program = self.stage.start_program()
 
     async def start(self) -> None:
         """Return once the program reads every input partition, so that its start offsets are chosen."""
         await self.keep_running()
         apis = self.traffic.apis
-        if not await self.until(lambda: self.is_reading or "ShareFetch" in apis, self.timeout_s, restarts=True):
+        if not await self.until(lambda: self.is_reading, self.timeout_s, restarts=True):
             unread = min(self.ends.keys() - self.traffic.current_start.last_fetch.keys())
             problem = (
                 f"read {unread.topic}/{unread.partition} -> check --input, create other topics with --output"
                 if apis
-                else "connected -> take its address from KAFKA_BOOTSTRAP_SERVERS"
+                else "connected -> take its address from KAFKA_BOOTSTRAP_SERVERS, or pass its fixed --port"
             )
             raise Undecided(f"after {self.timeout_s:g} s the program has not {problem}, or raise --timeout")
-        if "ShareFetch" in apis:
-            raise Undecided("the scenarios do not cover share groups -> test the program with blumfeld fault")
+        if self.traffic.share_groups:
+            await wait_until(self._missing_start_offset, self.stage.plan.timeout_ms)
+
+    async def _missing_start_offset(self) -> str | None:
+        """A share group skips the records that were written before the broker has handled its first fetch."""
+        known = {
+            each.partition
+            for group in self.traffic.share_groups
+            for each in await self.stage.admin.list_share_group_offsets(group)
+            if each.start_offset is not None
+        }
+        return None if self.ends.keys() <= known else "the share group has no start offsets"
+
+    def start_second_instance(self) -> Program:
+        self.traffic.lines.append("-- a second instance starts")
+        self._second_instance = self.stage.start_program(instance=2)
+        return self._second_instance
 
     def signal(self, number: signal.Signals) -> None:
         if self._program is not None and self.is_running:
             self._program.send(number)
+            self.evidence.is_stopping |= number == signal.SIGTERM
             if (line := f"-- {number.name}") not in self.traffic.lines[-1:]:
                 self.traffic.lines.append(line)
 
@@ -188,19 +262,27 @@ class Trial:
         if self._program is None:
             return
         deadline = time.monotonic() + self.timeout_s
-        while self.is_running or self.stage.proxy.has_clients:
+        if self._second_instance is not None:
+            self._second_instance.send(signal.SIGKILL)
+        while self.is_running or self.stage.proxy.has_clients or self.stage.sink_relay.is_holding:
             if time.monotonic() > deadline:
                 raise Undecided(
                     "a client has outlived kill -9 -> run the program in the foreground, not in a container"
                 )
             self.signal(signal.SIGKILL)
             await asyncio.sleep(POLL_S)
-        self._program = None
+        self._program = self._second_instance = None
         await self.stage.admin.evict_all(self.traffic.groups)
         for result in (
             await self.stage.admin.fence_producers(list(self.traffic.current_start.transactional_ids))
         ).values():
             checked(result)
+
+    async def close(self) -> None:
+        try:
+            await self.kill()
+        finally:
+            self.clear_faults()
 
     # Input and faults.
 
@@ -218,11 +300,19 @@ class Trial:
     def add_fault(self, action: str, api: str, **fields: Any) -> Fault:
         return self.stage.proxy.faults.add(Fault(action, api, **fields))
 
-    def clear_faults(self, *faults: Fault) -> None:
+    def add_sink_fault(self, fault: SinkFault) -> SinkFault:
+        self.stage.sink_relay.faults.append(fault)
+        return fault
+
+    def clear_faults(self, *faults: Fault | SinkFault) -> None:
         """Remove these faults, by default all."""
         active = self.stage.proxy.faults.by_id
-        for fault in faults or list(active.values()):
-            del active[fault.id]
+        at_sinks = self.stage.sink_relay.faults
+        for fault in faults or (*active.values(), *at_sinks):
+            if isinstance(fault, SinkFault):
+                at_sinks.remove(fault)
+            else:
+                del active[fault.id]
 
 
 async def send(producer: Producer, records: Sequence[ConsumerRecord]) -> dict[TopicPartition, int]:
@@ -241,22 +331,24 @@ async def send(producer: Producer, records: Sequence[ConsumerRecord]) -> dict[To
     return {TopicPartition(each.topic, each.partition): each.offset + 1 for each in [await sent for sent in deliveries]}
 
 
+def new_trial(stage: Stage, profile: Profile) -> AbstractAsyncContextManager[Trial]:
+    return new_trial_of(Trial, stage, profile)
+
+
 @asynccontextmanager
-async def new_trial(stage: Stage, profile: Profile) -> AsyncIterator[Trial]:
+async def new_trial_of(kind: type[TrialT], stage: Stage, profile: Profile) -> AsyncIterator[TrialT]:
     await stage.reset()
     async with Producer(stage.target.config()) as producer:
-        trial = Trial(stage, profile, producer)
+        trial = kind(stage, profile, producer)
         for topic in stage.plan.inputs:
             trial.ends |= await stage.admin.end_offsets(topic)
         stage.proxy.on_request = trial.on_request
+        stage.sink_relay.on_request = trial.on_sink_request
         stage.proxy.is_exempt = commits_nothing
         try:
             yield trial
         finally:
-            try:
-                await trial.kill()
-            finally:
-                trial.clear_faults()
+            await trial.close()
 
 
 add_former_names(__name__)

@@ -24,13 +24,22 @@ def bills(ids, topic="bills", **fields):
     return [Output(topic, None, json.dumps({"id": each, **fields}).encode()) for each in ids]
 
 
-@pytest.mark.parametrize("second_clock", [1, 2], ids=["a date, equal in both runs", "a clock"])
 @pytest.mark.parametrize(
     ("ids", "verdict"), [(ALL[::-1], "right"), (ALL[1:], "lost"), ([], "lost"), ([*ALL, 3], "doubled")]
 )
-def test_order_and_clocks_do_not_count(second_clock, ids, verdict):
-    reference = make_reference(bills(ALL, at=1), bills(ALL, at=second_clock), 10)
+def test_order_and_clocks_do_not_count(ids, verdict):
+    reference = make_reference(bills(ALL, at=1), bills(ALL, at=2), 10)
     assert compare(reference, bills(ids, at=3)).verdict == verdict
+
+
+def test_a_field_in_which_both_runs_agree_counts_until_the_user_says_otherwise():
+    runs, found = (bills(ALL, day=1), bills(ALL, day=1), 10), bills(ALL, day=2)
+    verdict, reason, _ = compare(make_reference(*runs), found)
+    assert verdict == "undecided"
+    assert reason.endswith("pass --id-field id --id-field day; if it is harmless, only --id-field id")
+    assert compare(make_reference(*runs, ["id", "day"]), found).verdict == "lost"
+    assert compare(make_reference(*runs, ["id"]), found)[:2] == ("right", "day changed, which --id-field leaves out")
+    assert compare(make_reference(*runs), found[1:]).verdict == "lost"
 
 
 def test_a_doubled_record_hides_no_lost_one():

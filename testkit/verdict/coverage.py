@@ -1,0 +1,45 @@
+"""Lists what a series of scenarios has not tested, so that a pass claims no more than was shown. No I/O."""
+
+from collections.abc import Collection, Sequence
+
+from client.wording import count
+from testkit.verdict.findings import Verdict
+from testkit.verdict.plan import Plan
+from testkit.verdict.reference import Reference
+from testkit.verdict.report import Result
+
+
+def untested(plan: Plan, reference: Reference | None, results: Sequence[Result], names: Collection[str]) -> list[str]:
+    """`names` are those of all scenarios."""
+    ran = {each.name for each in results if each.finding.verdict is not Verdict.SKIPPED}
+    left = [name for name in names if name not in ran]
+    if reference is None or len(left) == len(names):
+        return ["any fault"]
+    lines = [f"the scenarios {', '.join(left)}"] if left else []
+    if not plan.sinks:
+        lines.append(
+            "failed or slow writes to the database or API, so an early commit can go unnoticed -> pass --sink"
+            if plan.check
+            else "failures of any database or API that the program calls -> pass --sink"
+        )
+    if not plan.exactly_once:
+        lines.append("whether each record is written only once -> pass --exactly-once")
+    return lines + ([] if plan.drive else _unchecked_output(plan, reference))
+
+
+def _unchecked_output(plan: Plan, reference: Reference) -> list[str]:
+    if reference.is_totals:
+        return ["whether the totals without faults are right, and whether a doubled record hides a lost one"]
+    lines = []
+    tracer = reference.tracer
+    if tracer.untraced_topics and not plan.every_input:
+        topics = ", ".join(sorted(tracer.untraced_topics))
+        lines.append(f"losses that also happen without faults, as no output repeats an id of {topics}")
+    elif not plan.every_input and (absent := tracer.account(reference.records).absent):
+        lines.append(f"whether {count(len(absent), 'input')} without any output may be dropped -> pass --every-input")
+    if not reference.is_distinct:
+        lines.append("whether a doubled record hides a lost one, as some outputs are equal -> give each record an id")
+    uncompared = {topic: names for topic in reference.fields if (names := reference.uncompared_fields(topic))}
+    return lines + [
+        f"the field{'s' if len(names) > 1 else ''} {', '.join(names)} of {topic}" for topic, names in uncompared.items()
+    ]

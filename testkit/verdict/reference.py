@@ -1,0 +1,150 @@
+"""Makes the reference from two runs without faults: the expected records, and the fields that count. No I/O."""
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any
+
+from testkit.verdict.fields import HEADER_PREFIX, VALUE, Output, fields_of
+from testkit.verdict.findings import Undecided
+from testkit.verdict.ids import IdIndex, unique_fields
+from testkit.verdict.totals import check_totals_agree
+from testkit.verdict.tracing import Tracer
+
+_Fields = Mapping[str, tuple[str, ...]]
+_Rows = list[Mapping[str, Any]]
+
+
+@dataclass(frozen=True)
+class Reference:
+    """The output of the program without faults, with which the output of each scenario is compared."""
+
+    records: Sequence[Output]
+    #: For each topic, the fields by which its records are compared. Empty for totals.
+    fields: _Fields
+    input_count: int
+    is_totals: bool = False
+    #: The two runs differed, and these are their common records. They can show a failure, but not a pass.
+    is_partial: bool = False
+    #: The fields that the user has named.
+    id_fields: Collection[str] = ()
+    #: For each topic, the fields in which the two runs agree, but which the user has not named.
+    unnamed_fields: _Fields = field(default_factory=dict)
+    tracer: Tracer = field(default_factory=Tracer)
+
+    @cached_property
+    def is_distinct(self) -> bool:
+        """Whether all records can be told apart. If not, a doubled record can stand in for a lost one."""
+        return not self.is_totals and len({identity(each, self.fields) for each in self.records}) == len(self.records)
+
+    @cached_property
+    def index(self) -> IdIndex:
+        """The records by their own ids. A record that repeats the id of its input needs only its whole value here."""
+        compared = (each for each in unique_fields(self.records) if each.name in self.fields.get(each.topic, ()))
+        return IdIndex(
+            self.records, [each for each in compared if each.name == VALUE or not self.is_traced(each.topic)]
+        )
+
+    def is_traced(self, topic: str) -> bool:
+        """Return whether the records of a topic repeat the ids of their inputs."""
+        return bool(self.tracer.links.get(topic))
+
+    def uncompared_fields(self, topic: str) -> list[str]:
+        """Return the fields of a topic's keys and values in which a wrong output would pass."""
+        if VALUE in (compared := self.fields.get(topic, (VALUE,))):
+            return []
+        rows = [fields_of(each) for each in self.records if each.topic == topic]
+        present = {name for row in rows for name, value in row.items() if value is not None}
+        return sorted(name for name in present - {VALUE, *compared} if not name.startswith(HEADER_PREFIX))
+
+
+def identity(record: Output, fields: _Fields) -> tuple[Any, ...]:
+    return record.topic, *map(fields_of(record).get, fields.get(record.topic, ()))
+
+
+def make_reference(
+    first: Sequence[Output],
+    second: Sequence[Output],
+    input_count: int,
+    id_fields: Collection[str] = (),
+    *,
+    totals: bool = False,
+    tracer: Tracer | None = None,
+) -> Reference:
+    """Find the fields in which two runs agree, which leaves out clocks and random ids. Raises Undecided."""
+    tracer = tracer or Tracer()
+    if totals:
+        check_totals_agree(first, second, id_fields)
+        return Reference(first, {}, input_count, is_totals=True, id_fields=id_fields)
+    try:
+        fields, unnamed = _fields_by_topic(first, second, id_fields)
+    except Undecided:
+        if (partial := _common_records(first, second, input_count)) is None:
+            raise
+        return replace(partial, tracer=tracer)
+    return Reference(first, fields, input_count, id_fields=id_fields, unnamed_fields=unnamed, tracer=tracer)
+
+
+def _common_records(first: Sequence[Output], second: Sequence[Output], input_count: int) -> Reference | None:
+    """Return a reference for a program that drops some records even without faults, such as its last buffer."""
+    if len({each.topic for each in (*first, *second)}) != 1 or not first:
+        return None
+    runs = [[fields_of(each) for each in run] for run in (first, second)]
+
+    def is_id(name: str) -> bool:
+        ours, theirs = ({row.get(name) for row in rows} for rows in runs)
+        is_unique = (len(ours), len(theirs)) == (len(first), len(second))
+        return is_unique and ours != theirs and 2 * len(ours & theirs) > input_count >= len(ours | theirs)
+
+    names = tuple(filter(is_id, runs[0][0]))
+    fields = {first[0].topic: names}
+    known = {identity(each, fields) for each in second}
+    common = [each for each in first if identity(each, fields) in known]
+    return Reference(common, fields, input_count, is_partial=True) if names and 2 * len(common) > input_count else None
+
+
+def _fields_by_topic(
+    first: Sequence[Output], second: Sequence[Output], id_fields: Collection[str]
+) -> tuple[_Fields, _Fields]:
+    """Return the fields to compare, and those that could be compared too."""
+    chosen = {}
+    unnamed = {}
+    for topic in sorted({each.topic for each in (*first, *second)}):
+        ours, theirs = ([fields_of(each) for each in run if each.topic == topic] for run in (first, second))
+        if len(ours) != len(theirs):
+            raise Undecided(
+                f"two runs without faults gave {len(ours)} and {len(theirs)} records in {topic}, so the program may "
+                "lose records without any fault -> if each input must have an output, pass --every-input; else clear "
+                "the program's state with --reset, compare aggregates with --totals, or name the topics that count "
+                "with --output"
+            )
+        names = chosen[topic] = _identifying_fields(topic, ours, theirs, id_fields)
+        unnamed[topic] = tuple(
+            name
+            for name in sorted({name for row in ours for name in row} - {VALUE, *names})
+            if not name.startswith(HEADER_PREFIX) and _counted(ours, name, *names) == _counted(theirs, name, *names)
+        )
+    if absent := set(id_fields).difference(*chosen.values()):
+        raise Undecided(f"no output has the field {min(absent)} -> check --id-field")
+    return chosen, unnamed
+
+
+def _counted(rows: _Rows, *names: str) -> Counter[Any]:
+    return Counter(tuple(map(each.get, names)) for each in rows)
+
+
+def _identifying_fields(topic: str, ours: _Rows, theirs: _Rows, id_fields: Collection[str]) -> tuple[str, ...]:
+    present = sorted({name for each in ours for name in each})
+    given = [name for name in present if name in id_fields]
+    agreeing = [name for name in present if _counted(ours, name) == _counted(theirs, name)]
+    # Headers often count attempts or name offsets, so they are compared only if nothing else identifies a record.
+    for names in [given] if given else [[name for name in agreeing if not name.startswith(HEADER_PREFIX)], agreeing]:
+        found = _counted(ours, *names)
+        if found == _counted(theirs, *names) and (given or VALUE in names or len(found) == len(ours)):
+            return tuple(names)
+    raise Undecided(
+        f"two runs without faults gave different records in {topic} -> name a field that identifies a record with "
+        f"--id-field ({', '.join(present[:12])}), or use --totals or --check; if the program may lose records without "
+        "any fault, pass --every-input"
+    )

@@ -1,0 +1,146 @@
+"""`blumfeld run --chaos` judges programs that write to a database or an API, only produce, or work on a queue."""
+
+import os
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import tempfile
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import pytest
+
+from testkit.local.free_ports import free_ports
+from tests.e2e.test_testing_page import run
+
+PROGRAM = f"python {shlex.quote(str(Path(__file__).with_name('services.py')))}"
+#: Debian keeps the server's programs out of PATH.
+INITDB = shutil.which("initdb") or max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
+DRIVER = """
+import sys
+from http.client import HTTPConnection, HTTPException
+for order in sys.stdin.read().split():
+    try:
+        connection = HTTPConnection("127.0.0.1", int(open("port").read()), timeout=20)
+        connection.request("POST", "/" + order)
+        if connection.getresponse().status == 200:
+            print(order, flush=True)
+    except (OSError, ValueError, HTTPException):
+        pass
+"""
+
+
+def judge(directory, options, program, verdicts, code):
+    """Run these scenarios, require their verdicts and the exit code, and return what was printed."""
+    chosen = " ".join(f"--scenario {name}" for name in verdicts if name != "reference")
+    source = "" if "--drive" in options else "--input orders=in"
+    command = f"blumfeld run -n 1 --chaos {source} --hold 2s --settle 2s {options} {chosen} -- {PROGRAM} {program}"
+    printed = run(directory, "sh", "-c", f"seq 20 > in; {command}; test $? = {code}")
+    assert dict(re.findall(r"^(\S+) +\d+ s  (\w+)", printed, re.MULTILINE)) == {"reference": "right", **verdicts}
+    return printed
+
+
+@contextmanager
+def postgres():
+    """Yield the URL of a new database with the table `bills`."""
+    # The server refuses to run as root, and other users cannot enter pytest's directories.
+    user = "nobody" if os.getuid() == 0 else None
+    port = free_ports(1)
+    url = f"postgresql://shop:hunter2@127.0.0.1:{port}/postgres"
+    with tempfile.TemporaryDirectory() as data:
+        if user:
+            shutil.chown(data, user)
+        options = {"user": user, "cwd": data, "stdout": subprocess.DEVNULL}
+        subprocess.run([INITDB, "-D", data, "-U", "shop", "-A", "trust", "--no-sync"], check=True, **options)
+        serve = [Path(INITDB).resolve().with_name("postgres"), "-D", data, "-F", "-h", "127.0.0.1", "-k", ""]
+        with subprocess.Popen([*serve, "-p", str(port)], **options) as server:
+            try:
+                while subprocess.run(["psql", "-Xq", url, "-c", "create table bills (id int)"]).returncode:
+                    assert server.poll() is None
+                    time.sleep(0.2)
+                yield url
+            finally:
+                server.send_signal(signal.SIGINT)
+
+
+@contextmanager
+def api(file):
+    """Yield the URL of a server that appends each request's body to a file."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self):
+            if body := self.rfile.read(int(self.headers["content-length"])):
+                with file.open("ab") as rows:
+                    rows.write(body + b"\n")
+            self.send_response(200)
+            self.end_headers()
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+def both(*jobs):
+    """The runs mostly wait, so they share that time."""
+    with ThreadPoolExecutor(2) as pool:
+        return [each.result() for each in [pool.submit(job) for job in jobs]]
+
+
+@pytest.mark.skipif(not (INITDB and shutil.which("psql")), reason="needs PostgreSQL")
+def test_faults_reach_postgresql(tmp_path):
+    psql = 'psql -XAtq "$DATABASE_URL" -c'
+    commands = f"""--check '{psql} "select id from bills"' --reset '{psql} "delete from bills"'"""
+    with postgres() as url:
+        # A write whose response is lost has been stored, so ignoring that error loses nothing.
+        verdicts = {"writes-held": "right", "writes-refused": "lost", "ack-lost": "right"}
+        printed = judge(tmp_path, f"--sink DATABASE_URL={url} {commands}", "postgres ignores-errors", verdicts, 11)
+    assert "likely    a failed write is ignored" in printed
+    assert "hunter2" not in printed
+
+
+def test_an_ignored_status_of_an_api_is_found(tmp_path):
+    with api(tmp_path / "rows") as url:
+        options = f"--sink API_URL={url} --check 'cat rows' --reset ': > rows'"
+        printed = judge(tmp_path, options, "http ignores-status", {"writes-refused": "lost", "ack-lost": "doubled"}, 11)
+    assert "(at the sink, with status 503)" in printed
+
+
+def test_a_service_that_only_produces_is_driven(tmp_path_factory):
+    def job(habit, verdict, code):
+        directory = tmp_path_factory.mktemp("web")
+        (directory / "driver.py").write_text(DRIVER)
+        verdicts = {"writes-refused": verdict, "backlog": "skipped"}
+        return lambda: judge(directory, "--output bills --drive 'python driver.py'", f"web {habit}", verdicts, code)
+
+    both(job("", "right", 0), job("ignores-errors", "lost", 11))
+
+
+def test_the_acknowledgements_of_a_share_group_are_its_commits(tmp_path_factory):
+    def job(habit, verdict, code):
+        directory = tmp_path_factory.mktemp("worker")
+        return lambda: judge(directory, "--output bills --hold 5s", f"worker {habit}", {"writes-held": verdict}, code)
+
+    both(job("", "right", 0), job("accepts-first", "lost", 11))
+
+
+def test_a_frozen_instance_returns_and_writes(tmp_path):
+    with api(tmp_path / "rows") as url:
+        options = f"--sink API_URL={url} --check 'cat rows' --reset ': > rows' --two-instances --exactly-once"
+        assert "-- a second instance starts" in judge(tmp_path, options, "http", {"frozen": "doubled"}, 12)
+
+
+def test_a_loss_without_any_fault_is_named_on_a_fixed_port(tmp_path):
+    port = free_ports(1)
+    options = f"--output bills --every-input --port {port}"
+    printed = judge(tmp_path, options, f"dropper 127.0.0.1:{port}", {"reference": "lost"}, 11)
+    assert "1 of 20 inputs have no output" in printed
+    assert "records   orders: 7\n" in printed

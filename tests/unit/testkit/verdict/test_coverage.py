@@ -1,0 +1,30 @@
+"""Every summary says what was not tested."""
+
+from types import SimpleNamespace
+
+from testkit.verdict.coverage import untested
+from testkit.verdict.fields import Output
+from testkit.verdict.findings import Finding, Verdict
+from testkit.verdict.reference import make_reference
+from testkit.verdict.report import Result
+from testkit.verdict.tracing import Tracer
+
+
+def lines(**options):
+    inputs = [Output("orders", None, b'{"id": %d}' % n) for n in range(12)]
+    first, second = ([Output("bills", None, b'{"id": %d, "at": %d}' % (n, at)) for n in range(9)] for at in (50, 60))
+    reference = make_reference(first, second, 12, tracer=Tracer(inputs, first))
+    plan = SimpleNamespace(**dict.fromkeys(("sinks", "check", "exactly_once", "drive", "every_input")) | options)
+    results = [Result("a", Finding(Verdict.RIGHT)), Result("b", Finding(Verdict.SKIPPED))]
+    return untested(plan, reference, results, ["a", "b", "c"])
+
+
+def test_each_gap_is_named_with_the_option_that_closes_it():
+    assert [each.rpartition(" -> ")[2] for each in lines()] == [
+        "the scenarios b, c",
+        "pass --sink",
+        "pass --exactly-once",
+        "pass --every-input",
+        "the field at of bills",
+    ]
+    assert lines(sinks=[1], exactly_once=True, every_input=True) == ["the scenarios b, c", "the field at of bills"]
