@@ -48,6 +48,18 @@ def http(habits):
                 time.sleep(0.1)
 
 
+def slow(habits):
+    """Wait for a full batch, and store it slowly, with the library's automatic commits."""
+    consumer = Consumer(SERVERS | {"group.id": "billing", "auto.offset.reset": "earliest"})
+    consumer.subscribe(["orders"])
+    while True:
+        for each in consumer.consume(100, 0.5):
+            if not each.error():
+                time.sleep(0.2)
+                with open("rows", "ab") as rows:
+                    rows.write(each.value() + b"\n")
+
+
 def dropper(habits):
     """Copy the orders but for the seventh, with the cluster's address fixed in the arguments."""
     servers = {"bootstrap.servers": habits[0]}
@@ -59,7 +71,7 @@ def dropper(habits):
 
 
 def web(habits):
-    """Write a record for each POST. The port is in a file, for the command that drives the service."""
+    """Write a record for each POST. The first argument is the port."""
     producer = Producer(SERVERS | {"linger.ms": 0})
 
     class Handler(BaseHTTPRequestHandler):
@@ -71,10 +83,7 @@ def web(habits):
             self.send_response(500 if any(errors) and "ignores-errors" not in habits else 200)
             self.end_headers()
 
-    server = HTTPServer(("127.0.0.1", 0), Handler)
-    with open("port", "w") as file:
-        print(server.server_port, file=file)
-    server.serve_forever()
+    HTTPServer(("127.0.0.1", int(habits[0])), Handler).serve_forever()
 
 
 def worker(habits):
@@ -93,4 +102,4 @@ def worker(habits):
 
 
 if __name__ == "__main__":
-    {each.__name__: each for each in (postgres, http, dropper, web, worker)}[sys.argv[1]](sys.argv[2:])
+    {each.__name__: each for each in (postgres, http, slow, dropper, web, worker)}[sys.argv[1]](sys.argv[2:])

@@ -59,7 +59,8 @@ def test_the_page_shows_what_is_printed(tmp_path_factory):
 
 
 def test_the_page_lists_the_scenarios():
-    assert re.findall(r"^\| `(\w[\w-]+)` \|", PAGE, re.MULTILINE) == list(SCENARIOS)
+    section = PAGE.partition("## Scenarios")[2]
+    assert re.findall(r"^\| `(\w[\w-]+)` \|", section, re.MULTILINE) == list(SCENARIOS)
 
 
 def test_a_habit_fails_only_its_scenario(tmp_path_factory):

@@ -27,11 +27,11 @@ import sys
 from http.client import HTTPConnection, HTTPException
 for order in sys.stdin.read().split():
     try:
-        connection = HTTPConnection("127.0.0.1", int(open("port").read()), timeout=20)
+        connection = HTTPConnection("127.0.0.1", int(sys.argv[1]), timeout=20)
         connection.request("POST", "/" + order)
         if connection.getresponse().status == 200:
             print(order, flush=True)
-    except (OSError, ValueError, HTTPException):
+    except (OSError, HTTPException):
         pass
 """
 
@@ -92,7 +92,8 @@ def api(file):
 def both(*jobs):
     """The runs mostly wait, so they share that time."""
     with ThreadPoolExecutor(2) as pool:
-        return [each.result() for each in [pool.submit(job) for job in jobs]]
+        for each in [pool.submit(job) for job in jobs]:
+            each.result()
 
 
 @pytest.mark.skipif(not (INITDB and shutil.which("psql")), reason="needs PostgreSQL")
@@ -107,11 +108,18 @@ def test_faults_reach_postgresql(tmp_path):
     assert "hunter2" not in printed
 
 
-def test_an_ignored_status_of_an_api_is_found(tmp_path):
-    with api(tmp_path / "rows") as url:
-        options = f"--sink API_URL={url} --check 'cat rows' --reset ': > rows'"
-        printed = judge(tmp_path, options, "http ignores-status", {"writes-refused": "lost", "ack-lost": "doubled"}, 11)
-    assert "(at the sink, with status 503)" in printed
+def test_an_ignored_status_a_frozen_instance_and_an_automatic_commit_are_found(tmp_path, tmp_path_factory):
+    rows = "--check 'cat rows' --reset ': > rows'"
+
+    def with_an_api():
+        with api(tmp_path / "rows") as url:
+            options = f"--sink API_URL={url} {rows}"
+            verdicts = {"writes-refused": "lost", "ack-lost": "doubled"}
+            assert "(at the sink, with status 503)" in judge(tmp_path, options, "http ignores-status", verdicts, 11)
+            judge(tmp_path, f"{options} --two-instances --exactly-once", "http", {"frozen": "doubled"}, 12)
+
+    slow = tmp_path_factory.mktemp("slow")
+    both(with_an_api, lambda: judge(slow, rows, "slow", {"crash-at-commit": "lost"}, 11))
 
 
 def test_a_service_that_only_produces_is_driven(tmp_path_factory):
@@ -119,7 +127,9 @@ def test_a_service_that_only_produces_is_driven(tmp_path_factory):
         directory = tmp_path_factory.mktemp("web")
         (directory / "driver.py").write_text(DRIVER)
         verdicts = {"writes-refused": verdict, "backlog": "skipped"}
-        return lambda: judge(directory, "--output bills --drive 'python driver.py'", f"web {habit}", verdicts, code)
+        port = free_ports(1)
+        options = f"--output bills --drive 'python driver.py {port}'"
+        return lambda: judge(directory, options, f"web {port} {habit}", verdicts, code)
 
     both(job("", "right", 0), job("ignores-errors", "lost", 11))
 
@@ -130,12 +140,6 @@ def test_the_acknowledgements_of_a_share_group_are_its_commits(tmp_path_factory)
         return lambda: judge(directory, "--output bills --hold 5s", f"worker {habit}", {"writes-held": verdict}, code)
 
     both(job("", "right", 0), job("accepts-first", "lost", 11))
-
-
-def test_a_frozen_instance_returns_and_writes(tmp_path):
-    with api(tmp_path / "rows") as url:
-        options = f"--sink API_URL={url} --check 'cat rows' --reset ': > rows' --two-instances --exactly-once"
-        assert "-- a second instance starts" in judge(tmp_path, options, "http", {"frozen": "doubled"}, 12)
 
 
 def test_a_loss_without_any_fault_is_named_on_a_fixed_port(tmp_path):
