@@ -61,7 +61,7 @@ _MODULES = {
 #: The subcommands that start or signal processes, or lock files.
 _NEEDS_UNIX = {
     *("demo", "up", "down", "run", "node", "chaos", "fault", "fault-proxy", "console", "registry", "verify"),
-    *("backup", "restore", "store", "mirror", "salvage", "serve", "config", "completion"),
+    *("backup", "restore", "store", "mirror", "salvage", "serve", "config", "completion", "rest-proxy"),
 }
 
 

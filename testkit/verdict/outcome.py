@@ -68,8 +68,8 @@ class Outcome:
         ]
 
     async def _read(self, *, is_final: bool = False) -> None:
-        # The dead letters of a share group are written by the brokers.
-        topics = self._trial.traffic.written | self._stage.plan.dead_letters.keys()
+        # Some records do not pass the proxy: the dead letters of a share group, and those of the REST proxy.
+        topics = {*self._trial.traffic.written, *self._stage.plan.outputs, *self._stage.plan.dead_letters}
         records = await self._stage.read(topics, is_final=is_final)
         if records != self._records:
             self._records, self._decoded = records, await self._stage.decode(records)
