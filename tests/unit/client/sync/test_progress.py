@@ -6,7 +6,7 @@ import random
 import pytest
 
 from client import Consumer, sync
-from cluster.host.clock import SystemClock
+from cluster.host.steady_clock import SteadyClock
 from cluster.wire.messages.groups import LEAVE_GROUP
 from cluster.wire.messages.offsets import OFFSET_COMMIT
 from tests.unit.client.consumer.test_consumer import fill
@@ -18,8 +18,8 @@ INTERVAL_MS, NEVER_MS, RECORDS = 100_000, 10**8, 25
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("is_blocking", [True, False])
 def test_slow_iteration_makes_progress(fake, monkeypatch, is_blocking, seed):
-    rng, work_ms, now_ms = random.Random(seed), [], SystemClock.now_ms
-    monkeypatch.setattr(SystemClock, "now_ms", lambda clock: now_ms(clock) + sum(work_ms))
+    rng, work_ms, now_ms = random.Random(seed), [], SteadyClock.now_ms
+    monkeypatch.setattr(SteadyClock, "now_ms", lambda clock: now_ms(clock) + sum(work_ms))
     fill(fake.topics["orders"].logs[0], *["x"] * RECORDS)
     config = settings(fake, max_poll_interval_ms=INTERVAL_MS, session_timeout_ms=NEVER_MS, request_timeout_ms=NEVER_MS)
 
