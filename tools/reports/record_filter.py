@@ -7,8 +7,11 @@ from typing import Any, Final
 
 from client.consumer.record_reader import ConsumerRecord
 
+_BACKSLASH: Final = ord("\\")
 #: An escaped backslash is matched too, so that a `u` after it does not start an escape.
 _JSON_ESCAPES: Final = re.compile(rb"\\\\|(?:\\u[0-9a-fA-F]{4})+")
+#: Numbers stay text, so that large ones are not rounded.
+_decode: Final = json.JSONDecoder(parse_int=str, parse_float=str).decode
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,26 +33,31 @@ class RecordFilter:
 
     def matches(self, record: ConsumerRecord) -> bool:
         """The caller has decoded the key and the value."""
-        key, value = record.key or b"", record.value or b""
-        name, _, part = self.header.partition("=")
+        key, value, text = record.key or b"", record.value or b"", self.text
         return (
-            self._contains(key, self.key)
-            and (self._contains(key, self.text) or self._contains(value, self.text))
-            and (not name or any(n == name and self._contains(v or b"", part.encode()) for n, v in record.headers))
+            (not self.key or self._contains(key, self.key))
+            and (not text or self._contains(key, text) or self._contains(value, text))
+            and (not self.header or self._has_header(record))
             and (not self.field or self._has_field(value))
         )
 
+    def _has_header(self, record: ConsumerRecord) -> bool:
+        name, _, part = self.header.partition("=")
+        return not name or any(n == name and self._contains(v or b"", part.encode()) for n, v in record.headers)
+
     def _contains(self, data: bytes, part: bytes) -> bool:
-        if part in data:
+        # `in` first tries to read the bytes as a number, which takes longer than the search.
+        if data.find(part) >= 0:
             return True
+        if not self.ignores_case and _BACKSLASH not in data:
+            return False
         part = self._folded(part)
         return part in self._folded(data) or (b"\\u" in data and part in self._folded(_unescaped(data)))
 
     def _has_field(self, data: bytes) -> bool:
         path, has_value, expected = self.field.partition("=")
         try:
-            # Numbers stay text, so that large ones are not rounded.
-            found = field_at(json.loads(data, parse_int=str, parse_float=str), path)
+            found = field_at(_decode(data.decode(json.detect_encoding(data), "surrogatepass")), path)
             text = found if isinstance(found, str) else json.dumps(found)
         except (ValueError, LookupError, RecursionError):
             return False

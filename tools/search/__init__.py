@@ -1,0 +1,1 @@
+"""Finding, counting and exporting records, for the commands and the console."""
