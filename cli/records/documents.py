@@ -4,7 +4,7 @@ import csv
 import io
 import json
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any, Final, NamedTuple, NoReturn
 
 _SPACE: Final = re.compile("[ \t\r\n\ufeff]*")
@@ -14,6 +14,11 @@ _REST_OF_NUMBER: Final = re.compile(r"[0-9.eE+-]*\Z")
 _NOT_TEXT: Final = re.compile("[\0\udc80-\udcff]")
 _QUOTED: Final = re.compile('"[^"]*"')
 _EXCEL_DELIMITER: Final = re.compile(r"sep=(.)[\r\n]*")
+_MEMBER_NAME: Final = re.compile(r'("(?:[^"\\]|\\.)*+")[ \t\r\n]*+:[ \t\r\n]*+(?=.)')
+_UNFINISHED_NAME: Final = re.compile(r'"(?:[^"\\\n]|\\.)*+(?:\\|"[ \t\r\n]*+:?[ \t\r\n]*+)?\Z')
+#: The name of the first array of a document.
+_WRAPPED_ARRAY: Final = re.compile(r'\{[^\[\]]*?"([^"\\]{1,80})"\s*:\s*\[')
+_WRAPPER_CHARS_MAX: Final = 4096
 _DELIMITERS: Final = "\t;,|"
 _HEADER_ADVICE: Final = "the first row must name the columns; see --skip-lines and --delimiter"
 
@@ -40,7 +45,14 @@ def _refuse_constant(name: str) -> NoReturn:
 
 
 _DECODER: Final = json.JSONDecoder(parse_int=Number, parse_float=Number, parse_constant=_refuse_constant)
+#: Keeps nothing of what it reads, so it finds quickly that a long document is still unfinished.
+_PROBE: Final = json.JSONDecoder(parse_int=len, parse_float=len, object_pairs_hook=len)
 _ENCODER: Final = json.JSONEncoder(ensure_ascii=False)
+
+
+def parse_cell(text: str) -> Any:
+    """Raises ValueError and RecursionError."""
+    return _DECODER.decode(text)
 
 
 def dump(content: Any) -> str:
@@ -58,25 +70,47 @@ def _check_encoding(text: str, line: int) -> None:
 
 
 class JsonSplitter:
-    """Reads documents that follow each other, as in JSON Lines, or the elements of one array."""
+    """Reads documents that follow each other, as in JSON Lines, or the elements of one array.
 
-    def __init__(self) -> None:
+    With `array_path`, such as `hits.hits`, each document is an object, and the elements of its array there are read.
+    """
+
+    def __init__(self, array_path: str | None = None) -> None:
         #: The unfinished text, and the line in which it starts.
         self.rest, self.line = "", 1
         self._is_array: bool | None = None
         #: In an array, the last punctuation mark. It is empty after an element.
         self._mark = ""
+        self._path = [] if array_path is None else array_path.split(".")
+        #: How many objects around the array are open, and whether the outermost has had its array.
+        self._depth, self._has_array = 0, False
+
+    def advice(self) -> str:
+        """Return how an unfinished document that is too large could be loaded, or nothing."""
+        if self._path or self._is_array or not (found := _WRAPPED_ARRAY.match(self.rest[:_WRAPPER_CHARS_MAX])):
+            return ""
+        return f" -> to send each element of an array in it, name the array's path, such as --array {found[1]}"
 
     def feed(self, text: str, *, is_last: bool) -> Iterator[Document]:
         """Raises BadLine."""
-        text, start = self.rest + text, 0
+        is_retry, text, start = bool(self.rest), self.rest + text, 0
         while True:
             space = _SPACE.match(text, start)
             assert space is not None
             start, self.line = space.end(), self.line + space[0].count("\n")
             if start == len(text):
                 break
+            if is_retry and not is_last and text[start] in "{[" and _is_unfinished(text, start):
+                break
+            is_retry = False
+            if self._path and not self._is_array:
+                if (end := self._read_wrapper(text, start, is_last)) is None:
+                    break
+                start, self.line = end, self.line + text.count("\n", start, end)
+                continue
             if self._take_mark(text[start]):
+                if self._path and self._mark == "]":
+                    self._is_array = False
                 start += 1
                 continue
             if (parsed := self._parse(text, start, is_last)) is None:
@@ -89,12 +123,41 @@ class JsonSplitter:
         self.rest = text[start:]
         if is_last and self._is_array and self._mark != "]":
             raise BadLine(self.line, "the input ends inside the array")
+        if is_last and self._depth:
+            raise BadLine(self.line, "the input ends inside the object around the array")
+
+    def _read_wrapper(self, text: str, start: int, is_last: bool) -> int | None:
+        """Pass a mark or a member of the objects around the array. Return its end, or None if it is unfinished."""
+        path, character = ".".join(self._path), text[start]
+        if not self._depth:
+            if character != "{":
+                raise BadLine(self.line, f"this is not an object with the array {path} -> omit --array")
+            self._depth, self._has_array = 1, False
+            return start + 1
+        if character in ",}":
+            self._depth -= character == "}"
+            if not self._depth and not self._has_array:
+                raise BadLine(self.line, f"the object has no array {path} -> check the path of --array")
+            return start + 1
+        if (member := _MEMBER_NAME.match(text, start)) is None:
+            if not is_last and _UNFINISHED_NAME.match(text, start):
+                return None
+            raise BadLine(self.line, f"invalid JSON at {text[start : start + 20]!r}: expecting a name and a value")
+        name, is_innermost = self._parse(member[1], 0, True), self._depth == len(self._path)
+        if name and name[0] == self._path[self._depth - 1] and text[member.end()] == ("[" if is_innermost else "{"):
+            if is_innermost:
+                self._is_array, self._has_array, self._mark = True, True, "["
+            else:
+                self._depth += 1
+            return member.end() + 1
+        skipped = self._parse(text, member.end(), is_last, ends=",}")
+        return None if skipped is None else skipped[1]
 
     def _take_mark(self, character: str) -> bool:
         if self._is_array is None:
             self._is_array = is_mark = character == "["
         elif self._mark == "]":
-            raise BadLine(self.line, "text follows the array -> to send each line as it is, omit --format")
+            raise BadLine(self.line, "text follows the array -> to send each line as it is, use --format lines")
         else:
             is_mark = self._is_array and (character == "]" or not self._mark)
             if is_mark and character not in ",]":
@@ -103,7 +166,7 @@ class JsonSplitter:
             self._mark = character
         return is_mark
 
-    def _parse(self, text: str, start: int, is_last: bool) -> tuple[Any, int] | None:
+    def _parse(self, text: str, start: int, is_last: bool, ends: str = ",]") -> tuple[Any, int] | None:
         """Return the content and its end, or None if more text may complete it."""
         try:
             content, end = _DECODER.raw_decode(text, start)
@@ -121,20 +184,40 @@ class JsonSplitter:
         if isinstance(content, Number):
             if not is_last and _REST_OF_NUMBER.match(text, end):
                 return None
-            if text[end : end + 1] not in " \t\r\n,]":
+            if text[end : end + 1] not in f" \t\r\n{ends}":
                 raise BadLine(self.line, f"invalid JSON at {text[start : end + 1]!r}: not a number")
         return content, end
 
 
-class CsvSplitter:
-    """Reads each row as an object with the header's names. Cells are strings, except in `json_columns`."""
+def _is_unfinished(text: str, start: int) -> bool:
+    try:
+        _PROBE.raw_decode(text, start)
+    except json.JSONDecodeError as error:
+        return text.find("\n", error.pos) < 0
+    except RecursionError:
+        pass
+    return False
 
-    def __init__(self, delimiter: str | None = None, skip_lines: int = 0, json_columns: Collection[str] = ()) -> None:
+
+class CsvSplitter:
+    """Reads each row as an object with the header's names. Cells are strings, except in `json_columns`.
+
+    `set_types` gets each row with the names of its other columns, and may replace their cells.
+    """
+
+    def __init__(
+        self,
+        delimiter: str | None = None,
+        skip_lines: int = 0,
+        json_columns: Collection[str] = (),
+        set_types: Callable[[dict[str, Any], Iterable[str]], None] | None = None,
+    ) -> None:
         #: The unfinished text, and the line in which it starts.
         self.rest, self.line = "", 1
         self._delimiter = delimiter
         self._skip_lines = skip_lines
         self._json_columns = json_columns
+        self._set_types = set_types
         self._names: list[str] = []
         #: Whether the header has a space after each delimiter. Such spaces are then not part of the cells.
         self._is_spaced = False
@@ -164,6 +247,10 @@ class CsvSplitter:
                 raise BadLine(self.line, f"a quotation mark is not closed, or not doubled ({error})") from None
         self.rest = "".join(lines[taken:]) + unfinished
 
+    def advice(self) -> str:
+        """Return the likely cure for an unfinished row that is too large, or nothing."""
+        return " -> close its quotation mark" if '"' in self.rest else ""
+
     def _precedes_header(self, line: str) -> bool:
         if named := _EXCEL_DELIMITER.fullmatch(line):
             self._delimiter = self._delimiter or named[1]
@@ -186,6 +273,8 @@ class CsvSplitter:
                 content[name] = _DECODER.decode(content[name].strip() or "null")
             except (ValueError, RecursionError):
                 raise BadLine(self.line, f"{name} is {content[name][:40]!r}, not JSON such as 1.5 or true") from None
+        if self._set_types is not None:
+            self._set_types(content, (name for name in self._names if name not in self._json_columns))
         return content
 
     def _read_header(self, cells: list[str]) -> None:

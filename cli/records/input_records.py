@@ -12,6 +12,12 @@ _FIELDS: Final = frozenset(
     {"topic", "partition", "offset", "timestamp", "headers"}
     | {field + suffix for field in ("key", "value") for suffix in ("", "_base64", "_schema")}
 )
+_KCAT_NAMES: Final = {
+    "payload": "value",
+    "ts": "timestamp",
+    "key_schema_id": "key_schema",
+    "value_schema_id": "value_schema",
+}
 
 
 class InputRecord(NamedTuple):
@@ -37,8 +43,10 @@ def value_record(document: Document, *, key_field: str | None, encoded: Collecti
 
 
 def exported_record(document: Document, *, keeps_partition: bool, encoded: Collection[str]) -> InputRecord:
-    """The inverse of `render_json`. Raises ValueError."""
+    """The inverse of `render_json`, and of `kcat -J`. Raises ValueError."""
     content = document.content if isinstance(document.content, dict) else {}
+    if "payload" in content and "offset" in content:
+        content = _from_kcat(content)
     unknown = sorted(content.keys() - _FIELDS)
     if unknown or not content.keys() & {"value", "value_base64"}:
         raise ValueError(
@@ -53,6 +61,13 @@ def exported_record(document: Document, *, keeps_partition: bool, encoded: Colle
         raise ValueError("the record has no partition -> omit --keep-partitions")
     key, value, headers = _typed(content, "key"), _typed(content, "value"), _headers(content.get("headers") or [])
     return InputRecord(document.line, key, value, headers, _integer(content, "timestamp"), partition)
+
+
+def _from_kcat(content: dict[str, Any]) -> dict[str, Any]:
+    own = {_KCAT_NAMES.get(name, name): each for name, each in content.items() if name not in ("tstype", "broker")}
+    if isinstance(flat := own.get("headers"), list) and len(flat) % 2 == 0:
+        own["headers"] = [{"name": name, "value": value} for name, value in zip(flat[::2], flat[1::2], strict=True)]
+    return own
 
 
 def _typed(content: dict[str, Any], field: str) -> bytes | None:

@@ -1,12 +1,14 @@
 """`blumfeld produce`: lines, JSON documents or CSV rows become records."""
 
 from functools import partial
+from pathlib import Path
 from typing import IO, Final
 
 import click
 
 from cli import failures
 from cli.options import HELP_OPTIONS, parse_assignments, target_options
+from cli.records.repeated_options import WarningCommand
 from cli.schema.options import registry_options
 from tools.registry_target import RegistryTarget
 
@@ -15,12 +17,25 @@ _FORMATS_OF: Final = {
     "key_separator": ("lines",),
     "tombstones": ("lines",),
     "keep_partitions": ("json",),
+    "array": ("json-values", "json"),
     "key_field": ("json-values", "csv"),
     "encoding": ("json", "json-values", "csv"),
     "delimiter": ("csv",),
     "skip_lines": ("csv",),
     "json_column": ("csv",),
 }
+#: The extension of a file -> the formats that it may have. The first one that takes all given options is chosen.
+_FORMATS_BY_EXTENSION: Final = {
+    **dict.fromkeys((".csv", ".tsv"), ("csv", "lines")),
+    ".json": ("json-values", "json", "lines"),
+    **dict.fromkeys((".jsonl", ".ndjson"), ("lines", "json-values", "json")),
+}
+
+
+def _format_of(source: IO[bytes], given: list[str]) -> str:
+    """`given` are the names of the options that only some formats take."""
+    possible = _FORMATS_BY_EXTENSION.get(Path(str(getattr(source, "name", ""))).suffix.lower(), ("lines",))
+    return next((each for each in possible if all(each in _FORMATS_OF[name] for name in given)), possible[0])
 
 
 def _with_tab(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
@@ -35,17 +50,17 @@ def _check_encoding(ctx: click.Context, param: click.Parameter, value: str | Non
     return value
 
 
-@click.command(context_settings=HELP_OPTIONS)
+@click.command(cls=WarningCommand, context_settings=HELP_OPTIONS)
 @click.argument("topic")
 @click.option(
     "--format",
     "style",
     type=click.Choice(["lines", "json", "json-values", "csv"]),
-    default="lines",
-    show_default=True,
-    help="json: whole records, as consume --json prints them. json-values: the values in JSON Lines or a JSON array. "
-    "csv: each row becomes a JSON object.",
+    help="json: whole records, as consume --json or kcat -J prints them. json-values: the values in JSON Lines or a "
+    "JSON array. csv: each row becomes a JSON object.  [default: csv for a --file *.csv or *.tsv, json-values for "
+    "*.json, else lines]",
 )
+@click.option("--array", metavar="PATH", help='json, json-values: read the array at this path, as in {"data": [...]}.')
 @click.option("--keep-partitions", is_flag=True, help="json: send each record to the partition that it names.")
 @click.option("--key-field", metavar="PATH", help="json-values, csv: the key is this field, such as customer.id.")
 @click.option(
@@ -111,7 +126,8 @@ def _check_encoding(ctx: click.Context, param: click.Parameter, value: str | Non
 @registry_options
 def produce(
     topic: str,
-    style: str,
+    style: str | None,
+    array: str | None,
     keep_partitions: bool,
     key_field: str | None,
     json_column: tuple[str, ...],
@@ -147,7 +163,7 @@ def produce(
       echo hello | blumfeld produce orders
       blumfeld produce users -k : --file users.txt        lines like  anna:{"age": 7}
       echo '{"id": 7}' | blumfeld produce orders --encode
-      blumfeld produce users --format csv --file users.csv --key-field id --rate 20
+      blumfeld produce users --file users.csv --key-field id --rate 20
       blumfeld consume orders --from beginning -e --json --raw | blumfeld produce copy --format json
       seq 1000000 | blumfeld produce numbers -z lz4 -X batch.size=262144
       blumfeld produce bills --file bills.txt --transactional-id billing-1         all of the file, or nothing
@@ -156,9 +172,12 @@ def produce(
     from cli.records.documents import CsvSplitter, JsonSplitter
     from cli.records.input_records import exported_record, value_record
 
-    for name, formats in _FORMATS_OF.items():
-        if click.get_current_context().params[name] and style not in formats:
-            raise click.UsageError(f"--{name.replace('_', '-')} is for --format {' or '.join(formats)}")
+    given = [name for name in _FORMATS_OF if click.get_current_context().params[name]]
+    if style is None and (style := _format_of(source, given)) != "lines" and not quiet:
+        click.echo(f"reading the file as --format {style}", err=True)
+    for name in given:
+        if style not in _FORMATS_OF[name]:
+            raise click.UsageError(f"--{name.replace('_', '-')} is for --format {' or '.join(_FORMATS_OF[name])}")
     if delimiter is not None and (len(delimiter) != 1 or delimiter in '"\r\n'):
         raise click.UsageError("--delimiter needs one character, other than a quotation mark or a line break")
     if keep_partitions and partition is not None:
@@ -175,13 +194,15 @@ def produce(
         raise click.UsageError("--subject and --schema-id cannot be combined")
     if encode_key and key is None and key_separator is None and key_field is None and style != "json":
         raise click.UsageError("--encode-key needs keys: pass -k, --key or --key-field")
-    key_encoder = value_encoder = None
+    key_encoder = value_encoder = set_types = None
     encode = encode or any(each is not None for each in (subject, schema_id, message))
     if encode or encode_key:
-        from cli.records.schemas import encoder
+        from cli.records.schemas import column_types, encoder
 
         key_encoder = encoder(registry, f"{topic}-key") if encode_key else None
         value_encoder = encoder(registry, f"{topic}-value", schema_id or subject, message) if encode else None
+        if encode and style == "csv":
+            set_types = column_types(registry, f"{topic}-value", schema_id or subject, message).apply
     line_format = run_produce.LineFormat(
         topic=topic,
         separator=None if key_separator is None else key_separator.encode(),
@@ -199,7 +220,9 @@ def produce(
     if style != "lines":
         encoded = [field for field, is_encoded in (("key", encode_key), ("value", encode)) if is_encoded]
         documents = run_produce.DocumentFormat(
-            splitter=CsvSplitter(delimiter, skip_lines, set(json_column)) if style == "csv" else JsonSplitter(),
+            splitter=CsvSplitter(delimiter, skip_lines, set(json_column), set_types)
+            if style == "csv"
+            else JsonSplitter(array or None),
             to_record=partial(exported_record, keeps_partition=keep_partitions, encoded=encoded)
             if style == "json"
             else partial(value_record, key_field=key_field, encoded=encoded),

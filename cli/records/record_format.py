@@ -17,6 +17,7 @@ from client.consumer.record_reader import ConsumerRecord
 from tools.reports.record_filter import RecordFilter
 from tools.reports.records import render_json as render_json
 from tools.reports.records import render_kcat_json as render_kcat_json
+from tools.search.selection import Selection
 
 Render = Callable[[ConsumerRecord], bytes]
 #: Returns None for a record that a filter leaves out.
@@ -54,7 +55,7 @@ _TOKENS: Final[dict[str, Render]] = {
 }
 
 
-def filtered(render: Render, wanted: RecordFilter | None) -> FilteredRender:
+def filtered(render: Render, wanted: RecordFilter | Selection | None) -> FilteredRender:
     if wanted is None:
         return render
     return lambda record: render(record) if wanted.matches(record) else None

@@ -14,7 +14,7 @@ from cli.output import count
 from cli.records.deleted_topics import DeletionCheck
 from cli.records.documents import BadLine, CsvSplitter, Document, JsonSplitter
 from cli.records.input_records import InputRecord
-from cli.records.standard_input import read_lines, read_text
+from cli.records.standard_input import read_lines, read_text, with_pauses
 from cli.terminal import echo
 from client.config import PRODUCER_KEYS, producer_config
 from client.errors import AbortableError, failure
@@ -34,6 +34,7 @@ _RATE_RECORDS_MIN: Final = 1000
 _FINAL_FLUSH_TIMEOUT_MS: Final = 2000
 #: JSON writes a byte as up to six characters.
 _ESCAPED_SIZE_FACTOR: Final = 6
+_SHORT_DOCUMENT_CHARS: Final = 2**16
 #: With a rate, a delay up to this is made up for.
 _CATCH_UP_MS: Final = 100
 _ACKNOWLEDGED_BY: Final = {-1: "every in-sync replica", 1: "the leader", 0: "no broker (acks=0)"}
@@ -106,14 +107,26 @@ class DocumentFormat:
     encoding: str | None
 
     async def read(self, source: IO[bytes], size_bytes_max: int) -> AsyncIterator[Iterable[InputRecord]]:
+        """An unfinished document is parsed from its start. That is done again only when a long one has doubled, or
+        when the input pauses, so that the time stays linear.
+        """
+        splitter, chars_max = self.splitter, _ESCAPED_SIZE_FACTOR * size_bytes_max
+        held = ""
         try:
-            async for text in read_text(source, self.encoding):
-                yield map(self._record, self.splitter.feed(text, is_last=False))
-                if len(self.splitter.rest) > _ESCAPED_SIZE_FACTOR * size_bytes_max:
-                    raise ValueError(f"the record is malformed, or larger than max.request.size={size_bytes_max}")
+            async for text in with_pauses(read_text(source, self.encoding)):
+                held += text or ""
+                unfinished = len(splitter.rest)
+                is_long = _SHORT_DOCUMENT_CHARS < unfinished <= chars_max - len(held)
+                if not held or (text is not None and is_long and len(held) < unfinished):
+                    continue
+                yield map(self._record, splitter.feed(held, is_last=False))
+                held = ""
+                if len(splitter.rest) > chars_max:
+                    limit = f"max.request.size={size_bytes_max}"
+                    raise ValueError(f"the record is malformed, or larger than {limit}{splitter.advice()}")
         except ValueError as error:
-            raise BadLine(self.splitter.line, str(error)) from None
-        yield map(self._record, self.splitter.feed("", is_last=True))
+            raise BadLine(splitter.line, str(error)) from None
+        yield map(self._record, splitter.feed(held, is_last=True))
 
     def _record(self, document: Document) -> InputRecord:
         try:

@@ -1,7 +1,7 @@
 """How `consume` decodes keys and values, and how `produce` encodes them. Imported only if they do."""
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from cli.failures import EXIT_USAGE, CommandFailed
 from cli.records.record_format import FilteredRender, Render, filtered, render_json
@@ -12,13 +12,18 @@ from client.schemas.records.as_json import JsonDecoder, RegistryUnavailable, jso
 from client.schemas.records.decodings import WITH_REGISTRY, plain_text
 from tools.registry_target import RegistryTarget
 from tools.reports.record_filter import RecordFilter
+from tools.search.decoding import may_have_schema_id
+from tools.search.selection import Selection
+
+if TYPE_CHECKING:
+    from cli.records.column_types import ColumnTypes
 
 
 def decoding(
     render: Render,
     registry: RegistryTarget,
     decodings: Mapping[str, str],
-    wanted: RecordFilter | None = None,
+    wanted: RecordFilter | Selection | None = None,
     *,
     needs_registry: bool,
 ) -> FilteredRender:
@@ -33,6 +38,7 @@ def decoding(
     needs_id = set(decodings.values()) <= {"auto", "text"}
     render_stored = filtered(render, wanted)
     warned: set[str] = set()
+    problems: dict[str, str] = {}
 
     def decoded(record: ConsumerRecord, field: str, data: bytes | None, origins: dict[str, Any]) -> bytes | None:
         try:
@@ -42,6 +48,7 @@ def decoding(
         except ValueError as error:
             if needs_registry and isinstance(error, RegistryUnavailable):
                 raise CommandFailed(f"records cannot be decoded: {error}; --raw prints them as stored") from None
+            problems[field] = str(error)
             if field not in warned:
                 warned.add(field)
                 place = f"{record.topic}/{record.partition} at offset {record.offset}"
@@ -53,13 +60,16 @@ def decoding(
         return result.text.encode()
 
     def render_decoded(record: ConsumerRecord) -> bytes | None:
-        key, value = record.key, record.value
-        if needs_id and not (record.headers or (value and not value[0]) or (key and not key[0])):
+        if needs_id and not may_have_schema_id(record):
             return render_stored(record)
+        key, value = record.key, record.value
         origins: dict[str, Any] = {}
         record = record._replace(
             key=decoded(record, "key", key, origins), value=decoded(record, "value", value, origins)
         )
+        if problems and isinstance(wanted, Selection):
+            wanted.count_undecoded(problems)
+        problems.clear()
         if wanted is not None and not wanted.matches(record):
             return None
         return render_json(record, origins) if render is render_json else render(record)
@@ -74,6 +84,20 @@ def encoder(
     with connected(registry) as client:
         try:
             return json_encoder(client, source or subject, message, read_as=subject, warn=_warn)
+        except ValueError as error:
+            raise CommandFailed(str(error), EXIT_USAGE) from None
+
+
+def column_types(
+    registry: RegistryTarget, subject: str, source: str | int | None = None, message: str | None = None
+) -> "ColumnTypes":
+    """Return the types of the schema that `encoder` uses for these arguments. Raises click.ClickException."""
+    from cli.records.column_types import ColumnTypes
+
+    with connected(registry) as client:
+        entry = client.find(source, subject) if isinstance(source, int) else client.version(source or subject)
+        try:
+            return ColumnTypes(entry.schema, client.imports(entry.schema, entry.subject), message)
         except ValueError as error:
             raise CommandFailed(str(error), EXIT_USAGE) from None
 

@@ -18,6 +18,7 @@ from cluster.former_names import add_former_names
 
 _CHUNK_SIZE: Final = 256 * 1024
 _CHUNKS_AHEAD: Final = 4
+_PAUSE_S: Final = 0.5
 
 
 async def read_chunks(source: IO[bytes]) -> AsyncIterator[bytes]:
@@ -80,6 +81,21 @@ async def read_text(source: IO[bytes], encoding: str | None) -> AsyncIterator[st
             yield text.removeprefix(mark)
             mark = ""
     yield decoder.decode(b"", final=True)
+
+
+async def with_pauses(pieces: AsyncIterator[str]) -> AsyncIterator[str | None]:
+    """Yield the pieces, and None before a piece that is slow to arrive."""
+    while True:
+        arrival = asyncio.ensure_future(anext(pieces, None))
+        try:
+            if not (await asyncio.wait([arrival], timeout=_PAUSE_S))[0]:
+                yield None
+            piece = await arrival
+        finally:
+            arrival.cancel()
+        if piece is None:
+            return
+        yield piece
 
 
 async def _as_utf8(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

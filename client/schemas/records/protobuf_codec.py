@@ -74,6 +74,10 @@ class ProtobufCodec:
     def message_name(self, data: bytes) -> str:
         return str(self._split(data)[0].DESCRIPTOR.full_name)
 
+    def written_descriptor(self) -> Any:
+        """Return the descriptor of the message that `encode_json` writes, unless a value names another."""
+        return self._class_at(self._written or _FIRST).DESCRIPTOR
+
     def payload_for(self, kind: type[Message], data: bytes) -> bytes:
         """Return the bytes after the indexes. Raises ValueError for another message than `kind`, in any package."""
         written, payload = self._split(data)

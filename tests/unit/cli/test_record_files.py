@@ -1,5 +1,6 @@
 """Records go out through `consume` and in through `produce --format`."""
 
+import asyncio
 import csv
 import io
 import json
@@ -8,10 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cli.records import run_produce
+from cli.records import run_produce, standard_input
+from cli.records.column_types import ColumnTypes
 from cli.records.documents import CsvSplitter, JsonSplitter
 from cli.records.input_records import exported_record
 from client.consumer.record_reader import ConsumerRecord
+from client.schemas.records.codec_factory import codec_of
+from client.schemas.registry import SchemaText
 from tools.reports.records import render_json
 
 DATA = st.none() | st.binary() | st.text().map(str.encode)
@@ -98,6 +102,9 @@ def test_files_load_as_people_save_them(fake, run, options, text):
         ("json-values", "[1,\n", "line 2: the input ends inside"),
         ("json-values", "[1]\n[2]", "line 2: text follows"),
         ("json-values --key-field a.b", '{"a": {"b": 1}}\n{"a": 1}', "line 2: there is no field a.b"),
+        ("json-values --array a", '{"a": [1]}\n{"b": [2]}', "line 2: the object has no array a"),
+        ("json-values --array a", '{"a": [1],\n', "line 2: the input ends inside the object"),
+        ("json-values --array a", '{"a": [1],\n"b" 2}', "line 2: invalid JSON"),
         ("json", '{"value": 1}\n{"id": 1, "value": 2}', "line 2: this is not a record"),
         ("json", '{"value": 1}\n{"value": "2", "value_schema": {}}', "line 2: the value was decoded"),
     ],
@@ -143,3 +150,118 @@ def test_consume_prints_and_counts_only_what_matches(fake, run, options, offsets
     run("produce", "t", "--format", "csv", "--key-field", "id", given="id,city\na,Linz\nb,Brno\nc,Graz\nd,Brno\n")
     result = run("consume", "t", "--from", "beginning", "-e", "-f", "%o", *options.split())
     assert (result.exit_code, result.stdout) == (0, offsets)
+
+
+@given(st.lists(st.lists(VALUES, max_size=3), max_size=2), VALUES, st.sampled_from([None, 2]), SIZES)
+def test_a_wrapped_array_may_be_cut_anywhere(pages, other, indent, size):
+    wrappers = [{"b": [other], 'x"': other, "a": {"n": 1, "b": page, "a": other}, "z": 2} for page in pages]
+    documents = in_pieces(JsonSplitter("a.b"), "".join(json.dumps(each, indent=indent) for each in wrappers), size)
+    assert [json.loads(each.text) for each in documents] == [value for page in pages for value in page]
+
+
+@pytest.mark.parametrize(
+    ("name", "options", "text", "record"),
+    [
+        ("a.CSV", "", "id\n7\n", (None, b'{"id":"7"}')),
+        ("a.tsv", "--key-field b", "a\tb\n1\t2\n", (b"2", b'{"a":"1","b":"2"}')),
+        ("a.csv", "-k ,", "1,2\n", (b"1", b"2")),
+        ("a.csv", "--format lines", "id\n", (None, b"id")),
+        ("a.json", "", '[\n {"id": 7}\n]', (None, b'{"id": 7}')),
+        ("a.json", "--array data", '{"data": [7]}', (None, b"7")),
+        ("a.jsonl", "", "[1, 2]\n", (None, b"[1, 2]")),
+        ("a.jsonl", "--key-field id", '{"id": 7}\n', (b"7", b'{"id": 7}')),
+    ],
+)
+def test_the_format_follows_the_extension_and_the_options(fake, run, tmp_path, name, options, text, record):
+    fake.add_topic("t")
+    (tmp_path / name).write_text(text)
+    assert run("produce", "t", "--file", str(tmp_path / name), *options.split()).exit_code == 0
+    assert fake.topics["t"].logs[0].records() == [record]
+
+
+@pytest.mark.parametrize("headers", [["h", "1", "n", None], {"h": "1", "n": None}])
+def test_the_json_of_kcat_loads(fake, run, headers):
+    fake.add_topic("t")
+    line = {"topic": "a", "partition": 3, "offset": 9, "tstype": "create", "ts": 7, "broker": 1, "headers": headers}
+    run("produce", "t", "--format", "json", given=json.dumps(line | {"key": "k", "payload": "v"}))
+    assert run("consume", "t", "--until", "end", "-f", "%T %k %s %h").stdout == "7 k v h=1,n=NULL"
+
+
+@pytest.mark.parametrize(
+    ("style", "splitter", "head", "item", "cure"),
+    [
+        ("json-values", JsonSplitter, '{"n": 1, "data": [', "1,\n", "--array data"),
+        ("csv", CsvSplitter, 'a\n"', "1\n", "quotation"),
+    ],
+)
+def test_an_unfinished_document_is_not_parsed_for_each_chunk(fake, run, monkeypatch, style, splitter, head, item, cure):
+    parsed, feed = [], splitter.feed
+
+    def counting(self, text, **options):
+        parsed.append(len(self.rest + text))
+        return feed(self, text, **options)
+
+    monkeypatch.setattr(splitter, "feed", counting)
+    monkeypatch.setattr(standard_input, "_CHUNK_SIZE", 4096)
+    monkeypatch.setattr(standard_input, "_PAUSE_S", 600)
+    monkeypatch.setattr(run_produce, "_SHORT_DOCUMENT_CHARS", 4096)
+    fake.add_topic("t")
+    result = run("produce", "t", "--format", style, "-X", "max.request.size=50000", given=head + item * 200_000)
+    assert (result.exit_code, cure in result.stderr) == (1, True)
+    assert sum(parsed) < 4 * max(parsed)
+
+
+def test_a_long_document_is_sent_when_the_input_pauses(monkeypatch):
+    monkeypatch.setattr(standard_input, "_PAUSE_S", 0.01)
+
+    async def text(*_):
+        for piece in ('"' + "x" * 100_000, '"\n'):
+            yield piece
+        await asyncio.Event().wait()
+
+    async def first_line():
+        documents = run_produce.DocumentFormat(splitter=JsonSplitter(), to_record=lambda it: it.line, encoding=None)
+        async for lines in documents.read(None, 2**20):
+            for line in lines:
+                return line
+        return None
+
+    monkeypatch.setattr(run_produce, "read_text", text)
+    assert asyncio.run(asyncio.wait_for(first_line(), 60)) == 1
+
+
+AVRO = {
+    "id": "long",
+    "zip": "string",
+    "paid": "boolean",
+    "tip": ["null", "double"],
+    "tags": {"type": "array", "items": "int"},
+}
+JSON_SCHEMA = {"id": "integer", "zip": "string", "paid": "boolean", "tip": ["number", "null"], "tags": "array"}
+
+
+@pytest.mark.parametrize(
+    "schema",
+    [
+        SchemaText(
+            "AVRO",
+            json.dumps({"type": "record", "name": "A", "fields": [{"name": n, "type": t} for n, t in AVRO.items()]}),
+        ),
+        SchemaText(
+            "JSON", json.dumps({"type": "object", "properties": {n: {"type": t} for n, t in JSON_SCHEMA.items()}})
+        ),
+        SchemaText(
+            "PROTOBUF",
+            'syntax = "proto3"; message A { int32 id = 1; string zip = 2; bool paid = 3; optional double tip = 4; '
+            "repeated int32 tags = 5; }",
+        ),
+    ],
+    ids=lambda schema: schema.schema_type,
+)
+def test_csv_takes_its_types_from_the_schema(schema):
+    splitter, codec = CsvSplitter(set_types=ColumnTypes(schema, {}).apply), codec_of(schema, {})
+    good, bad = splitter.feed("id,zip,paid,tip,tags\n7,123,TRUE,,[1]\nx,1,true,1,[]\n", is_last=True)
+    value = json.loads(codec.decode_json(codec.encode_json(good.text.encode())))
+    assert {"tip": None} | value == {"id": 7, "zip": "123", "paid": True, "tip": None, "tags": [1]}
+    with pytest.raises(ValueError, match="id"):
+        codec.encode_json(bad.text.encode())
