@@ -36,7 +36,8 @@ COMMANDS = {
     "cluster": "Check a cluster's health; configure, balance its brokers.",
     "topic": "Create, list, describe, move, delete topics.",
     "produce": "Send lines of standard input as records.",
-    "consume": "Print records.",
+    "consume": "Print, search, count, export records.",
+    "replay": "Send dead letters back; copy a selection of records.",
     "cat": "Produce, consume and list with the flags of kcat.",
     "schema": "List, show, register, check, compare, delete schemas.",
     "group": "List, describe, seek, delete consumer groups.",
@@ -53,7 +54,7 @@ COMMANDS = {
 #: Subcommand -> its module, for those that are not in `cli.NAME.command`.
 _MODULES = {
     **dict.fromkeys(("demo", "up", "down", "node", "serve", "config", "completion"), "cli.nodes.commands"),
-    **{name: f"cli.records.{name}" for name in ("produce", "consume", "cat")},
+    **{name: f"cli.records.{name}" for name in ("produce", "consume", "replay", "cat")},
     **dict.fromkeys(("restore", "store"), "cli.backup.command"),
     "fault-proxy": "cli.fault.command",
     "rest-proxy": "cli.rest_proxy.command",

@@ -23,9 +23,10 @@ from client.producer.producer import Producer
 from cluster.diagnostics.printable import one_line
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from tools.replay.ledger import REDRIVE_GROUP_PREFIX, Ledger
+from tools.replay.originals import read_original
 
 _HEADER_PREFIX: Final = "__dlq.errors."
-_PROGRESS_GROUP_PREFIX: Final = "blumfeld-redrive."
 _LETTERS_PER_COMMIT: Final = 500
 #: A fetch at the end of a partition delays the next one on its connection by this time.
 _FETCH_WAIT_MS: Final = 10
@@ -57,11 +58,12 @@ async def redrive(target: Target, group_id: str, *, dry_run: bool) -> None:
     reading = target.config(
         allow_auto_create_topics=False, auto_offset_reset="earliest", fetch_max_wait_ms=_FETCH_WAIT_MS
     )
-    progress = {"group.id": _PROGRESS_GROUP_PREFIX + group_id, "enable.auto.commit": "false"}
+    progress = {"group.id": REDRIVE_GROUP_PREFIX + group_id, "enable.auto.commit": "false"}
     writing = target.config(
         max_block_ms=target.timeout_ms, delivery_timeout_ms=target.timeout_ms, max_request_size=_REQUEST_BYTES_MAX
     )
     sent = lost = 0
+    replayed = await _replayed(target, topic)
     async with (
         Consumer({**reading, **progress}) as letters,
         Consumer({**reading, "max.partition.fetch.bytes": 1}) as queue,
@@ -71,10 +73,13 @@ async def redrive(target: Target, group_id: str, *, dry_run: bool) -> None:
             deliveries = []
             for letter in batch:
                 origin = origin_of(letter)
-                if origin is None or origin.group_id != group_id:
+                if origin is None or origin.group_id != group_id or (replayed is not None and replayed.has(letter)):
                     continue
-                has_copy = letter.key is not None or letter.value is not None
-                job = letter if has_copy else await _read_original(queue, origin, letter.timestamp, target.timeout_ms)
+                job: ConsumerRecord | None = letter
+                if letter.key is None and letter.value is None:
+                    job = await read_original(
+                        queue, origin.partition, origin.offset, letter.timestamp, target.timeout_ms
+                    )
                 if job is None:
                     lost += 1
                     place = f"{origin.partition.topic}/{origin.partition.partition} at offset {origin.offset}"
@@ -124,24 +129,21 @@ async def _read_to_end(consumer: Consumer, topic: str, timeout_ms: int) -> Async
                 yield batch
 
 
-async def _read_original(
-    consumer: Consumer, origin: Origin, given_up_ms: int, timeout_ms: int
-) -> ConsumerRecord | None:
-    """Return the record that a dead letter names, or None if it was deleted."""
-    partition = origin.partition
-    try:
-        starts, ends = await consumer.beginning_offsets([partition]), await consumer.end_offsets([partition])
-    except KafkaError as error:
-        if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            return None
-        raise
-    if not starts[partition] <= origin.offset < ends[partition]:
-        return None
-    consumer.assign([partition])
-    consumer.seek(partition, origin.offset)
-    records = await _poll(consumer, partition, 1, timeout_ms)
-    # Compaction leaves gaps, and a topic that was created again has newer records at the same offsets.
-    return next((each for each in records if each.offset == origin.offset and each.timestamp <= given_up_ms), None)
+async def _replayed(target: Target, topic: str) -> Ledger | None:
+    """Return what `replay` has sent back, or None if the user may not read that."""
+    settings = target.config(
+        allow_auto_create_topics=False, fetch_max_wait_ms=_FETCH_WAIT_MS, isolation_level="read_committed"
+    )
+    async with open_admin(target) as admin, Consumer(settings) as consumer:
+        ledger = Ledger(await consumer.partitions_for(topic))
+        try:
+            async for _ in ledger.load(admin, consumer, target.timeout_ms, waits=False):
+                pass
+        except KafkaError as error:
+            if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                return None
+            raise
+    return ledger
 
 
 async def _poll(

@@ -12,7 +12,7 @@ from cli.output import as_json, count, table
 from cli.terminal import echo
 from client.admin.admin import Admin, AlterOperation, ConfigChange, ConfigResource, ResourceType
 from client.admin.group_offsets import group_offsets, set_group_offsets
-from client.admin.groups import GroupDescription, PartitionLag
+from client.admin.groups import GroupDescription
 from client.admin.health import offline_coordinators_warning, use_current_broker
 from client.consumer.consumer import Consumer
 from client.errors import failure
@@ -23,10 +23,8 @@ from cluster.ids import TopicPartition
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from tools.offset_search import offsets_at
 from tools.positions import Position
+from tools.reports.time_lag import oldest_unread_ages
 from tools.reports.topics import OPTIONAL_TIMEOUT_MS
-
-#: Timeout for fetching the oldest unread records to determine their age.
-_AGE_LOOKUP_TIMEOUT_MS: int = 2000
 
 
 async def list_groups(target: Target, states: Collection[str], style: str) -> None:
@@ -80,7 +78,7 @@ async def _lag_view(target: Target, admin: Admin, group: GroupDescription, style
     if group.type == "share":
         return await _share_view(admin, group, style, with_members=False)
     lags = await admin.group_lag(group.group_id)
-    view = group_view.LagView(group, tuple(lags), await _oldest_unread_ages(target, lags))
+    view = group_view.LagView(group, tuple(lags), await oldest_unread_ages(target.config(), lags))
     return group_view.lag_json(view) if style == "json" else group_view.format_lag(view, wide=style == "wide")
 
 
@@ -190,25 +188,3 @@ async def _selected_partitions(
                 raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{topic}/{number}")
         selected += [TopicPartition(topic, number) for number in numbers or existing]
     return selected
-
-
-async def _oldest_unread_ages(target: Target, lags: Sequence[PartitionLag]) -> dict[TopicPartition, int]:
-    """Return the age in ms of each partition's oldest unread record. Partitions that time out are omitted."""
-    starts = {each.partition: each.committed.offset for each in lags if each.lag and each.committed is not None}
-    ages: dict[TopicPartition, int] = {}
-    if not starts:
-        return ages
-    clock = SystemClock()
-    deadline_ms = clock.now_ms() + _AGE_LOOKUP_TIMEOUT_MS
-    config = target.config(auto_offset_reset="earliest", max_partition_fetch_bytes=1, fetch_max_wait_ms=100)
-    async with Consumer(config) as consumer:
-        consumer.assign(starts)
-        for partition, offset in starts.items():
-            consumer.seek(partition, offset)
-        while len(ages) < len(starts) and clock.now_ms() < deadline_ms:
-            for record in await consumer.poll(max(1, deadline_ms - clock.now_ms())):
-                partition = TopicPartition(record.topic, record.partition)
-                if partition not in ages and record.timestamp >= 0:
-                    ages[partition] = max(0, clock.wall_ms() - record.timestamp)
-                    consumer.pause(partition)
-    return ages

@@ -1,6 +1,5 @@
 """`blumfeld consume`: prints the records of a topic to standard output."""
 
-import os
 import sys
 from typing import TYPE_CHECKING
 
@@ -8,22 +7,25 @@ import click
 
 from cli import failures
 from cli.options import HELP_OPTIONS, Target, duration_ms, target_options
+from cli.records.filters import filter_options
+from cli.records.repeated_options import WarningCommand
 from cli.schema.options import registry_options
 from client.schemas.records.decodings import DECODINGS
 from tools.registry_target import RegistryTarget
 
 if TYPE_CHECKING:
     from tools.reports.record_filter import RecordFilter
+    from tools.search.selection import Selection
 
 
-@click.command(context_settings=HELP_OPTIONS)
-@click.argument("topic")
+@click.command(cls=WarningCommand, context_settings=HELP_OPTIONS)
+@click.argument("topics", nargs=-1, required=True, metavar="TOPIC...")
 @click.option(
     "--from",
     "begin",
     metavar="WHERE",
     help="beginning, end, an offset, -N for the last N, 2026-03-01T12:00:00, @MILLISECONDS, 10m for ten minutes ago.  "
-    "[default: end; with --until, beginning]",
+    "[default: end; with --until, --latest or --count-by, beginning]",
 )
 @click.option(
     "-p",
@@ -50,11 +52,11 @@ if TYPE_CHECKING:
 @click.option("-e", "--exit", "exit_at_end", is_flag=True, help="Stop at the current end of the log.")
 @click.option("--until", metavar="WHERE", help="Stop before this offset or time, written as for --from. Implies -e.")
 @click.option("--within", metavar="DURATION", help="Stop after this time. Fail if -n or -e is not reached by then.")
-@click.option("--grep", default="", metavar="TEXT", help="Only records whose key or value contains TEXT.")
-@click.option("--key", default="", metavar="TEXT", help="Only records whose key contains TEXT.")
-@click.option("--header", default="", metavar="NAME[=TEXT]", help="Only records with this header, containing TEXT.")
-@click.option("--field", default="", metavar="PATH[=VALUE]", help="Only JSON values with this field, equal to VALUE.")
-@click.option("-i", "--ignore-case", is_flag=True, help="These four filters ignore case.")
+@filter_options
+@click.option("--latest", is_flag=True, help="Only the newest committed record of each key, unless it is a tombstone.")
+@click.option(
+    "--count-by", metavar="PATH", help="Print how many records have each value at a path, such as status or @.key."
+)
 @click.option(
     "-f",
     "--format",
@@ -64,6 +66,8 @@ if TYPE_CHECKING:
     r"[default: %s\n]",
 )
 @click.option("--json", "as_json", is_flag=True, help="A line of JSON for each record.")
+@click.option("--csv", "as_csv", is_flag=True, help="A header, and a row of CSV for each record.")
+@click.option("--columns", metavar="PATH,...", help="With --csv: these fields instead of the whole value.")
 @click.option("--committed", is_flag=True, help="Skip records of open and aborted transactions.")
 @click.option(
     "--decode/--raw",
@@ -82,7 +86,7 @@ if TYPE_CHECKING:
 @target_options
 @registry_options
 def consume(
-    topic: str,
+    topics: tuple[str, ...],
     begin: str | None,
     partitions: tuple[int, ...],
     tail: int | None,
@@ -92,13 +96,13 @@ def consume(
     exit_at_end: bool,
     until: str | None,
     within: str | None,
-    grep: str,
-    key: str,
-    header: str,
-    field: str,
-    ignore_case: bool,
+    wanted: "Selection",
+    latest: bool,
+    count_by: str | None,
     template: str | None,
     as_json: bool,
+    as_csv: bool,
+    columns: str | None,
     committed: bool,
     decode: bool | None,
     key_as: str,
@@ -106,9 +110,10 @@ def consume(
     quiet: bool,
     registry: RegistryTarget,
 ) -> None:
-    """Print the records of a topic, in order within each partition, and wait for new ones.
+    """Print the records of topics, in order within each partition, and wait for new ones.
 
-    Without --group or --share no group is joined and no offset is committed.
+    Without --group or --share no group is joined and no offset is committed. Filters may be repeated, and all must
+    match.
 
     \b
       blumfeld consume orders                                      new records only
@@ -120,12 +125,21 @@ def consume(
       blumfeld consume orders --from 10m -f '%p/%o %k=%s\\n'        since ten minutes ago
       blumfeld consume orders --from beginning -e --json | jq .value
       blumfeld consume orders --from 2h --until 1h --field customer.city=Prague
+      blumfeld consume orders bills --until end --exact-key order-19 --json
+      blumfeld consume orders --where "@.value.cents > 5000" --count-by status
+      blumfeld consume users --latest --csv --columns name,address.city
     """
-    from tools.reports.record_filter import RecordFilter
-
-    wanted = RecordFilter(
-        key=os.fsencode(key), header=header, text=os.fsencode(grep), field=field, ignores_case=ignore_case
-    )
+    is_summary = latest or count_by is not None
+    if is_summary and (group is not None or share is not None or limit is not None):
+        raise click.UsageError("--latest and --count-by read to the end, and commit nothing -> omit -g, --share and -n")
+    if share is not None and (len(set(topics)) > 1 or as_csv):
+        raise click.UsageError("--share takes one topic, and does not print CSV")
+    if columns is not None and (not as_csv or count_by is not None):
+        raise click.UsageError("--columns is for --csv, without --count-by")
+    if (as_csv or count_by is not None) and template is not None:
+        raise click.UsageError("-f cannot be combined with --csv or --count-by")
+    if as_csv and as_json:
+        raise click.UsageError("--csv and --json cannot be combined")
     if not wanted.is_empty and (group is not None or share is not None):
         raise click.UsageError("a group would lose the records that a filter leaves out -> omit --group and --share")
     if share is not None and (until is not None or within is not None):
@@ -152,23 +166,26 @@ def consume(
     decodings = {field: "text" if each == "auto" and not decode else each for field, each in chosen.items()}
     start(
         registry.target,
-        topic,
-        begin=f"-{tail}" if tail is not None else begin or ("end" if until is None else "beginning"),
+        *dict.fromkeys(topics),
+        begin=f"-{tail}" if tail is not None else begin or ("beginning" if until is not None or is_summary else "end"),
         partitions=partitions,
         group=group,
         share=share,
         limit=limit,
-        exit_at_end=exit_at_end or until is not None,
+        exit_at_end=exit_at_end or until is not None or is_summary,
         until=until,
         within_ms=within_ms,
         wanted=None if wanted.is_empty else wanted,
         template=template,
         as_json=as_json,
-        committed=committed,
+        committed=committed or latest,
         quiet=quiet,
         registry=registry,
         decodings=decodings,
         needs_registry=needs_registry,
+        latest=latest,
+        count_by=count_by,
+        csv_columns=(columns or "") if as_csv else None,
     )
 
 
@@ -186,13 +203,16 @@ def start(
     quiet: bool,
     share: str | None = None,
     until: str | None = None,
-    wanted: "RecordFilter | None" = None,
+    wanted: "RecordFilter | Selection | None" = None,
     within_ms: int | None = None,
     like_kcat: bool = False,
     shows_nulls: bool = False,
     registry: RegistryTarget | None = None,
     decodings: dict[str, str] | None = None,
     needs_registry: bool = False,
+    latest: bool = False,
+    count_by: str | None = None,
+    csv_columns: str | None = None,
 ) -> None:
     """Validate the options and run the consume command. Raises click exceptions.
 
@@ -207,8 +227,13 @@ def start(
         render_json,
         render_kcat_json,
     )
+    from cli.records.results import CountPrinter, Printer, Results
+    from cli.terminal import printable_bytes
     from cluster.host.clock import SystemClock
     from tools.positions import PositionError, parse_position
+    from tools.search.columns import CsvFormat, split_paths
+    from tools.search.content import FilterError
+    from tools.search.selection import Selection
 
     if as_json and template is not None:
         raise click.UsageError(f"{'-J' if like_kcat else '--json'} and -f cannot be combined")
@@ -219,9 +244,19 @@ def start(
             f"a group resumes at its committed offsets -> change them: blumfeld group seek {group} --to {begin}"
         )
     option = "--from"
+    printer = Printer()
+    notes = [wanted.notes, wanted.undecoded_notes] if isinstance(wanted, Selection) else []
     try:
         render: Render
-        if as_json:
+        if count_by is not None:
+            printer = CountPrinter(count_by, "json" if as_json else "table" if csv_columns is None else "csv")
+            render = printer.render
+        elif csv_columns is not None:
+            csv = CsvFormat(split_paths(csv_columns))
+            printer = Printer(csv.header)
+            render = (lambda record: printable_bytes(csv.render(record))) if sys.stdout.isatty() else csv.render
+            notes.append(csv.columns.notes)
+        elif as_json:
             render = render_kcat_json if like_kcat else render_json
         else:
             template = "%s\\n" if template is None else template
@@ -232,6 +267,8 @@ def start(
         end = None if until is None else parse_position(until, now_ms)
     except FormatError as error:
         raise click.BadParameter(str(error), param_hint="-f") from None
+    except FilterError as error:
+        raise click.BadParameter(str(error), param_hint="--columns" if count_by is None else "--count-by") from None
     except PositionError as error:
         raise click.BadParameter(str(error), param_hint="-o" if like_kcat else option) from None
     output = filtered(render, wanted)
@@ -256,4 +293,6 @@ def start(
         committed=committed,
         group=group,
     )
-    failures.run(run_consume.consume(target, options, output, quiet=quiet))
+    is_search = wanted is not None or latest or count_by is not None
+    results = Results(output, printer, latest=latest, is_search=is_search, notes=notes)
+    failures.run(run_consume.consume(target, options, results, quiet=quiet))

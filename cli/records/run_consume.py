@@ -4,16 +4,18 @@ import asyncio
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass
-from itertools import islice
 from typing import Final
 
 from cli.failures import CommandFailed, format_error
 from cli.options import Target
 from cli.output import count
 from cli.records.deleted_topics import DeletionCheck
+from cli.records.progress_line import ProgressLine
 from cli.records.record_format import FilteredRender
+from cli.records.results import Results
 from cli.records.stalled_reads import StallCheck
 from cli.terminal import echo
+from client.admin.admin import Admin
 from client.config import CONSUMER_KEYS, consumer_config
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
@@ -24,7 +26,8 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 from tools.offset_search import offsets_at
-from tools.positions import AtOffset, Beginning, Position
+from tools.positions import Beginning, Position
+from tools.search.scan import Scan, offsets_within, open_transaction_notes
 
 _POLL_MS: Final = 500
 _RECORDS_MAX: Final = 5000
@@ -53,7 +56,8 @@ class ConsumeOptions:
         return ", ".join(self.topics)
 
 
-async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender, *, quiet: bool) -> None:
+async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender | Results, *, quiet: bool) -> None:
+    results = render if isinstance(render, Results) else Results(render)
     settings: dict[str, str | int | bool] = {"auto_offset_reset": "none"}
     if wanted.group is not None:
         reset = "earliest" if isinstance(wanted.position, Beginning) else "latest"
@@ -65,20 +69,19 @@ async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender
         max_poll_records=_RECORDS_MAX,
         **settings,
     )
-    printed, is_late = 0, False
     cluster = await _connect(target, config)
     async with Consumer(config, cluster=cluster) as consumer:
         partitions = await _partitions(consumer, wanted)
         unconfirmed = await confirm_leaders(cluster, wanted.topics)
         if unconfirmed := {key: unconfirmed[key] for key in partitions if key in unconfirmed}:
             echo(f"warning: {describe_unconfirmed(unconfirmed)}", err=True)
-        ends = log_ends = await _end_offsets(consumer, partitions, wanted)
-        if isinstance(wanted.until, AtOffset):
-            ends = {partition: min(end, wanted.until.offset) for partition, end in ends.items()}
-        elif wanted.until is not None:
-            ends = await offsets_at(consumer, wanted.until, ends)
+        log_ends = await _end_offsets(consumer, partitions, wanted)
+        ends = await offsets_within(consumer, wanted.until, log_ends)
+        scan = None
         if wanted.group is not None:
             consumer.subscribe(wanted.topics)
+        elif wanted.exit_at_end:
+            scan = Scan(consumer, await offsets_at(consumer, wanted.position, log_ends), ends)
         else:
             # Seek explicitly, so that an invalid offset is an error instead of a silent reset.
             starts = await offsets_at(consumer, wanted.position, log_ends)
@@ -87,26 +90,68 @@ async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender
                 consumer.seek(partition, offset)
         if not wanted.exit_at_end and sys.stdout.isatty() and not quiet:
             echo(f"reading {wanted.topic_list}; end with Ctrl-C", err=True)
-        deletion_check = DeletionCheck(cluster, wanted.topics)
-        stall_check = StallCheck(cluster, consumer, ends)
-        started_ms = cluster.clock.now_ms()
         try:
-            while not await _is_done(consumer, printed, wanted, ends):
-                if wanted.within_ms is not None and cluster.clock.now_ms() - started_ms >= wanted.within_ms:
-                    is_late = True
-                    break
-                remaining = None if wanted.limit is None else wanted.limit - printed
-                records = await _poll(consumer, remaining, wanted, ends)
-                printed += _print(records, render, remaining)
-                deletion_check.check()
-                await stall_check.check(has_records=bool(records))
+            is_in_time = await _read(cluster, consumer, scan, ends, wanted, results, quiet=quiet)
         except asyncio.CancelledError:
             if not quiet:
-                echo(f"interrupted: {count(printed, 'record')} of {wanted.topic_list}", err=True)
+                echo(f"interrupted: {count(results.matches, 'record')} of {wanted.topic_list}", err=True)
+            _report(scan, results, quiet=quiet)
             raise
+        if is_in_time:
+            results.finish()
+        _report(scan, results, quiet=quiet)
+        if scan is not None and results.is_search and wanted.committed:
+            for note in await open_transaction_notes(Admin(cluster=cluster), consumer, ends):
+                echo(f"warning: {note}", err=True)
     # Raised outside the block, so that a group commits what was printed.
-    if is_late and (wanted.limit is not None or wanted.exit_at_end):
-        raise CommandFailed(f"only {count(printed, 'record')} of {wanted.topic_list} arrived in the time of --within")
+    if not is_in_time and (wanted.limit is not None or wanted.exit_at_end):
+        arrived = count(results.matches, "record")
+        raise CommandFailed(f"only {arrived} of {wanted.topic_list} arrived in the time of --within")
+
+
+async def _read(
+    cluster: Cluster,
+    consumer: Consumer,
+    scan: Scan | None,
+    ends: Mapping[TopicPartition, int],
+    wanted: ConsumeOptions,
+    results: Results,
+    *,
+    quiet: bool,
+) -> bool:
+    """Pass records to `results`, and return False if the time of --within ended that. A scan has no group."""
+    # A scan cannot reach its end if any of its topics is gone.
+    watched = [wanted.topics] if scan is None else [(topic,) for topic in wanted.topics]
+    deletion_checks = [DeletionCheck(cluster, topics) for topics in watched]
+    stall_check = StallCheck(cluster, consumer, ends)
+    progress = ProgressLine(quiet=quiet or not results.is_search)
+    started_ms = cluster.clock.now_ms()
+    try:
+        while results.matches != wanted.limit and not (
+            scan.is_done if scan else await _is_at_end(consumer, wanted, ends)
+        ):
+            if wanted.within_ms is not None and cluster.clock.now_ms() - started_ms >= wanted.within_ms:
+                return False
+            if scan is None:
+                remaining = None if wanted.limit is None else wanted.limit - results.matches
+                results.take(records := await _poll(consumer, remaining, wanted, ends), wanted.limit, progress)
+            else:
+                records = await scan.poll(_POLL_MS, _RECORDS_MAX)
+                if unexamined := records[results.take(records, wanted.limit, progress) :]:
+                    scan.stop_before(unexamined)
+                progress.show(lambda: f"{results.describe()}; {scan.describe()}")
+            for each in deletion_checks:
+                each.check()
+            await stall_check.check(has_records=bool(records))
+    finally:
+        progress.clear()
+    return True
+
+
+def _report(scan: Scan | None, results: Results, *, quiet: bool) -> None:
+    if scan is not None and results.is_search and not quiet:
+        echo(f"{results.describe()}; {scan.describe()}", err=True)
+    results.warn()
 
 
 async def _connect(target: Target, config: dict[str, str | int | bool]) -> Cluster:
@@ -152,12 +197,8 @@ async def _end_offsets(
         return dict.fromkeys(partitions, 0)
 
 
-async def _is_done(
-    consumer: Consumer, printed: int, options: ConsumeOptions, ends: Mapping[TopicPartition, int]
-) -> bool:
-    """Return whether the count limit is reached or, with -e, all assigned partitions have been read to their end."""
-    if options.limit is not None and printed >= options.limit:
-        return True
+async def _is_at_end(consumer: Consumer, options: ConsumeOptions, ends: Mapping[TopicPartition, int]) -> bool:
+    """Return whether, with -e, all assigned partitions have been read to their end."""
     if not options.exit_at_end or not consumer.assignment:
         return False
     for partition in sorted(consumer.assignment):
@@ -182,15 +223,6 @@ async def _poll(
         consumer.pause(*{TopicPartition(*record[:2]) for record in past_end})
         records = [record for record in records if record.offset < ends.get(TopicPartition(*record[:2]), 0)]
     return records
-
-
-def _print(records: list[ConsumerRecord], render: FilteredRender, remaining: int | None) -> int:
-    """Print up to `remaining` records, and return their number."""
-    lines = list(islice((line for line in map(render, records) if line is not None), remaining))
-    if lines:
-        sys.stdout.buffer.write(b"".join(lines))
-        sys.stdout.buffer.flush()
-    return len(lines)
 
 
 add_former_names(__name__)

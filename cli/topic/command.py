@@ -7,6 +7,7 @@ import click
 
 from cli import failures
 from cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options, throttle_option
+from tools.reports.config_units import without_units
 
 #: The topics that hold the state of the cluster or of its schema registry, and what deleting them costs.
 _INTERNAL: Final = {
@@ -21,9 +22,9 @@ _CONFIG: Final = click.option(
     "--config",
     "configs",
     multiple=True,
-    callback=parse_assignments,
+    callback=lambda *arguments: tuple(without_units(dict(parse_assignments(*arguments))).items()),
     metavar="KEY=VALUE",
-    help="Set a topic key; may be repeated.",
+    help="Set a topic key, also with a unit such as 7d or 10GiB; may be repeated.",
 )
 
 
@@ -68,7 +69,7 @@ def create(
 
     \b
       blumfeld topic create orders
-      blumfeld topic create orders -p 12 -r 3 --set retention.ms=86400000
+      blumfeld topic create orders -p 12 -r 3 --set retention.ms=1d
       blumfeld topic create ledger --set flush.messages=1      flush before acknowledging
       blumfeld topic create users --set cleanup.policy=compact
     """

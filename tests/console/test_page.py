@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import time
 from pathlib import Path
 
 import pytest
@@ -403,6 +404,99 @@ def test_records_have_decodings_columns_a_sample_and_links_to_their_schema(lab, 
     expect(page.locator(".record").first).to_contain_text('{"sums":[]}')
     page.get_by_role("link", name="schemas", exact=True).click()
     expect(page.locator("tbody a")).to_have_text(["counts-value"])
+
+
+def test_one_click_finds_an_early_record_and_all_matches_are_counted_exported_and_copied(lab, page):
+    cluster, console = lab
+    for name in ("orders", "failed"):
+        cluster.create_topic(name)
+    with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        for number in range(25_000):
+            status = "paid" if number % 400 else f"={MARKUP}"
+            producer.send("orders", json.dumps({"status": status}), key=f"order-{number}")
+    page.goto(f"{console.url}#/topics/orders")
+    page.get_by_label("Where").fill("status != 'paid'")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("alert")).to_contain_text("is not understood")
+    page.get_by_label("Where").fill("@.value.staus != 'paid'")
+    page.get_by_label("Exact key").fill("order-19")
+    page.keyboard.press("Enter")
+    expect(page.get_by_text("1 record shown, 25,000 read, back to the beginning")).to_be_visible()
+    expect(page.get_by_role("alert")).to_contain_text("had @.value.staus")
+
+    page.get_by_label("Exact key").fill("")
+    page.get_by_label("Where").fill("@.value.status != 'paid'")
+    page.get_by_label("Columns").fill("status")
+    page.keyboard.press("Enter")
+    button(page, "Count by").click()
+    page.keyboard.type("status\n")
+    expect(page.get_by_role("row", name=f"={MARKUP} 63 100.0 %")).to_be_visible()
+    with page.expect_download() as download:
+        button(page, "Export CSV").click()
+    rows = Path(download.value.path()).read_text().splitlines()
+    assert (len(rows), rows[1].endswith(f'"order-0","\'={MARKUP}"')) == (64, True)
+    button(page, "Copy to").click()
+    page.keyboard.type("failed\n")
+    button(page, "Copy now").click()
+    expect(page.get_by_text("Done: sent 63 records")).to_be_visible()
+
+
+def test_dead_letters_are_grouped_and_sent_back_after_one_was_repaired(lab, page):
+    cluster, console = lab
+    for name in ("tasks", "tasks-dlt"):
+        cluster.create_topic(name)
+    with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        for number in range(502):
+            error = f"Timeout after {number} ms" if number else MARKUP
+            headers = {"__streams.errors.topic": "tasks", "__streams.errors.message": error}
+            producer.send("tasks-dlt", f'{{"id": {2**60 + number}}}', headers=headers)
+    page.goto(f"{console.url}#/topics/tasks-dlt/dead-letters")
+    page.get_by_role("row", name="<img src=x").get_by_role("link", name="0 @ 0").click()
+    page.locator(".record summary").first.click()
+    button(page, "Repair and send back").click()
+    expect(page.locator("dialog textarea")).to_have_value(f'{{"id": {2**60}}}')
+    page.locator("dialog textarea").fill("repaired")
+    button(page, "Send").click()
+    expect(page.get_by_role("dialog")).to_have_count(0)
+
+    page.get_by_role("link", name="dead letters").click()
+    expect(page.get_by_role("row", name="onerror=alert(#)> tasks 0 1")).to_be_visible()
+    page.get_by_label("Timeout after # ms").check()
+    button(page, "Send 501 records back").click()
+    button(page, "Send").click()
+    expect(page.get_by_role("row", name="Timeout after # ms tasks 0 501")).to_be_visible()
+    values = blumfeld("consume", "tasks", "--until", "end", "-b", cluster.bootstrap).stdout.splitlines()
+    assert values == ["repaired", *(f'{{"id": {2**60 + number}}}' for number in range(1, 502))]
+
+
+def test_a_compacted_topic_is_a_table_with_histories_and_its_use_is_listed(lab, page):
+    cluster, console = lab
+    configs = {"cleanup.policy": "compact", "min.compaction.lag.ms": "7d"}
+    console.post("topic/create", name="users", partitions=1, replicas=3, configs=configs)
+    with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        for key, value in ("bo", "old"), ("al", "gone"), ("bo", "new"), ("al", None), ("bob", "other"):
+            producer.send("users", value, key=key, timestamp_ms=round(time.time() * 1000) - 2 * 3_600_000)
+    console.post("group/seek", name="mailer", topic="users", to="2")
+    page.goto(f"{console.url}#/topics/users/latest")
+    expect(page.locator(".record code")).to_have_text(["bo", "new", "bob", "other"])
+    page.locator(".record summary").first.click()
+    page.get_by_role("link", name="History of this key").click()
+    expect(page.locator(".record code")).to_have_text(["bo", "new", "bo", "old"])
+
+    page.get_by_role("link", name="configuration").click()
+    page.get_by_label("Search the settings").fill("stays uncompacted")
+    expect(page.get_by_role("row", name="604800000 7 days")).to_be_visible()
+    expect(page.locator("tbody tr")).to_have_count(2)
+    page.get_by_role("link", name="Topics", exact=True).first.click()
+    row = page.get_by_role("row", name=re.compile(r"^users 1 3 2 hours ago \S+ compacted mailer"))
+    row.get_by_role("link", name="mailer").click()
+    page.get_by_role("row", name="users/0 2 5 3 2 hours").get_by_role("link", name="2", exact=True).click()
+    expect(page.locator(".record").first).to_contain_text("0 @ 2")
+
+    button(page, "Empty topic").click()
+    page.get_by_label("Type the name").fill("users")
+    button(page, "Empty").click()
+    expect(page.get_by_text("No records")).to_be_visible()
 
 
 def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, page):

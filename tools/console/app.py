@@ -17,13 +17,15 @@ from client.schemas.registry import SchemaRegistryError
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 from cluster.wire.primitives import EncodeError
-from tools.console import groups, overview, records, schemas, topics
+from tools.console import groups, overview, records, replays, schemas, summaries, topics
 from tools.console.session import Session
 from tools.http.access import AccessPolicy
 from tools.http.arguments import Arguments, BadRequest
 from tools.http.server import BODY_BYTES_MAX as BODY_BYTES_MAX
 from tools.http.server import error_response, guard, read_json
+from tools.replay.editing import EditError
 from tools.reports.errors import ErrorKind, kind_of
+from tools.search.content import FilterError
 
 Handler = Callable[[Session, Arguments], Awaitable[Any]]
 
@@ -35,6 +37,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "load/start"): overview.start_load,
     ("POST", "load/stop"): overview.stop_load,
     ("GET", "topics"): topics.list_topics,
+    ("GET", "topics/activity"): topics.activity,
     ("GET", "topic"): topics.describe_topic,
     ("GET", "topic/partitions"): topics.partitions,
     ("GET", "topic/history"): topics.history,
@@ -48,6 +51,15 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "records/search"): records.search,
     ("POST", "records/export"): records.export,
     ("POST", "records/send"): records.send,
+    ("POST", "records/count"): summaries.count,
+    ("POST", "records/export-all"): summaries.export,
+    ("POST", "records/latest"): summaries.latest,
+    ("POST", "scan/advance"): summaries.advance,
+    ("POST", "scan/stop"): summaries.stop,
+    ("GET", "replay/value"): replays.value_text,
+    ("POST", "replay/preview"): replays.preview,
+    ("POST", "replay/send"): replays.send,
+    ("POST", "replay/send-one"): replays.send_one,
     ("GET", "subjects"): schemas.list_subjects,
     ("GET", "subject"): schemas.describe_subject,
     ("POST", "subject/check"): schemas.check,
@@ -57,6 +69,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "subject/delete"): schemas.delete,
     ("GET", "groups"): groups.list_groups,
     ("GET", "group"): groups.describe_group,
+    ("GET", "group/time-lag"): groups.time_lag,
     ("POST", "group/seek"): groups.seek,
     ("POST", "group/delete"): groups.delete,
     ("GET", "transactions"): groups.open_transactions,
@@ -82,7 +95,7 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
         async with asyncio.timeout(_REQUEST_TIMEOUT_S):
             values = await read_json(request) if request.method == "POST" else request.query_params
             return JSONResponse(await handler(session, Arguments(values)))
-    except (BadRequest, ConfigError, EncodeError, ClientDisconnect) as error:
+    except (BadRequest, FilterError, EditError, ConfigError, EncodeError, ClientDisconnect) as error:
         return error_response(400, str(error))
     except KafkaError as error:
         return error_response(_STATUSES[kind_of(error)], session.format_error(error))

@@ -20,6 +20,7 @@ from tools.http.arguments import Arguments, BadRequest
 from tools.offset_search import offsets_at
 from tools.positions import Position, PositionError, Since, parse_position
 from tools.reports.groups import LagView, format_partitions, group_json, is_partial, lag_json, share_group_json, totals
+from tools.reports.time_lag import oldest_unread_ages
 
 #: Lists show at most this many groups or transactions, as each needs requests of its own.
 _LISTED_MAX: Final = 100
@@ -75,6 +76,14 @@ async def describe_group(session: Session, arguments: Arguments) -> dict[str, An
     if others := {TopicPartition(row.topic, row.partition) for row in rows if row.topic in topics} - counted:
         view["in_words"].append(f"the lag leaves out {format_partitions(others)}, where the group has no offset")
     return view
+
+
+async def time_lag(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the age in ms of a consumer group's oldest unread record in each `topic/partition` where that is known."""
+    lags = await (await session.reachable_admin()).group_lag(arguments.text("name"))
+    async with session.searches:
+        ages = await oldest_unread_ages(session.config_for(CONSUMER_KEYS) | {"allow.auto.create.topics": False}, lags)
+    return {"ages": {f"{key.topic}/{key.partition}": age_ms for key, age_ms in ages.items()}}
 
 
 async def _group_config(admin: Admin, name: str) -> dict[str, str | None] | None:

@@ -7,29 +7,31 @@ import heapq
 import time
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
 from cluster.ids import TopicPartition
-from tools.console.decoding import AUTOMATIC, DecodedRecord, Decodings, RecordDecoding
 from tools.console.record_views import record_view
-from tools.reports.record_filter import RecordFilter
+from tools.search.decoding import AUTOMATIC, DecodedRecord, Decodings, RecordDecoding
+from tools.search.scan import Scan
+from tools.search.selection import Selection
 
 RESULTS_MAX: Final = 50
 #: A scan returns after this time, with what it has found so far. One that looks for the newest records gets longer,
 #: because it finds them last.
 _FORWARD_S: Final = 2.0
 _BACKWARD_S: Final = 10.0
-#: A filtered search of the newest records covers about this many.
+#: A filtered search of the newest records covers about this many in a step. Without a match, it steps on for a time.
 _NEWEST_SEARCHED: Final = 20_000
+_STEPS_BACK_S: Final = 1.0
 
 Offsets = Mapping[TopicPartition, int]
 
 
 class Match(NamedTuple):
-    #: The partition's highest timestamp so far. Sorting by it keeps each partition in the order of its offsets.
+    #: The highest timestamp of the partition's matches so far. Sorting by it keeps the order of the offsets.
     time_ms: int
     partition: int
     offset: int
@@ -48,9 +50,6 @@ class Page:
     scanned: Counter[TopicPartition] = field(default_factory=Counter)
     #: The matches that were dropped for newer ones. They are below `starts`.
     omitted: int = 0
-    #: The records that the filter rejected although it could not read them, and the reason for the last one.
-    undecoded: int = 0
-    decoding_problem: str = ""
 
     @property
     def remaining(self) -> int:
@@ -73,7 +72,7 @@ class Scanner:
 
     consumer: Consumer
     decoding: RecordDecoding
-    wanted: RecordFilter
+    wanted: Selection
     decodings: Decodings = AUTOMATIC
 
     async def forward(self, starts: Offsets, ends: Offsets, *, keep_newest: bool) -> Page:
@@ -90,7 +89,9 @@ class Scanner:
         offsets = RESULTS_MAX if self.wanted.is_empty else max(RESULTS_MAX, _NEWEST_SEARCHED // len(ends))
         starts = {key: max(beginnings[key], end - offsets) for key, end in ends.items()}
         page = await self._scan(starts, ends, deadline_s, keep_newest=True)
-        while self.wanted.is_empty and not page.remaining:
+        if not self.wanted.is_empty:
+            return await self._step_back(page, beginnings, offsets, deadline_s)
+        while not page.remaining:
             short = [key for key in ends if page.scanned[key] < RESULTS_MAX and starts[key] > beginnings[key]]
             if not short:
                 break
@@ -102,32 +103,28 @@ class Scanner:
             page = wider
         return page
 
+    async def _step_back(self, page: Page, beginnings: Offsets, offsets: int, deadline_s: float) -> Page:
+        """Extend a page without matches to older records, so that a long search needs few requests."""
+        last_step_s = time.monotonic() + _STEPS_BACK_S
+        while not page.matches and not page.remaining and page.starts != beginnings and time.monotonic() < last_step_s:
+            starts = {key: max(beginnings[key], start - offsets) for key, start in page.starts.items()}
+            older = await self._scan(starts, page.starts, deadline_s, keep_newest=True)
+            if older.remaining:
+                break
+            page = replace(older, cursor=page.cursor, ends=page.ends, scanned=page.scanned + older.scanned)
+        return page
+
     async def _scan(self, starts: Offsets, ends: Offsets, deadline_s: float, *, keep_newest: bool) -> Page:
-        consumer, page = self.consumer, Page(starts=dict(starts), cursor=dict(starts), ends=ends)
-        unfinished = {partition for partition, offset in starts.items() if offset < ends[partition]}
-        consumer.assign(unfinished)
-        for partition in unfinished:
-            consumer.resume(partition)
-            consumer.seek(partition, starts[partition])
-        times_ms: dict[TopicPartition, int] = {}
-        while unfinished and time.monotonic() < deadline_s:
-            polled = await consumer.poll(100, max_records=2000)
-            records = [each for each in polled if each.offset < ends[TopicPartition(each.topic, each.partition)]]
-            for record, decoded in zip(records, await self.decoding.decode(records, self.decodings), strict=True):
-                partition = TopicPartition(record.topic, record.partition)
-                page.scanned[partition] += 1
-                page.cursor[partition] = record.offset + 1
-                times_ms[partition] = max(record.timestamp, times_ms.get(partition, -1))
-                if self.wanted.matches(decoded.applied_to(record)):
-                    page.add(times_ms[partition], record, decoded)
-                    if not keep_newest and len(page.matches) == RESULTS_MAX:
-                        return page
-                elif problem := decoded.problem_for(self.wanted):
-                    page.undecoded, page.decoding_problem = page.undecoded + 1, problem
-            # The position also moves past transaction markers and aborted records.
-            for partition in list(unfinished):
-                page.cursor[partition] = min(await consumer.position(partition), ends[partition])
-                if page.cursor[partition] == ends[partition]:
-                    unfinished.remove(partition)
-                    consumer.pause(partition)
+        scan = Scan(self.consumer, starts, ends)
+        page = Page(starts=dict(starts), cursor=scan.cursor, ends=ends, scanned=scan.read)
+        times_ms: dict[int, int] = {}
+        while not scan.is_done and time.monotonic() < deadline_s:
+            records = await scan.poll()
+            limit = None if keep_newest else RESULTS_MAX - len(page.matches)
+            matches = await self.decoding.select(records, self.wanted, self.decodings, limit)
+            for _, record, decoded in matches:
+                times_ms[record.partition] = max(record.timestamp, times_ms.get(record.partition, -1))
+                page.add(times_ms[record.partition], record, decoded)
+            if len(matches) == limit:
+                scan.stop_before(records[matches[-1].number + 1 :])
         return page

@@ -6,7 +6,8 @@ from typing import Any, Final
 
 from client.consumer.record_reader import ConsumerRecord
 from cluster.diagnostics.printable import printable
-from tools.console.decoding import NOT_DECODED, DecodedRecord, Outcome, Plain
+from tools.replay.dead_letters import dead_letter_of
+from tools.search.decoding import NOT_DECODED, DecodedRecord, Outcome, Plain
 
 #: A list of records has at most this much of a value, and of a key or a header.
 VALUE_BYTES_MAX: Final = 16 * 1024
@@ -23,6 +24,7 @@ def record_view(record: ConsumerRecord, decoded: DecodedRecord = NOT_DECODED) ->
         {"name": printable(name[:_FIELD_BYTES_MAX]), "value": bytes_view(value, _FIELD_BYTES_MAX)}
         for name, value in record.headers[:_HEADERS_MAX]
     ]
+    letter = dead_letter_of(record)
     return {
         "partition": record.partition,
         "offset": record.offset,
@@ -31,6 +33,7 @@ def record_view(record: ConsumerRecord, decoded: DecodedRecord = NOT_DECODED) ->
         "value": field_view(record.value, decoded.value, VALUE_BYTES_MAX),
         "headers": headers,
         "header_count": len(record.headers),
+        "origin": letter and printable(letter.origin.topic),
     }
 
 

@@ -12,21 +12,22 @@ from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.network.metadata import NO_LEADER
 from client.producer.partitioner import partition_by_name
 from client.producer.producer import Producer
-from client.schemas.records.as_json import Decoded, json_encoder
-from client.wording import count, join_ids
+from client.schemas.records.as_json import json_encoder
+from client.wording import join_ids
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition, format_uuid
 from cluster.records.record import Headers
-from tools.console.decoding import NOT_DECODED, DecodedRecord, decodings_of, readable
+from tools.console.decoding import decodings_of
 from tools.console.groups import position_of
 from tools.console.record_scan import RESULTS_MAX, Offsets, Page, Scanner
 from tools.console.record_views import VALUE_BYTES_MAX, bytes_view, field_view, record_view
+from tools.console.search_arguments import selection_of, until_of
 from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
-from tools.offset_search import offsets_at
 from tools.positions import AtOffset, Position, Since
 from tools.reports.record_filter import RecordFilter
-from tools.reports.records import render_json
+from tools.search.decoding import NOT_DECODED, DecodedRecord
+from tools.search.scan import offsets_within
 
 #: The names that were released in this module stay importable.
 __all__ = ["RESULTS_MAX", "VALUE_BYTES_MAX", "RecordFilter", "bytes_view", "record_view"]
@@ -45,19 +46,13 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
     The result's `cursor` continues the search, and its `before` goes back. That is None at the beginning of the logs.
     """
     topic = arguments.text("topic")
-    wanted = RecordFilter(
-        key=arguments.text("key", "").encode(),
-        header=arguments.text("header", ""),
-        text=arguments.text("text", "").encode(),
-        field=arguments.text("field", ""),
-        ignores_case=arguments.flag("ignore_case"),
-    )
+    wanted = selection_of(arguments)
     position = None if arguments.text("from", "newest") == "newest" else position_of(arguments, "from")
-    config = _consumer_settings(session, uncommitted=arguments.flag("uncommitted"))
+    config = consumer_settings(session, uncommitted=arguments.flag("uncommitted"))
     cluster = Cluster(consumer_config(config))
     async with (
         Consumer(config, cluster=cluster) as consumer,
-        Consumer(_consumer_settings(session, uncommitted=True), cluster=cluster) as uncommitted,
+        Consumer(consumer_settings(session, uncommitted=True), cluster=cluster) as uncommitted,
         session.searches,
     ):
         numbers = list((await consumer.partitions_for(topic)).partitions)
@@ -73,16 +68,16 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         beginnings, ends = await consumer.beginning_offsets(keys), await consumer.end_offsets(keys)
         high_watermarks = await uncommitted.end_offsets(keys)
         scanner = Scanner(consumer, session.decoding, wanted, decodings_of(arguments))
-        page = await _read_page(scanner, arguments, position, beginnings, ends)
+        until = await offsets_within(consumer, until_of(arguments), ends)
+        limits = {key: max(end, beginnings[key]) for key, end in until.items()}
+        page = await _read_page(scanner, arguments, position, beginnings, limits)
         # An end that has moved meanwhile would look like an open transaction, so the stable ends are read last.
         has_gap = any(high_watermarks[key] > end for key, end in ends.items())
         stable = await consumer.end_offsets(keys) if has_gap else ends
     warnings = [_describe_offline(topic, offline)] if offline else []
     warnings += [describe_unconfirmed(unconfirmed)] if unconfirmed else []
     warnings += await _waits_for_store(session, page)
-    if page.undecoded:
-        records = count(page.undecoded, "record")
-        warnings.append(f"the filters saw only the stored bytes of {records}: {page.decoding_problem}")
+    warnings += wanted.undecoded_notes()
     cursor, has_older = arguments.offsets("cursor"), any(page.starts[key] > beginnings[key] for key in keys)
     return {
         "records": [match.view for match in sorted(page.matches)],
@@ -98,6 +93,9 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         "from_ms": position.timestamp_ms if isinstance(position, Since) else None,
         "topic_id": format_uuid(metadata.topic_id),
         "warning": "; ".join(warnings) or None,
+        "notes": wanted.notes(),
+        "findings": wanted.counts,
+        "decoding_problem": wanted.decoding_problem,
     }
 
 
@@ -129,7 +127,7 @@ async def _read_page(
         # An offset need not exist in every partition.
         starts = within_logs({key.partition: position.offset for key in ends})
     else:
-        starts = await offsets_at(scanner.consumer, position, ends)
+        starts = await offsets_within(scanner.consumer, position, ends)
     return await scanner.forward(starts, ends, keep_newest=position is None)
 
 
@@ -143,7 +141,7 @@ def _describe_offline(topic: str, numbers: list[int]) -> str:
     return f"the records of {topic} in {partitions} cannot be read, because there is no leader"
 
 
-def _consumer_settings(session: Session, *, uncommitted: bool) -> dict[str, Setting]:
+def consumer_settings(session: Session, *, uncommitted: bool) -> dict[str, Setting]:
     return session.config_for(CONSUMER_KEYS) | {
         "allow.auto.create.topics": False,
         "auto.offset.reset": "earliest",
@@ -155,7 +153,7 @@ def _consumer_settings(session: Session, *, uncommitted: bool) -> dict[str, Sett
 
 async def long_value(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return a longer view of one record's value than a search does."""
-    record = await _record_at(session, arguments)
+    record = await record_at(session, arguments)
     [decoded] = await session.decoding.decode([record], decodings_of(arguments))
     return {"value": field_view(record.value, decoded.value, _SHOWN_BYTES_MAX)}
 
@@ -168,16 +166,13 @@ async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
         decoded = [NOT_DECODED] * len(records)
     else:
         decoded = await session.decoding.decode(records, decodings_of(arguments))
-    return {"text": b"".join(map(_json_line, records, decoded)).decode(), "missing": len(positions) - len(records)}
+    return {
+        "text": b"".join(map(DecodedRecord.json_line, decoded, records)).decode(),
+        "missing": len(positions) - len(records),
+    }
 
 
-def _json_line(record: ConsumerRecord, decoded: DecodedRecord) -> bytes:
-    record = record._replace(key=readable(record.key, decoded.key), value=readable(record.value, decoded.value))
-    schemas = {field: each.origin() for field, each in decoded._asdict().items() if isinstance(each, Decoded)}
-    return render_json(record, schemas)
-
-
-async def _record_at(session: Session, arguments: Arguments) -> ConsumerRecord:
+async def record_at(session: Session, arguments: Arguments) -> ConsumerRecord:
     position = arguments.number("partition", high=INT32_MAX), arguments.number("offset")
     return (await _records_at(session, arguments, [position]))[0]
 
@@ -192,7 +187,7 @@ async def _records_at(
     topic = arguments.text("topic")
     found: dict[tuple[int, int], ConsumerRecord] = {}
     size_bytes = 0
-    config = _consumer_settings(session, uncommitted=True)
+    config = consumer_settings(session, uncommitted=True)
     cluster = Cluster(consumer_config(config))
     async with Consumer(config, cluster=cluster) as consumer, session.searches:
         await confirm_leaders(cluster, [topic])
@@ -252,7 +247,7 @@ async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Send the key, value and headers of a record to the topic `to`. In its own topic, it keeps its partition."""
     topic = arguments.text("to")
     await _partition_count(session, topic)
-    record = await _record_at(session, arguments)
+    record = await record_at(session, arguments)
     partition = record.partition if topic == record.topic else None
     return await _produce(session, topic, partition, record.key, record.value, record.headers)
 

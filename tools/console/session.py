@@ -10,12 +10,14 @@ from client.admin.admin import Admin
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
 from client.network.client import Cluster
 from cluster.errors import KafkaError
-from tools.console.decoding import RecordDecoding
 from tools.console.load import LoadRunner
 from tools.console.node_control import NodeControl
+from tools.console.scans import Scans
 from tools.monitor.monitor import Monitor
 from tools.registry_target import RegistryTarget
 from tools.reports.errors import describe_error
+from tools.search.decoding import RecordDecoding
+from tools.test_support.topics import TopicAdmin
 
 #: The monitor stops when no page has asked for its data for this long.
 _IDLE_S: Final = 15.0
@@ -41,6 +43,7 @@ class Session:
         self.monitor = Monitor(self._admin_config)
         self.load = LoadRunner(self._config, self.monitor, self.format_error)
         self.searches = asyncio.Semaphore(_SEARCHES_MAX)
+        self.scans = Scans()
         self._cluster = Cluster(client_config(self._admin_config))
         self._cluster.falls_back = True
         self._viewed_s = 0.0
@@ -52,6 +55,10 @@ class Session:
         """The client for the user's requests. It prefers the broker from which the monitor reads metadata."""
         self._cluster.preferred_broker = self.monitor.source
         return Admin(cluster=self._cluster)
+
+    @property
+    def topic_admin(self) -> TopicAdmin:
+        return TopicAdmin(cluster=self._cluster)
 
     def format_error(self, error: KafkaError) -> str:
         return describe_error(error, self.local_directory)
@@ -85,6 +92,7 @@ class Session:
         finally:
             task.cancel()
             await asyncio.wait([task])
+            await self.scans.close()
             await self.load.close()
             await self.monitor.close()
             await self._cluster.close()

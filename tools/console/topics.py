@@ -1,11 +1,10 @@
 """The API of the topic pages: list, describe, create, change and delete."""
 
 from dataclasses import asdict
-from itertools import groupby
+from itertools import chain, groupby, islice
 from typing import Any, Final
 
 from client.admin.admin import (
-    HIGH_WATERMARK,
     AlterOperation,
     ConfigChange,
     ConfigResource,
@@ -15,7 +14,8 @@ from client.admin.admin import (
 )
 from client.admin.health import PartitionState
 from client.admin.topic_defaults import with_safe_min_isr
-from client.offsets import EARLIEST
+from client.offsets import EARLIEST, MAX_TIMESTAMP
+from cluster.config.keys import TOPIC_KEYS
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from tools.console.overview import UNKNOWN, partition_page
@@ -23,11 +23,16 @@ from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.mirror.status import describe_mirrors
 from tools.monitor.snapshot import Snapshot
+from tools.reports.config_units import without_units
 from tools.reports.tiers import topic_tiers
 from tools.reports.topics import describe_topic_view
 
 _DECISIONS_SHOWN: Final = 50
+_RETENTION_KEYS: Final = ("cleanup.policy", "retention.ms", "retention.bytes")
 _OFFSETS_TIMEOUT_MS: Final = 1500
+#: `activity` looks at this many topics, and for the last write at this many partitions.
+_ACTIVE_TOPICS_MAX: Final = 50
+_ACTIVE_PARTITIONS_MAX: Final = 2000
 
 
 async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -40,6 +45,7 @@ async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
         rows = list(group)
         sizes = [row.size_bytes for row in rows if row.size_bytes is not None]
         logs = [log for row in rows if (log := tiered.get(TopicPartition(name, row.partition))) is not None]
+        ends = [row.high_watermark for row in rows if row.high_watermark is not None]
         state = max((row.state for row in rows), key=list(PartitionState).index)
         topics.append(
             {
@@ -48,10 +54,38 @@ async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
                 "partitions": len(rows),
                 "replicas": max(len(row.replicas) for row in rows),
                 "size_bytes": sum(sizes) if len(sizes) == len(rows) else None,
+                "end_offsets": sum(ends) if len(ends) == len(rows) and monitor.error is None else None,
                 "is_tiered": bool(logs),
                 "remote_bytes": sum(log.remote_bytes for log in logs) if len(logs) == len(rows) else None,
                 "has_tiering_problem": any(log.problems for log in logs),
                 "state": state if monitor.error is None else UNKNOWN,
+            }
+        )
+    return {"topics": topics, "time_ms": snapshot and snapshot.time_ms}
+
+
+async def activity(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the newest timestamp and the retention of the topics in `names`, which has commas between them."""
+    admin, names = await session.reachable_admin(), arguments.text("names").split(",")[:_ACTIVE_TOPICS_MAX]
+    snapshot = session.monitor.snapshot
+    keys = {
+        topic.name: [TopicPartition(topic.name, number) for number in topic.partitions]
+        for topic in (snapshot.health.topics if snapshot else ())
+        if topic.name in names
+    }
+    wanted = dict.fromkeys(islice(chain(*sorted(keys.values(), key=len)), _ACTIVE_PARTITIONS_MAX), MAX_TIMESTAMP)
+    found = await admin.list_offsets(wanted, timeout_ms=_OFFSETS_TIMEOUT_MS)
+    resources = [ConfigResource(ResourceType.TOPIC, name) for name in keys]
+    topics = []
+    for resource, entries in (await admin.describe_configs(resources, names=_RETENTION_KEYS)).items():
+        results = [found.get(key) for key in keys[resource.name]]
+        times_ms = [each.timestamp for each in results if each is not None and not isinstance(each, KafkaError)]
+        topics.append(
+            {
+                "name": resource.name,
+                # -1 stands for no record with a timestamp, and None for unknown.
+                "newest_ms": max(times_ms, default=-1) if len(times_ms) == len(results) else None,
+                "retention": {} if isinstance(entries, KafkaError) else {each.name: each.value for each in entries},
             }
         )
     return {"topics": topics}
@@ -104,7 +138,12 @@ async def describe_topic(session: Session, arguments: Arguments) -> dict[str, An
         "guarantee": view.guarantee,
         "mirror": [] if mirror is None else mirror.describe(),
         "configs": [
-            {"name": entry.name, "value": entry.value, "overridden": entry.source is ConfigSource.TOPIC}
+            {
+                "name": entry.name,
+                "value": entry.value,
+                "overridden": entry.source is ConfigSource.TOPIC,
+                "doc": TOPIC_KEYS[entry.name].doc if entry.name in TOPIC_KEYS else None,
+            }
             for entry in view.configs
         ],
     }
@@ -121,7 +160,7 @@ async def history(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def create(session: Session, arguments: Arguments) -> dict[str, Any]:
     name, replicas = arguments.text("name"), arguments.number("replicas", low=1, high=2**15 - 1)
-    configs = {key: value or "" for key, value in arguments.texts("configs").items()}
+    configs = without_units({key: value or "" for key, value in arguments.texts("configs").items()})
     count = arguments.number("partitions", low=1, high=INT32_MAX)
     topic = NewTopic(name=name, partitions=count, replication_factor=replicas, configs=configs)
     await session.admin.create_topic(await with_safe_min_isr(session.admin, topic))
@@ -134,7 +173,7 @@ async def configure(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Set config keys of a topic. A null value resets a key to its default."""
     changes = [
         ConfigChange(key, value, AlterOperation.DELETE if value is None else AlterOperation.SET)
-        for key, value in arguments.texts("configs").items()
+        for key, value in without_units(arguments.texts("configs")).items()
     ]
     await session.admin.alter_configs(ConfigResource(ResourceType.TOPIC, arguments.text("name")), changes)
     session.monitor.hurry()
@@ -152,10 +191,8 @@ async def grow(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def empty(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Delete all records of a topic."""
-    keys = await _partitions_of_user_topic(session, arguments.text("name"))
-    for result in (await session.admin.delete_records(dict.fromkeys(keys, HIGH_WATERMARK))).values():
-        if isinstance(result, KafkaError):
-            raise result
+    await _partitions_of_user_topic(session, name := arguments.text("name"))
+    await session.topic_admin.clear(name)
     session.monitor.hurry()
     return {}
 

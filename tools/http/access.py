@@ -13,7 +13,14 @@ from urllib.parse import urlsplit
 
 from cluster.config.addresses import is_loopback
 
-_READING_POSTS: Final = ("/api/records/search", "/api/records/export", "/api/subject/check")
+_READING_POSTS: Final = (
+    *(f"/api/records/{name}" for name in ("search", "export", "export-all", "count", "latest")),
+    "/api/replay/preview",
+    # A read-only console starts no scan that writes.
+    "/api/scan/advance",
+    "/api/scan/stop",
+    "/api/subject/check",
+)
 
 
 class Refusal(NamedTuple):

@@ -67,6 +67,10 @@ class Arguments:
         items = self._object(name).items()
         return {_number(name, key, 0, INT32_MAX): _number(name, value, 0, _INT64_MAX) for key, value in items}
 
+    def counts(self, name: str) -> dict[str, int]:
+        """Return an object whose values are whole numbers."""
+        return {_text(name, key): _number(name, value, 0, _INT64_MAX) for key, value in self._object(name).items()}
+
     def _pairs(self, name: str) -> list[list[Any]]:
         items = self._values.get(name)
         if not isinstance(items, list) or not all(isinstance(item, list) and len(item) == 2 for item in items):

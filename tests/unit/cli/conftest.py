@@ -19,6 +19,7 @@ from cli.quota.command import quota
 from cli.records.cat import cat
 from cli.records.consume import consume
 from cli.records.produce import produce
+from cli.records.replay import replay
 from cli.topic.command import topic
 from cli.transaction.command import transaction
 from cli.user.command import user
@@ -34,6 +35,7 @@ COMMANDS: dict[str, click.Command] = {
     "produce": produce,
     "consume": consume,
     "cat": cat,
+    "replay": replay,
     "user": user,
     "acl": acl,
     "quota": quota,

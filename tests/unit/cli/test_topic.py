@@ -338,3 +338,9 @@ def test_a_refused_deletion_of_records_names_the_cleanup_policy(fake, run):
     fake.script(DELETE_RECORDS, refuse)
     result = run("topic", "delete-records", "prices", "--before", "end")
     assert (result.exit_code, "cleanup.policy=compact" in result.stderr) == (4, True)
+
+
+def test_a_setting_may_have_a_unit(fake, run):
+    topic = fake.add_topic("orders")
+    assert run("topic", "alter", "orders", "--set", "retention.ms=7d").exit_code == 0
+    assert topic.configs == {"retention.ms": "604800000"}

@@ -18,6 +18,12 @@ export function bytes(size) {
 
 export const duration = (ms) => (ms < 10_000 ? `${number(Math.round(ms))} ms` : `${number(Math.round(ms / 1000))} s`);
 
+/** A time span in its largest whole unit, such as "3 hours". */
+export function age(ms) {
+  const [unit, size] = Object.entries(UNITS_MS).find(([, each]) => ms >= each) ?? ["second", 1000];
+  return count(Math.floor(ms / size), unit);
+}
+
 /** The local time with milliseconds, preceded by the date unless it is today. */
 export function time(ms) {
   const date = new Date(ms);

@@ -3,6 +3,7 @@
 import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
+import { tabAddress } from "./search_form.js";
 import {
   card,
   changeButton,
@@ -100,7 +101,9 @@ function deliveryCard(config) {
   const settings = {
     "Lock duration": format.duration(Number(config["share.record.lock.duration.ms"])),
     "Delivery limit": config["share.delivery.count.limit"] ?? "–",
-    "Dead-letter topic": deadLetters ? link("topics", deadLetters) : "none",
+    "Dead-letter topic": deadLetters
+      ? [link("topics", deadLetters), " · ", h("a", { href: tabAddress(deadLetters, "dead-letters", {}) }, "by error")]
+      : "none",
     "Start in a new partition": config["share.auto.offset.reset"],
   };
   const rows = Object.entries(settings).map(([label, value]) => [label, label, value]);
@@ -117,7 +120,34 @@ export function groupPage({ show, guard, signal }, name) {
     },
     () => refresh(),
   );
-  const refresh = poll(signal, 2000, () => guard(async () => render(await get("group", { name }))));
+  /** `topic/partition` -> the age of its oldest unread record. That takes a fetch, so it is asked for less often. */
+  let ages = {};
+  let latest;
+  const refreshAges = poll(signal, 5000, async () => {
+    if (!latest?.total_lag || latest.type === "share") return;
+    ({ ages } = await get("group/time-lag", { name }).catch(() => ({ ages: {} })));
+    if (!signal.aborted) render(latest);
+  });
+  const refresh = poll(signal, 2000, () =>
+    guard(async () => {
+      const isFirst = !latest;
+      latest = await get("group", { name });
+      render(latest);
+      if (isFirst) refreshAges();
+    }),
+  );
+
+  function behind({ topic, partition, lag }) {
+    const ageMs = ages[`${topic}/${partition}`];
+    return lag > 0 && ageMs != null ? format.age(ageMs) : "–";
+  }
+
+  /** The offset where the group stands links to its record. */
+  function numberCell(each, key) {
+    const text = format.number(each[key]);
+    if (!["current_offset", "start_offset"].includes(key) || !(each[key] >= 0 && each.lag > 0)) return text;
+    return h("a", { href: tabAddress(each.topic, "records", { partition: each.partition, from: each[key] }) }, text);
+  }
 
   function render(group) {
     const assignment = (member) =>
@@ -136,8 +166,8 @@ export function groupPage({ show, guard, signal }, name) {
     const offsetRow = (each) => [
       `${each.topic}/${each.partition}`,
       [link("topics", each.topic), h("span.muted", `/${each.partition}`)],
-      ...Object.values(numbers).map((key) => format.number(each[key])),
-      ...(isShare ? [] : [each.member ?? "–"]),
+      ...Object.values(numbers).map((key) => numberCell(each, key)),
+      ...(isShare ? [] : [behind(each), each.member ?? "–"]),
     ];
     const goTo = (number) => {
       page = number;
@@ -145,7 +175,7 @@ export function groupPage({ show, guard, signal }, name) {
     };
     const offsets = [
       table(
-        ["Partition", ...Object.keys(numbers), ...(isShare ? [] : ["~Member"])],
+        ["Partition", ...Object.keys(numbers), ...(isShare ? [] : ["#Oldest unread", "~Member"])],
         order
           .sorted(group.partitions)
           .slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE)

@@ -1,9 +1,11 @@
 // One record: its row, its parts, and the ways to take it out of the page.
 
 import { get, post } from "./api.js";
+import { repair } from "./dead_letters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { typeName, versionLink } from "./schema_text.js";
+import { tabAddress } from "./search_form.js";
 import { changeButton, copy, dialog, field, toast } from "./widgets.js";
 
 const PREVIEW_LENGTH = 240;
@@ -29,7 +31,7 @@ export function recordRow(topic, record, columns, render) {
     render();
   };
   const action = (label, run) => h("button", { onclick: () => run().catch((error) => toast(error.message)) }, label);
-  const line = async (options) => (await fetchLines(topic, [record], options)).text;
+  const line = async (options) => (await fetchLine(topic, record, options)).text;
 
   async function copyValue() {
     const { value, value_base64: base64 } = JSON.parse(await line());
@@ -83,6 +85,8 @@ export function recordRow(topic, record, columns, render) {
           record.value && [action("Copy value", copyValue), action("Download value", downloadValue)],
           action("Copy record", async () => copy(await line(), "the record")),
           changeButton("Send again", resend),
+          record.origin && changeButton("Repair and send back", () => repair(topic, record)),
+          record.history && h("a", { href: tabAddress(topic, "records", record.history) }, "History of this key"),
         ),
         record.key && part("Key", record.key),
         part("Value", record.value),
@@ -92,25 +96,10 @@ export function recordRow(topic, record, columns, render) {
   );
 }
 
-/** Save the whole of each record as a line of JSON. */
-export async function exportRecords(topic, records) {
-  toast(`Reading ${format.count(records.length, "record")}…`);
-  const { text, missing } = await fetchLines(topic, records);
-  save(`${topic}.jsonl`, text);
-  const gone = missing ? `; the log no longer has ${format.number(missing)}` : "";
-  toast(`Exported ${format.count(records.length - missing, "record")}${gone}`);
-}
+const fetchLine = (topic, { topic_id, partition, offset, decodings }, options) =>
+  post("records/export", { topic, topic_id, records: [[partition, offset]], ...decodings, ...options });
 
-const fetchLines = (topic, records, options) =>
-  post("records/export", {
-    topic,
-    topic_id: records[0].topic_id,
-    records: records.map((each) => [each.partition, each.offset]),
-    ...records[0].decodings,
-    ...options,
-  });
-
-function save(name, content) {
+export function save(name, content) {
   const href = URL.createObjectURL(new Blob([content], { type: "application/octet-stream" }));
   h("a", { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);

@@ -3,34 +3,28 @@
 import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { exportRecords, recordHeadings, recordRow } from "./record.js";
-import {
-  card,
-  changeButton,
-  checkbox,
-  dialog,
-  empty,
-  field,
-  notice,
-  pairs,
-  select,
-  toast,
-  valuesOf,
-} from "./widgets.js";
+import { matchActions } from "./matches.js";
+import { recordHeadings, recordRow } from "./record.js";
+import { ALL_FIELDS, columnsOf, decodingsOf, inUtc, isFiltered, searchForm } from "./search_form.js";
+import { card, changeButton, checkbox, dialog, empty, field, notice, pairs, toast } from "./widgets.js";
 
 /** When newer records arrive, the page keeps this many, and drops the oldest. */
 const RECORDS_MAX = 500;
-const DECODINGS = Object.entries({ "": "automatic", text: "text", long: "long", hex: "hex", schema: "schema" });
+/** A filtered search runs on until it has found this many more, or is stopped. */
+const MATCHES_WANTED = 50;
 
 export function recordsTab({ show, signal, query }, topic) {
   /**
-   * One search. `rows` are its records and gaps, oldest first. `response` is the latest one that went forward, and
-   * `before` is where older records end, or null.
+   * One search. `rows` are its records and gaps, oldest first. `response` is the latest one that went forward, `latest`
+   * that of either direction, and `before` is where older records end, or null.
    */
   let search;
   let following = false;
   /** On a phone, the form is behind a button. */
   let showsForm = Object.keys(query).length > 0;
+  /** What the form for a new record held the last time. */
+  let lastSent = {};
+  const actions = matchActions(topic, signal, () => search.values, render);
 
   startSearch(query);
   poll(signal, 1000, async () => {
@@ -38,8 +32,23 @@ export function recordsTab({ show, signal, query }, topic) {
   });
 
   function startSearch(values, note) {
-    search = { values, note, rows: [], scanned: 0, response: null, before: null, error: null, busy: false };
-    read(search, readNewer);
+    search = { values, note, rows: [], scanned: 0, found: 0, response: null, before: null, error: null, busy: false };
+    actions.clear();
+    runOn(search, readNewer, isNewestFirst(values) ? readOlder : readNewer);
+  }
+
+  /** Read once with `first`. With filters, go on with `next` while there are records left in its direction. */
+  function runOn(current, first, next = first) {
+    const wanted = current.found + MATCHES_WANTED;
+    const hasMore = () => (next === readOlder ? current.before : current.response?.remaining);
+    return read(current, async () => {
+      current.isRunningOn = isFiltered(current.values);
+      await first(current);
+      while (current.isRunningOn && current === search && !signal.aborted && current.found < wanted && hasMore()) {
+        render();
+        await next(current);
+      }
+    });
   }
 
   async function read(current, step) {
@@ -52,16 +61,19 @@ export function recordsTab({ show, signal, query }, topic) {
     } catch (error) {
       current.error = error.message;
     }
-    current.busy = false;
+    current.busy = current.isRunningOn = false;
     render();
   }
 
   /** Return the next page, or nothing if the search had to start again. */
   async function request(current, place) {
-    const from = format.withZone(current.values.from);
-    const response = await post("records/search", { ...current.values, topic, from, ...place });
+    const { findings, decoding_problem } = current.latest ?? {};
+    const body = { ...inUtc(current.values), topic, findings, decoding_problem, ...place };
+    const response = await post("records/search", body);
+    current.latest = response;
     current.scanned += response.scanned;
-    const decodings = { key_as: current.values.key_as ?? "", value_as: current.values.value_as ?? "" };
+    current.found += response.records.length;
+    const decodings = decodingsOf(current.values);
     for (const record of response.records) Object.assign(record, { topic_id: response.topic_id, decodings });
     if (!current.response || current.response.topic_id === response.topic_id) return response;
     if (current === search) startSearch(current.values, "the topic was deleted and created again; this is the new one");
@@ -96,55 +108,11 @@ export function recordsTab({ show, signal, query }, topic) {
     Object.assign(current, { before: response.before, olderMatches: response.omitted });
   }
 
-  function searchForm({ values }) {
-    const onsubmit = (event) => {
-      event.preventDefault();
-      const typed = Object.fromEntries(Object.entries(valuesOf(event.target)).filter(([, value]) => value));
-      // The address has the time in UTC, so that it means the same to everybody.
-      const shared = new URLSearchParams({ ...typed, ...(typed.from && { from: format.withZone(typed.from) }) });
-      history.pushState(null, "", `#/topics/${encodeURIComponent(topic)}/records${shared.size ? `?${shared}` : ""}`);
-      startSearch(typed);
-    };
-    const input = (label, name, attributes) =>
-      field(label, h("input", { name, value: values[name], autocomplete: "off", ...attributes }));
-    const flag = (label, name) => checkbox(label, { name, checked: String(values[name]) === "true" });
-    const onchange = (event) => event.target.form.requestSubmit();
-    const decoding = (label, name) => field(label, select(name, DECODINGS, values[name], { onchange }));
-    const positions = ["newest", "beginning", "10m", "1h", `${format.day(new Date())} 00:00`];
-    return h(
-      "form.fields",
-      { onsubmit, "data-key": "form", class: !showsForm && "secondary" },
-      input("From", "from", {
-        placeholder: "newest",
-        list: "positions",
-        title: `newest, beginning, an offset, 10m, or 2026-03-01 12:00 (${format.ZONE})`,
-      }),
-      h(
-        "datalist",
-        { id: "positions" },
-        positions.map((value) => h("option", { value })),
-      ),
-      input("Partition", "partition", { placeholder: "all" }),
-      input("Key contains", "key"),
-      input("Header", "header", { placeholder: "name=value" }),
-      input("Text contains", "text"),
-      input("JSON field", "field", { placeholder: "user.city=Bonn" }),
-      input("Columns", "columns", { placeholder: "id, user.city" }),
-      decoding("Keys as", "key_as"),
-      decoding("Values as", "value_as"),
-      h("div.tools", flag("Ignore case", "ignore_case"), flag("Uncommitted too", "uncommitted"), h("button", "Search")),
-    );
-  }
-
   function render() {
     if (signal.aborted) return;
     const { rows, response, error, busy, values } = search;
     const records = rows.filter(isRecord);
-    const onExport = () => exportRecords(topic, records).catch((failure) => toast(failure.message));
-    const columns = (values.columns ?? "")
-      .split(",")
-      .map((each) => each.trim())
-      .filter(Boolean);
+    const columns = columnsOf(values);
     const toggleForm = () => {
       showsForm = !showsForm;
       render();
@@ -152,14 +120,15 @@ export function recordsTab({ show, signal, query }, topic) {
     const tools = [
       h("button.phone", { onclick: toggleForm, "aria-expanded": String(showsForm) }, "Filters"),
       checkbox("Follow", { onchange: (event) => (following = event.target.checked) }),
-      h("button", { disabled: !records.length, onclick: onExport }, "Export"),
+      actions.buttons(),
       changeButton("Send record", sendRecord, "primary"),
     ];
-    const newestFirst = ["", "newest"].includes(values.from ?? "");
+    const newestFirst = isNewestFirst(values);
     const row = (each) => (isRecord(each) ? recordRow(topic, each, columns, render) : h("p.record-gap", each.gap));
     const more = (label, step) =>
-      h("button", { "data-key": label, "aria-disabled": busy && "true", onclick: () => read(search, step) }, label);
+      h("button", { "data-key": label, "aria-disabled": busy && "true", onclick: () => runOn(search, step) }, label);
     const heldBack = response?.held_back > 0 && format.count(response.held_back, "offset");
+    const warnings = [search.latest?.warning, ...(search.latest?.notes ?? [])].filter(Boolean);
     const notes = [
       search.note,
       heldBack && `an open transaction holds back ${heldBack} -> tick "Uncommitted too" and search again`,
@@ -168,20 +137,34 @@ export function recordsTab({ show, signal, query }, topic) {
       card(
         "Records",
         tools,
-        searchForm(search),
+        searchForm({
+          topic,
+          tab: "records",
+          names: ALL_FIELDS,
+          values,
+          onsearch: startSearch,
+          isSecondary: !showsForm,
+        }),
+        actions.view(),
         search.fromMs != null && h("p.muted", { "data-key": "from" }, `From ${format.moment(search.fromMs)}`),
         error && notice("bad", error),
-        response?.warning && notice("warn", response.warning),
+        warnings.length > 0 && notice("warn", ...warnings),
         notes.length > 0 && notice("plain", ...notes),
-        response && !records.length && !response.remaining && !heldBack && emptyResult(search, newestFirst),
+        response &&
+          !records.length &&
+          !response.remaining &&
+          !heldBack &&
+          !search.isRunningOn &&
+          emptyResult(search, newestFirst),
         records.length > 0 && recordHeadings(columns),
         h("div.records", { "data-key": "records" }, (newestFirst ? rows.toReversed() : rows).map(row)),
         h(
           "div.pager",
           { "data-key": "pager", role: "status" },
           response ? progress(search, records.length) : busy && "Reading…",
-          search.before && more("Older", readOlder),
-          response?.remaining > 0 && more("Continue", readNewer),
+          search.isRunningOn
+            ? h("button", { "data-key": "stop", onclick: () => (search.isRunningOn = false) }, "Stop")
+            : [search.before && more("Older", readOlder), response?.remaining > 0 && more("Continue", readNewer)],
         ),
       ),
     );
@@ -189,7 +172,7 @@ export function recordsTab({ show, signal, query }, topic) {
 
   function sendRecord() {
     const newest = search.rows.at(-1);
-    const value = h("textarea", { name: "value", rows: 5 });
+    const value = h("textarea", { name: "value", rows: 5 }, lastSent.value);
     const problem = h("span.muted");
     async function fillSample() {
       const { text } = await get("subject/sample", { name: `${topic}-value` });
@@ -204,14 +187,14 @@ export function recordsTab({ show, signal, query }, topic) {
     const fields = [
       h(
         "div.fields",
-        field("Key", h("input", { name: "key", placeholder: "none" })),
+        field("Key", h("input", { name: "key", value: lastSent.key, placeholder: "none" })),
         field("Partition", h("input", { name: "partition", type: "number", min: 0, placeholder: "by key" })),
       ),
       field("Value", value),
       h("div.tools", h("button", { type: "button", onclick }, "Sample of the schema"), problem),
       h(
         "div.tools",
-        checkbox("The value is hexadecimal", { name: "hex" }),
+        checkbox("The value is hexadecimal", { name: "hex", checked: lastSent.hex }),
         checkbox("Null value (tombstone)", { name: "tombstone" }),
       ),
       h(
@@ -225,7 +208,7 @@ export function recordsTab({ show, signal, query }, topic) {
           checked: Boolean(newest?.key?.schema),
         }),
       ),
-      field("Headers, one name=value per line", h("textarea", { name: "headers", rows: 2 })),
+      field("Headers, one name=value per line", h("textarea", { name: "headers", rows: 2 }, lastSent.headers)),
     ];
     dialog(`Send a record to ${topic}`, "Send", fields, async (values) => {
       const { partition, offset, warning } = await post("records/send", {
@@ -234,6 +217,7 @@ export function recordsTab({ show, signal, query }, topic) {
         headers: pairs(values.headers),
       });
       toast(`Written to partition ${partition} at offset ${offset}${warning ? `; ${warning}` : ""}`);
+      lastSent = values;
       startSearch(search.values);
     });
   }
@@ -241,15 +225,16 @@ export function recordsTab({ show, signal, query }, topic) {
 
 const isRecord = (row) => !row.gap;
 
-const isFiltered = ({ key, header, text, field }) => Boolean(key || header || text || field);
+const isNewestFirst = ({ from = "" }) => ["", "newest"].includes(from);
 
-function progress({ values, olderMatches, scanned, response }, shown) {
+function progress({ values, olderMatches, scanned, response, before }, shown) {
   return [
     isFiltered(values) && olderMatches
       ? `${format.number(shown)} of ${format.number(shown + olderMatches)} matches shown`
       : `${format.count(shown, "record")} shown`,
     isFiltered(values) && `${format.number(scanned)} read`,
     response.remaining && `${format.count(response.remaining, "offset")} not read yet`,
+    isFiltered(values) && isNewestFirst(values) && (before ? "older records not read yet" : "back to the beginning"),
   ]
     .filter(Boolean)
     .join(", ");

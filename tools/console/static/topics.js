@@ -1,9 +1,11 @@
 // The list of topics, and one topic with its partitions, configuration and history.
 
 import { get, poll, post } from "./api.js";
+import { deadLettersTab } from "./dead_letters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { groupsCard } from "./groups.js";
+import { latestTab } from "./latest.js";
 import { recordsTab } from "./records.js";
 import { subjectsList } from "./schemas.js";
 import {
@@ -32,9 +34,29 @@ import {
 } from "./widgets.js";
 
 const PAGE_SIZE = 50;
+/** A topic's rate is the growth of its offsets in about this time. */
+const RATE_WINDOW_MS = 10_000;
+const GROUPS_NAMED_MAX = 2;
+const UNIT_HINTS = {
+  ms: ", in milliseconds or with a unit: 30s, 10m, 12h, 7d",
+  bytes: ", in bytes or with a unit: 500MB, 10GiB",
+};
 const SCHEMAS_TOPIC = "_schemas";
+const COLUMNS = [
+  "Name",
+  "~#Partitions",
+  "~#Replicas",
+  "~#Last write",
+  "~#Records/s",
+  "~Retention",
+  "~Groups",
+  "#Size of one replica",
+  "State",
+];
 const TABS = {
   records: recordsTab,
+  latest: latestTab,
+  "dead-letters": deadLettersTab,
   partitions: partitionsTab,
   groups: groupsCard,
   schemas: subjectsList,
@@ -49,18 +71,56 @@ export function topicsPage({ show, guard, signal }) {
       Name: (topic) => topic.name,
       Partitions: (topic) => topic.partitions,
       Replicas: (topic) => topic.replicas,
+      "Records/s": (topic) => rateOf(topic),
       "Size of one replica": (topic) => topic.size_bytes,
       State: (topic) => Number(topic.state === "ok"),
     },
     () => render({ page: 0 }),
   );
   let topics = [];
+  /** The latest samples of the topics' end offsets, oldest first. */
+  let samples = [];
+  /** The names on the present page, and what the slower requests have found out about them. */
+  let listed = "";
+  let activity = new Map();
+  let usage = { groups: [], total: 0 };
+  const refreshDetails = poll(signal, 10_000, async () => {
+    if (!listed) return;
+    // The list is useful without these columns, and reports the cluster's errors itself.
+    const [found, used] = await Promise.all(
+      [get("topics/activity", { names: listed }), get("groups")].map((each) => each.catch(() => null)),
+    );
+    activity = new Map(found?.topics.map((each) => [each.name, each]));
+    usage = used;
+    if (!signal.aborted) render({});
+  });
   poll(signal, 2000, () =>
     guard(async () => {
-      ({ topics } = await get("topics"));
+      const { topics: found, time_ms: timeMs } = await get("topics");
+      topics = found;
+      samples = samples.filter((each) => each.timeMs >= timeMs - RATE_WINDOW_MS || each === samples.at(-1));
+      samples.push({ timeMs, ends: new Map(topics.map((topic) => [topic.name, topic.end_offsets])) });
       render({});
     }),
   );
+
+  function rateOf({ name }) {
+    const [first, last] = [samples[0], samples.at(-1)];
+    const [before, now] = [first.ends.get(name), last.ends.get(name)];
+    const isKnown = before != null && now != null && now >= before && last.timeMs > first.timeMs;
+    return isKnown ? Math.round((10_000 * (now - before)) / (last.timeMs - first.timeMs)) / 10 : null;
+  }
+
+  function groupsOf({ name }) {
+    const groups = usage?.groups.filter((group) => group.topics.includes(name)) ?? [];
+    const others = groups.length - GROUPS_NAMED_MAX;
+    return [
+      groups.slice(0, GROUPS_NAMED_MAX).map((group, index) => [index > 0 && ", ", link("groups", group.group_id)]),
+      others > 0 && ` and ${others} more`,
+      groups.length === 0 &&
+        h("span.muted", usage?.total === usage?.groups.length && activity.has(name) && usage ? "none" : "–"),
+    ];
+  }
 
   function render(changes) {
     Object.assign(query, changes);
@@ -72,6 +132,10 @@ export function topicsPage({ show, guard, signal }) {
       [link("topics", topic.name), topic.name === SCHEMAS_TOPIC && [" ", pill("schema registry")]],
       format.number(topic.partitions),
       topic.replicas,
+      lastWrite(activity.get(topic.name)),
+      format.number(rateOf(topic)),
+      retention(activity.get(topic.name)),
+      groupsOf(topic),
       [
         format.bytes(topic.size_bytes),
         topic.is_tiered && h("div.muted", `${format.bytes(topic.remote_bytes)} in the object store`),
@@ -80,10 +144,13 @@ export function topicsPage({ show, guard, signal }) {
         ? [topic.state !== "ok" && [pill(topic.state), " "], h("span.pill.bad", "tiering problem")]
         : pill(topic.state),
     ];
-    const rows = order
-      .sorted(matches)
-      .slice(query.page * PAGE_SIZE, (query.page + 1) * PAGE_SIZE)
-      .map(row);
+    const shown = order.sorted(matches).slice(query.page * PAGE_SIZE, (query.page + 1) * PAGE_SIZE);
+    const rows = shown.map(row);
+    const names = String(shown.map((topic) => topic.name).sort());
+    if (names !== listed) {
+      listed = names;
+      refreshDetails();
+    }
     const tools = [
       search("Filter by name", (filter) => render({ filter, page: 0 })),
       checkbox("Internal", { onchange: (event) => render({ internal: event.target.checked, page: 0 }) }),
@@ -94,12 +161,28 @@ export function topicsPage({ show, guard, signal }) {
         "All topics",
         tools,
         rows.length
-          ? table(["Name", "~#Partitions", "~#Replicas", "#Size of one replica", "State"], rows, order)
+          ? table(COLUMNS, rows, order)
           : empty("No topics", query.filter ? "Change the filter." : "The cluster has none yet."),
         pager({ page: query.page, page_size: PAGE_SIZE, total: matches.length }, (page) => render({ page })),
       ),
     );
   }
+}
+
+function lastWrite({ newest_ms: newestMs } = {}) {
+  if (newestMs == null || newestMs < 0) return h("span.muted", newestMs == null ? "–" : "no records");
+  const ageMs = Date.now() - newestMs;
+  const text = ageMs < -60_000 ? `in ${format.age(-ageMs)}` : `${format.age(Math.max(0, ageMs))} ago`;
+  return h("time", { title: format.moment(newestMs) }, text);
+}
+
+function retention({ retention: configs = {} } = {}) {
+  const policy = configs["cleanup.policy"];
+  if (policy == null) return "–";
+  const limits = ["retention.ms", "retention.bytes"]
+    .filter((key) => policy.includes("delete") && Number(configs[key]) >= 0)
+    .map((key) => format.inLargerUnit(key, configs[key]) || `${configs[key]} ${key.split(".")[1]}`);
+  return [policy.includes("compact") && "compacted", ...limits].filter(Boolean).join(", ") || "unlimited";
 }
 
 async function createTopic() {
@@ -114,7 +197,7 @@ async function createTopic() {
     ),
     field(
       "Configuration, one key=value per line",
-      h("textarea", { name: "configs", rows: 3, placeholder: "retention.ms=86400000" }),
+      h("textarea", { name: "configs", rows: 3, placeholder: "retention.ms=7d" }),
     ),
   ];
   dialog("Create a topic", "Create", fields, async (values) => {
@@ -125,7 +208,11 @@ async function createTopic() {
 
 export function topicPage(page, name, tab = "records") {
   const tabLink = (each) =>
-    h("a", { href: `#/topics/${encodeURIComponent(name)}/${each}`, "aria-current": each === tab && "page" }, each);
+    h(
+      "a",
+      { href: `#/topics/${encodeURIComponent(name)}/${each}`, "aria-current": each === tab && "page" },
+      each.replace("-", " "),
+    );
   const frame = () => [
     heading([h("a", { href: "#/topics" }, "Topics"), h("span.muted", " / "), name], topicChanges(name)),
     h("nav.tabs", { "aria-label": "Topic" }, Object.keys(TABS).map(tabLink)),
@@ -221,38 +308,55 @@ function tiersCard({ summary, store_problems, rows }) {
 }
 
 function configurationTab({ show, guard, signal }, name) {
+  let topic;
+  let filter = "";
   const refresh = poll(signal, 5000, () =>
     guard(async () => {
-      const topic = await get("topic", { name });
-      const configs = topic.configs.toSorted((a, b) => b.overridden - a.overridden);
-      const row = (entry) => [
-        entry.name,
-        [h("code", entry.name), " ", entry.overridden && h("span.pill.accent", "set for this topic")],
-        [h("code", entry.value ?? "–"), " ", h("span.muted", format.inLargerUnit(entry.name, entry.value))],
-        h("button.changes", { "aria-label": `Edit ${entry.name}`, onclick: () => edit(entry) }, "Edit"),
-      ];
-      show(
-        card(
-          "Guarantee",
-          `${format.count(topic.partitions, "partition")}, ${format.count(topic.replicas, "replica")}`,
-          h("p", topic.guarantee),
-          ...topic.mirror.map((line) => h("p", `Mirror: ${line}`)),
-          topic.tiers && h("p", `Tiered storage: ${topic.tiers}`),
-        ),
-        card(
-          "Configuration",
-          null,
-          configs.length
-            ? table(["Key", "Value", "#Change"], configs.map(row))
-            : empty("No configuration", "This user may not read it."),
-        ),
-      );
+      topic = await get("topic", { name });
+      render();
     }),
   );
 
+  function render() {
+    const configs = topic.configs
+      .filter((entry) => `${entry.name} ${entry.doc ?? ""}`.toLowerCase().includes(filter.toLowerCase()))
+      .toSorted((a, b) => b.overridden - a.overridden);
+    const row = (entry) => [
+      entry.name,
+      [h("code", entry.name), " ", entry.overridden && h("span.pill.accent", "set for this topic")],
+      [h("code", entry.value ?? "–"), " ", h("span.muted", format.inLargerUnit(entry.name, entry.value))],
+      h("span.muted", entry.doc),
+      h("button.changes", { "aria-label": `Edit ${entry.name}`, onclick: () => edit(entry) }, "Edit"),
+    ];
+    const onchange = (text) => {
+      filter = text;
+      render();
+    };
+    show(
+      card(
+        "Guarantee",
+        `${format.count(topic.partitions, "partition")}, ${format.count(topic.replicas, "replica")}`,
+        h("p", topic.guarantee),
+        ...topic.mirror.map((line) => h("p", `Mirror: ${line}`)),
+        topic.tiers && h("p", `Tiered storage: ${topic.tiers}`),
+      ),
+      card(
+        "Configuration",
+        search("Search the settings", onchange),
+        configs.length
+          ? table(["Key", "Value", "~Meaning", "#Change"], configs.map(row))
+          : empty("No configuration", topic.configs.length ? "Change the search." : "This user may not read it."),
+      ),
+    );
+  }
+
   function edit(entry) {
     const fields = [
-      field("Value", h("input", { name: "value", value: entry.value ?? "" })),
+      entry.doc && h("p.muted", entry.doc),
+      field(
+        `Value${UNIT_HINTS[entry.name.split(".").at(-1)] ?? ""}`,
+        h("input", { name: "value", value: entry.value ?? "" }),
+      ),
       entry.overridden && checkbox("Reset to the cluster's default", { name: "reset" }),
     ];
     dialog(entry.name, "Save", fields, async ({ value, reset }) => {

@@ -1,0 +1,102 @@
+"""`blumfeld replay`: sends dead letters back to their origins, or copies a selection of records to another topic."""
+
+from typing import TYPE_CHECKING
+
+import click
+
+from cli import failures
+from cli.options import HELP_OPTIONS, target_options
+from cli.records.filters import filter_options
+from cli.records.repeated_options import WarningCommand
+from cli.schema.options import registry_options
+from client.schemas.records.decodings import DECODINGS
+from tools.positions import Position, PositionError, parse_position
+from tools.registry_target import RegistryTarget
+
+if TYPE_CHECKING:
+    from tools.search.selection import Selection
+
+
+def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> Position | None:
+    from cluster.host.clock import SystemClock
+
+    try:
+        return None if value is None else parse_position(value, SystemClock().wall_ms())
+    except PositionError as error:
+        raise click.BadParameter(str(error)) from None
+
+
+@click.command(cls=WarningCommand, context_settings=HELP_OPTIONS)
+@click.argument("topic")
+@click.option("--send", is_flag=True, help="Send the records.  [default: only show what would be sent, and where]")
+@click.option("--to", metavar="TOPIC", help="Copy the records to this topic.  [default: each dead letter's origin]")
+@click.option("--error", "errors", multiple=True, metavar="TEXT", help="Only dead letters whose error contains TEXT.")
+@click.option("--origin", metavar="TOPIC", help="Only dead letters from this topic.")
+@click.option(
+    "--from",
+    "start",
+    default="beginning",
+    show_default=True,
+    callback=_position,
+    metavar="WHERE",
+    help="As for consume.",
+)
+@click.option("--until", callback=_position, metavar="WHERE", help="As for consume.  [default: the present end]")
+@click.option(
+    "-p",
+    "--partition",
+    "partitions",
+    type=click.IntRange(min=0),
+    multiple=True,
+    metavar="N",
+    help="Only this partition; may be repeated.",
+)
+@filter_options
+@click.option("--key-as", type=click.Choice(DECODINGS), default="auto", help="How the filters read keys.")
+@click.option("--value-as", type=click.Choice(DECODINGS), default="auto", help="How the filters read values.")
+@click.option("--pipe", metavar="COMMAND", help="Change the values with this shell command: one line in, one line out.")
+@target_options
+@registry_options
+def replay(
+    topic: str,
+    send: bool,
+    to: str | None,
+    errors: tuple[str, ...],
+    origin: str | None,
+    start: Position,
+    until: Position | None,
+    partitions: tuple[int, ...],
+    wanted: "Selection",
+    key_as: str,
+    value_as: str,
+    pipe: str | None,
+    registry: RegistryTarget,
+) -> None:
+    """Send dead letters back to their origins, or copy records to another topic. A second run sends only what is left.
+
+    It reads the headers of share groups, Spring, Kafka Connect and Kafka Streams. Any writer can set those, so look at
+    the destinations before you add --send.
+
+    \b
+      blumfeld replay dlq.jobs                                     group the dead letters by origin and error
+      blumfeld replay dlq.jobs --error Timeout --send
+      blumfeld replay dlq.jobs --error cents --pipe "jq -c '.cents |= tonumber'" --send
+      blumfeld replay orders --to suspicious --where "@.value.cents > 5000" --send
+    """
+    from cli.records import run_replay
+    from tools.replay.replay import Choice
+
+    if "" in (to, pipe):
+        raise click.UsageError("--to and --pipe cannot be empty")
+    choice = Choice(
+        topic=topic,
+        to=to,
+        partitions=tuple(dict.fromkeys(partitions)),
+        start=start,
+        until=until,
+        wanted=wanted,
+        decodings=(key_as, value_as),
+        errors=errors,
+        origin=origin,
+    )
+    failures.run(run_replay.replay(registry, choice, pipe, sends=send))

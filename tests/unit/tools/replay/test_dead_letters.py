@@ -1,0 +1,56 @@
+"""The headers of dead letters are read whatever they hold, and a plan stays small."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from client.consumer.record_reader import ConsumerRecord
+from tools.replay import plan
+from tools.replay.dead_letters import dead_letter_of
+
+
+def record(prefix="", **headers):
+    pairs = [(prefix + name, value) for name, value in headers.items()]
+    return ConsumerRecord("dlq", 0, 0, 0, None, None, b"v", (*pairs, ("trace", b"1")), 0)
+
+
+PLACE = {"topic": b"jobs", "partition": b"2", "offset": b"7"}
+SPRING = {
+    "original-topic": b"jobs",
+    "original-partition": (2).to_bytes(4),
+    "original-offset": (7).to_bytes(8),
+    "exception-fqcn": b"ListenerExecutionFailedException",
+}
+
+
+@pytest.mark.parametrize(
+    "letter",
+    [
+        record("__dlq.errors.", **PLACE, message=b"rejected", exception=b"Late: order 19"),
+        record("kafka_dlt-", **SPRING, **{"exception-cause-fqcn": b"Late", "exception-message": b"order 19\n\tat"}),
+        record("__connect.errors.", **PLACE, **{"exception.class.name": b"Late", "exception.message": b"order 19"}),
+        record("__streams.errors.", **PLACE, exception=b"Late", message=b"order 19", stacktrace=b"..."),
+    ],
+)
+def test_each_convention_names_the_origin_and_the_error(letter):
+    found = dead_letter_of(letter)
+    assert (found.origin, found.offset, found.error_pattern) == (("jobs", 2), 7, "Late: order #")
+    assert found.own_headers(letter) == (("trace", b"1"),)
+
+
+@pytest.mark.parametrize(
+    "data", [None, b"", b"-2", b"\xff" * 4, b"9" * 5000, "²".encode()], ids=lambda it: repr(it)[:9]
+)
+def test_a_malformed_number_names_no_partition(data):
+    assert dead_letter_of(record("__dlq.errors.", topic=b"\xff", partition=data, message=data)).origin.partition == -1
+    assert dead_letter_of(record("kafka_dlt-original-", topic=b"a", offset=data)).offset == -1
+
+
+def test_a_plan_has_a_limited_number_of_groups_and_counts_every_record(monkeypatch):
+    monkeypatch.setattr(plan, "GROUPS_MAX", 3)
+    topics = {name: SimpleNamespace(is_internal=name == "__offsets") for name in ("jobs", "dlq", "__offsets")}
+    made = plan.Plan("dlq", topics)
+    for number in range(100):
+        for destination in ("jobs", "dlq", "__offsets", f"forged-{number}"):
+            made.add(record(), plan.Kind(destination, f"error {number}"), is_sent=number == 0)
+    assert (len(made.groups), made.sendable, made.blocked) == (7, 99, 297)

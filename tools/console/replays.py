@@ -1,0 +1,118 @@
+"""The API for sending dead letters back to their origins, and for copying the matches of a search."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import aclosing
+from dataclasses import replace
+from typing import Any
+
+from client.config import CONSUMER_KEYS, PRODUCER_KEYS
+from client.consumer.record_reader import ConsumerRecord
+from cluster.diagnostics.printable import one_line
+from cluster.ids import format_uuid
+from tools.console.decoding import decodings_of
+from tools.console.records import record_at
+from tools.console.scans import Steps, StepTimer
+from tools.console.search_arguments import selection_of, start_of, until_of
+from tools.console.session import Session
+from tools.http.arguments import INT32_MAX, Arguments, BadRequest
+from tools.positions import AtOffset
+from tools.replay.editing import ValueEncoder, editable_text
+from tools.replay.plan import Group, Kind
+from tools.replay.replay import Choice, Edit, Replay, open_replay
+from tools.search.decoding import Outcome
+
+
+async def preview(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Start a scan whose result is the groups that `send` would send, with the `ends` and the `topic_id` for that."""
+    return await session.scans.start(_steps(session, arguments, _choice_of(arguments), sends=False))
+
+
+async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Start a scan that sends what a preview has shown: all of it, or the [destination, error] of `kinds`."""
+    choice = replace(_choice_of(arguments), ends=arguments.offsets("ends"))
+    if not choice.ends:
+        raise BadRequest("ends is required -> pass those of replay/preview")
+    if arguments.has("kinds"):
+        choice = replace(choice, kinds={Kind(*pair) for pair in arguments.pairs("kinds")})
+    return await session.scans.start(_steps(session, arguments, choice, sends=True))
+
+
+async def value_text(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the whole value of a record as the text that `send_one` takes. The browser would round its numbers."""
+    record = await record_at(session, arguments)
+    return {"text": editable_text(record, await _decoded_value(session, record))}
+
+
+async def send_one(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Start a scan that sends one dead letter back. With `is_changed`, `value` is its new text."""
+    partition, offset = arguments.number("partition", high=INT32_MAX), arguments.number("offset")
+    choice = Choice(
+        topic=arguments.text("topic"), partitions=(partition,), start=AtOffset(offset), until=AtOffset(offset + 1)
+    )
+    text, encoder = arguments.text("value", "").encode(), ValueEncoder(session.registry)
+
+    async def edit(records: Sequence[ConsumerRecord]) -> list[bytes]:
+        (record,) = records
+        # This refuses a value that the page cannot have shown as text.
+        editable_text(record, decoded := await _decoded_value(session, record))
+        return [await asyncio.to_thread(encoder.encode, record, decoded, text)]
+
+    steps = _steps(session, arguments, choice, sends=True, edit=edit if arguments.flag("is_changed") else None)
+    return await session.scans.start(steps)
+
+
+async def _decoded_value(session: Session, record: ConsumerRecord) -> Outcome:
+    return (await session.decoding.decode([record], ("text", "auto")))[0].value
+
+
+def _choice_of(arguments: Arguments) -> Choice:
+    return Choice(
+        topic=arguments.text("topic"),
+        to=arguments.text("to", "") or None,
+        partitions=(arguments.number("partition", high=INT32_MAX),) if arguments.has("partition") else (),
+        start=start_of(arguments),
+        until=until_of(arguments),
+        wanted=selection_of(arguments),
+        decodings=decodings_of(arguments),
+    )
+
+
+async def _steps(
+    session: Session, arguments: Arguments, choice: Choice, *, sends: bool, edit: Edit | None = None
+) -> Steps:
+    timer = StepTimer()
+    async with open_replay(session.config_for({**PRODUCER_KEYS, **CONSUMER_KEYS}), session.decoding, choice) as run:
+        topic_id = format_uuid(run.source.topic_id)
+        if arguments.text("topic_id", topic_id) != topic_id:
+            raise BadRequest(f"{choice.topic} was deleted and created again -> load the page again")
+        for phase in (run.survey(), run.send(edit)) if sends else (run.survey(),):
+            async with aclosing(phase):
+                async for _ in phase:
+                    if timer.is_due:
+                        yield _progress(run)
+                        timer.restart()
+    yield _progress(run) | {
+        "is_done": True,
+        "topic_id": topic_id,
+        "ends": {key.partition: end for key, end in run.ends.items()},
+        "groups": list(map(_group_view, run.plan.groups)),
+        "notes": run.notes,
+    }
+
+
+def _progress(run: Replay) -> dict[str, Any]:
+    return {"progress": run.scan.describe() if run.scan else "", "sent": run.sent, "gone": run.gone}
+
+
+def _group_view(group: Group) -> dict[str, Any]:
+    destination, error = group.kind
+    return {
+        "kind": group.kind,
+        "destination": one_line(destination),
+        "error": error and one_line(error),
+        "obstacle": group.obstacle and one_line(group.obstacle),
+        "waiting": group.waiting,
+        "sent": group.sent,
+        "first": group.first,
+    }

@@ -1,0 +1,31 @@
+"""The filters and the range of a request that searches records. All functions raise BadRequest and FilterError."""
+
+from tools.console.groups import position_of
+from tools.http.arguments import Arguments
+from tools.positions import Beginning, Position
+from tools.search.selection import Selection
+
+
+def selection_of(arguments: Arguments) -> Selection:
+    """`findings` and `decoding_problem` are those of the response before, in a search that takes several requests."""
+    wanted = Selection(
+        exact_key=arguments.text("exact_key").encode() if arguments.has("exact_key") else None,
+        keys=[arguments.text("key", "").encode()],
+        headers=[arguments.text("header", "")],
+        texts=[arguments.text("text", "").encode()],
+        fields=[arguments.text("field", "")],
+        conditions=[arguments.text("where", "")],
+        ignores_case=arguments.flag("ignore_case"),
+    )
+    wanted.counts.update(arguments.counts("findings"))
+    wanted.decoding_problem = arguments.text("decoding_problem", "")
+    return wanted
+
+
+def start_of(arguments: Arguments) -> Position:
+    """A list of the newest records goes back to the beginning, so that is where all its matches start."""
+    return Beginning() if arguments.text("from", "newest") == "newest" else position_of(arguments, "from")
+
+
+def until_of(arguments: Arguments) -> Position | None:
+    return position_of(arguments, "until") if arguments.has("until") else None

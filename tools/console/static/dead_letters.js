@@ -1,0 +1,130 @@
+// A topic's dead letters, grouped by origin and error, and the ways to send them back.
+
+import { get } from "./api.js";
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import { runScan, scanRunner } from "./scan.js";
+import { inUtc, searchForm, tabAddress } from "./search_form.js";
+import { card, dialog, empty, field, link, notice, table, toast } from "./widgets.js";
+
+const FIELDS = ["until", "key", "text", "where", "ignore_case"];
+const CONSEQUENCE =
+  "Each record gets the current time and loses the headers of its error. Every group of its topic reads it again.";
+
+const describeGone = ({ gone }) =>
+  gone > 0 && `${format.count(gone, "dead letter")} without a copy cannot be sent, as the original is deleted`;
+
+export function deadLettersTab({ show, signal, query }, topic) {
+  const scans = scanRunner(signal, render);
+  let values;
+  let plan;
+  let chosen;
+  let gone = false;
+  preview(query);
+
+  async function preview(typed) {
+    values = typed;
+    plan = null;
+    chosen = new Set();
+    const found = await scans.run("Reading", "replay/preview", { ...inUtc(typed), topic });
+    if (!found) return;
+    plan = found;
+    render();
+  }
+
+  function confirm() {
+    const { ends, topic_id, notes } = plan;
+    const body = { ...inUtc(values), topic, ends, topic_id, kinds: [...chosen].map((group) => group.kind) };
+    const totals = new Map();
+    for (const { destination, waiting } of chosen) totals.set(destination, (totals.get(destination) ?? 0) + waiting);
+    const rows = [...totals].map(([name, number]) => [name, name, format.number(number)]);
+    const fields = [
+      table(["To", "#Records"], rows),
+      h("p.muted", CONSEQUENCE),
+      notes.length > 0 && notice("warn", ...notes),
+    ];
+    dialog("Send the dead letters back", "Send", fields, () => {
+      send(body);
+    });
+  }
+
+  async function send(body) {
+    plan = null;
+    const result = await scans.run("Sending", "replay/send", body);
+    if (!result) return;
+    toast(`Sent ${format.count(result.sent, "record")} back`);
+    gone = describeGone(result);
+    preview(values);
+  }
+
+  function row(group) {
+    const onchange = (event) => {
+      chosen[event.target.checked ? "add" : "delete"](group);
+      render();
+    };
+    const error = group.error ?? "other errors; add a filter to tell them apart";
+    const canBeSent = group.waiting > 0 && !group.obstacle && group.error != null;
+    const [partition, from] = group.first ?? [];
+    return [
+      JSON.stringify(group.kind),
+      [
+        h(
+          "label.check",
+          canBeSent && h("input.changes", { type: "checkbox", onchange }),
+          error ? h("code", error) : h("i.muted", group.destination ? "no error is named" : "not dead letters"),
+        ),
+        group.destination && group.obstacle && h("div.muted", format.sentence(group.obstacle.replace(" -> ", ": "))),
+      ],
+      group.obstacle ? group.destination || "–" : link("topics", group.destination),
+      format.number(group.waiting),
+      format.number(group.sent),
+      group.first && h("a", { href: tabAddress(topic, "records", { partition, from }) }, `${partition} @ ${from}`),
+    ];
+  }
+
+  function render() {
+    if (signal.aborted) return;
+    const waiting = [...chosen].reduce((total, group) => total + group.waiting, 0);
+
+    show(
+      card(
+        "Dead letters",
+        plan &&
+          h(
+            "button.changes.primary",
+            { onclick: confirm, disabled: !waiting },
+            waiting ? `Send ${format.count(waiting, "record")} back` : "Send back",
+          ),
+        searchForm({ topic, tab: "dead-letters", names: FIELDS, values, onsearch: preview }),
+        scans.view(),
+        gone && notice("warn", gone),
+        plan &&
+          (plan.groups.some((group) => group.destination)
+            ? h("div.errors", table(["Error", "Origin", "#Waiting", "#Sent", "~#First waiting"], plan.groups.map(row)))
+            : empty("No dead letters", "No record has the headers of a share group, Spring, Connect or Streams.")),
+      ),
+    );
+  }
+}
+
+/** Offer to change the value of one dead letter, and send it back. */
+export async function repair(topic, { partition, offset, topic_id, origin }) {
+  const place = { topic, topic_id, partition, offset };
+  const { text, problem } = await get("replay/value", place).catch((error) => ({ problem: error.message }));
+  const editor = h("textarea.wide", { name: "value", rows: 10, spellcheck: "false" }, text);
+  // A text area changes line breaks, so an untouched value is sent as it is stored.
+  const shown = editor.value;
+  const fields = [
+    h("p", "To ", h("strong", origin)),
+    problem ? h("p.muted", `The value cannot be changed here: ${problem.split(" -> ")[0]}.`) : field("Value", editor),
+    h("p.muted", CONSEQUENCE),
+  ];
+  dialog(`Send ${topic}/${partition} @ ${offset} back`, "Send", fields, async ({ value }) => {
+    const result = await runScan("replay/send-one", { ...place, value, is_changed: editor.value !== shown });
+    const [group] = result.groups;
+    if (!group) throw new Error("The record is not committed, or no longer exists");
+    if (!result.sent)
+      throw new Error(group.obstacle || describeGone(result) || "This dead letter was sent back before");
+    toast(`Sent back to ${origin}`);
+  });
+}

@@ -1,0 +1,76 @@
+// Scans that take many requests: counts, exports, tables and replays.
+
+import { post } from "./api.js";
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import { notice } from "./widgets.js";
+
+/** Run a scan, and pass each step to `onStep`. Return the last step, or null if `signal` stopped the scan. */
+export async function runScan(path, body, signal, onStep = () => {}) {
+  let step = await post(path, body);
+  for (; !step.is_done && !signal?.aborted; step = await post("scan/advance", { scan: step.scan })) onStep(step);
+  onStep(step);
+  if (step.is_done) return step;
+  await post("scan/stop", { scan: step.scan });
+  return null;
+}
+
+/** One scan at a time for a page, which ends with `pageSignal`. It calls `render` whenever its state changes. */
+export function scanRunner(pageSignal, render) {
+  let current = { controller: new AbortController() };
+  const changed = (scan) => scan === current && !pageSignal.aborted && render();
+  return {
+    get isRunning() {
+      return Boolean(current.isRunning);
+    },
+
+    /** Return the last step, or null if the scan was stopped or has failed. */
+    async run(label, path, body, onStep) {
+      current.controller.abort();
+      const scan = { label, controller: new AbortController(), isRunning: true };
+      current = scan;
+      changed(scan);
+      const show = (step) => {
+        scan.step = step;
+        onStep?.(step);
+        changed(scan);
+      };
+      const signal = AbortSignal.any([pageSignal, scan.controller.signal]);
+      const result = await runScan(path, body, signal, show).catch((error) => {
+        scan.error = error.message;
+        return null;
+      });
+      scan.isRunning = false;
+      changed(scan);
+      return scan === current ? result : null;
+    },
+
+    clear() {
+      current.controller.abort();
+      current = { controller: new AbortController() };
+    },
+
+    /** The progress with a Stop button, or else the outcome with its error or its notes. */
+    view() {
+      const { label, step, error, isRunning, controller } = current;
+      const state = isRunning ? `${label}…` : step?.is_done ? "Done:" : "Stopped:";
+      const sent = step?.sent > 0 && `sent ${format.count(step.sent, "record")};`;
+      return (
+        label &&
+        h(
+          "div.stack",
+          { "data-key": "scan" },
+          (isRunning || step) &&
+            h(
+              "div.tools.muted",
+              { role: "status" },
+              [state, sent, step?.progress].filter(Boolean).join(" "),
+              isRunning && h("button", { onclick: () => controller.abort() }, "Stop"),
+            ),
+          error && notice("bad", error),
+          step?.notes?.length > 0 && notice("warn", ...step.notes),
+        )
+      );
+    },
+  };
+}

@@ -1,0 +1,86 @@
+// The filters of a topic's tabs. The address holds them, so a search can be shared.
+
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import { checkbox, field, select, valuesOf } from "./widgets.js";
+
+const DECODINGS = Object.entries({ "": "automatic", text: "text", long: "long", hex: "hex", schema: "schema" });
+const FILTERS = ["exact_key", "key", "header", "text", "field", "where"];
+const INPUTS = {
+  from: [
+    "From",
+    {
+      placeholder: "newest",
+      list: "positions",
+      title: `newest, beginning, an offset, 10m, or 2026-03-01 12:00 (${format.ZONE})`,
+    },
+  ],
+  until: ["Until", { placeholder: "end", title: `an offset, 10m, or 2026-03-01 12:00 (${format.ZONE})` }],
+  partition: ["Partition", { placeholder: "all" }],
+  exact_key: ["Exact key"],
+  key: ["Key contains"],
+  header: ["Header", { placeholder: "name=value" }],
+  text: ["Text contains"],
+  field: ["JSON field", { placeholder: "user.city=Bonn" }],
+  where: ["Where", { placeholder: "@.value.status != 'paid' && @.value.cents > 5000", class: "condition" }],
+  columns: ["Columns", { placeholder: "id, user.city" }],
+};
+const SELECTS = { key_as: "Keys as", value_as: "Values as" };
+const FLAGS = { ignore_case: "Ignore case", uncommitted: "Uncommitted too" };
+
+export const ALL_FIELDS = Object.keys({ ...INPUTS, ...SELECTS, ...FLAGS });
+
+export const isFiltered = (values) => FILTERS.some((name) => values[name]);
+
+/** Return the values with their times in UTC, so that they mean the same to the server and to everybody else. */
+export const inUtc = (values) =>
+  Object.fromEntries(
+    Object.entries(values).map(([name, value]) => [
+      name,
+      ["from", "until"].includes(name) ? format.withZone(String(value)) : value,
+    ]),
+  );
+
+export function tabAddress(topic, tab, values) {
+  const query = new URLSearchParams(inUtc(values));
+  return `#/topics/${encodeURIComponent(topic)}/${tab}${query.size ? `?${query}` : ""}`;
+}
+
+export const columnsOf = ({ columns = "" }) =>
+  columns
+    .split(",")
+    .map((each) => each.trim())
+    .filter(Boolean);
+
+export const decodingsOf = ({ key_as = "", value_as = "" }) => ({ key_as, value_as });
+
+/** A form with the fields `names`. With `isSecondary`, a phone hides it. */
+export function searchForm({ topic, tab, names, values, onsearch, isSecondary }) {
+  const onsubmit = (event) => {
+    event.preventDefault();
+    const typed = Object.fromEntries(Object.entries(valuesOf(event.target)).filter(([, value]) => value));
+    history.pushState(null, "", tabAddress(topic, tab, typed));
+    onsearch(typed);
+  };
+  const shown = (labels) => Object.entries(labels).filter(([name]) => names.includes(name));
+  const onchange = (event) => event.target.form.requestSubmit();
+  const positions = ["newest", "beginning", "10m", "1h", `${format.day(new Date())} 00:00`];
+  return h(
+    "form.fields",
+    { onsubmit, "data-key": "form", class: isSecondary && "secondary" },
+    shown(INPUTS).map(([name, [label, attributes]]) =>
+      field(label, h("input", { name, value: values[name], autocomplete: "off", spellcheck: "false", ...attributes })),
+    ),
+    h(
+      "datalist",
+      { id: "positions" },
+      positions.map((value) => h("option", { value })),
+    ),
+    shown(SELECTS).map(([name, label]) => field(label, select(name, DECODINGS, values[name], { onchange }))),
+    h(
+      "div.tools",
+      shown(FLAGS).map(([name, label]) => checkbox(label, { name, checked: String(values[name]) === "true" })),
+      h("button", "Search"),
+    ),
+  );
+}

@@ -1,0 +1,170 @@
+"""The API for results that need all matches of a search: counts, exports and the newest value of each key."""
+
+import asyncio
+import heapq
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from typing import Any, Final
+
+from client.admin.admin import Admin
+from client.config import consumer_config
+from client.consumer.consumer import Consumer
+from client.consumer.record_reader import ConsumerRecord
+from client.network.client import Cluster
+from client.network.current_leaders import confirm_leaders, describe_unconfirmed
+from cluster.diagnostics.printable import one_line
+from cluster.ids import TopicPartition, format_uuid
+from tools.console.decoding import decodings_of
+from tools.console.record_views import record_view
+from tools.console.records import consumer_settings
+from tools.console.scans import Steps, StepTimer
+from tools.console.search_arguments import selection_of, start_of, until_of
+from tools.console.session import Session
+from tools.http.arguments import Arguments, BadRequest
+from tools.search.columns import Columns, CsvFormat, split_paths
+from tools.search.counts import ValueCounts
+from tools.search.decoding import Match
+from tools.search.latest import LatestTable, TableTooLarge
+from tools.search.scan import Scan, bounds, open_transaction_notes
+
+_ROWS_SHOWN: Final = 200
+_CELL_CHARS_MAX: Final = 300
+_TABLE_BYTES_MAX: Final = 128 * 2**20
+_EXPORT_BYTES_PER_STEP: Final = 4 * 2**20
+_HISTORY_KEY_BYTES_MAX: Final = 1024
+_STALL_TIMEOUT_MS: Final = 20_000
+
+
+class _Search:
+    """One scan of the request's topic with its filters."""
+
+    def __init__(self, session: Session, arguments: Arguments, scan: Scan, topic_id: str, notes: list[str]) -> None:
+        self._decoding, self._scan, self._notes = session.decoding, scan, notes
+        self._wanted, self.decodings = selection_of(arguments), decodings_of(arguments)
+        self.topic_id = topic_id
+        self.matches = 0
+        self.timer = StepTimer()
+
+    async def batches(self) -> AsyncIterator[tuple[list[ConsumerRecord], list[Match]]]:
+        async for records in self._scan.batches(_STALL_TIMEOUT_MS):
+            matches = await self._decoding.select(records, self._wanted, self.decodings)
+            self.matches += len(matches)
+            yield records, matches
+
+    def progress(self) -> dict[str, Any]:
+        self.timer.restart()
+        return {"progress": self._scan.describe(), "matches": self.matches}
+
+    def result(self, notes: list[str]) -> dict[str, Any]:
+        notes = self._notes + self._wanted.notes() + self._wanted.undecoded_notes() + notes
+        return self.progress() | {"is_done": True, "notes": notes}
+
+
+@asynccontextmanager
+async def _search(session: Session, arguments: Arguments, *, uncommitted: bool) -> AsyncIterator[_Search]:
+    """Unlike the list of records, a summary fails if a partition cannot be read."""
+    topic, config = arguments.text("topic"), consumer_settings(session, uncommitted=uncommitted)
+    cluster = Cluster(consumer_config(config))
+    async with Consumer(config, cluster=cluster) as consumer:
+        metadata = await consumer.partitions_for(topic)
+        numbers = list(metadata.partitions)
+        if arguments.has("partition"):
+            numbers = [arguments.number("partition", high=len(numbers) - 1)]
+        keys = [TopicPartition(topic, number) for number in numbers]
+        unconfirmed = {key: silent for key, silent in (await confirm_leaders(cluster, [topic])).items() if key in keys}
+        notes = [describe_unconfirmed(unconfirmed)] if unconfirmed else []
+        starts, ends = await bounds(consumer, keys, start_of(arguments), until_of(arguments))
+        if not uncommitted:
+            notes += await open_transaction_notes(Admin(cluster=cluster), consumer, ends)
+        yield _Search(session, arguments, Scan(consumer, starts, ends), format_uuid(metadata.topic_id), notes)
+
+
+async def advance(session: Session, arguments: Arguments) -> dict[str, Any]:
+    return await session.scans.advance(arguments.text("scan"))
+
+
+async def stop(session: Session, arguments: Arguments) -> dict[str, Any]:
+    session.scans.stop(arguments.text("scan"))
+    return {}
+
+
+async def count(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Start a scan that counts the matches by their value at `path`."""
+    column, counts = Columns([arguments.text("path")]), ValueCounts()
+
+    def add(matches: Sequence[Match]) -> None:
+        for match in matches:
+            counts.add(*column.cells(match.decoded.applied_to(match.record)))
+
+    async def steps() -> Steps:
+        async with _search(session, arguments, uncommitted=arguments.flag("uncommitted")) as search:
+            async for _, matches in search.batches():
+                await asyncio.to_thread(add, matches)
+                if search.timer.is_due:
+                    yield search.progress()
+        common = await asyncio.to_thread(counts.most_common, _ROWS_SHOWN)
+        rows = [(value and one_line(value[:_CELL_CHARS_MAX]), number) for value, number in common]
+        yield search.result(column.notes() + counts.notes()) | {"values": len(counts), "rows": rows}
+
+    return await session.scans.start(steps())
+
+
+async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Start a scan whose steps have the `text` of all matches, as `consume` prints it with --json or --csv."""
+    is_csv = arguments.choice("format", ("jsonl", "csv")) == "csv"
+    csv = CsvFormat(split_paths(arguments.text("columns", "")) if is_csv else ())
+
+    def render(matches: Sequence[Match]) -> bytes:
+        return b"".join(
+            csv.render(it.applied_to(record)) if is_csv else it.json_line(record) for _, record, it in matches
+        )
+
+    async def steps() -> Steps:
+        text = bytearray(csv.header if is_csv else b"")
+        async with _search(session, arguments, uncommitted=arguments.flag("uncommitted")) as search:
+            async for _, matches in search.batches():
+                text += await asyncio.to_thread(render, matches)
+                if search.timer.is_due or len(text) >= _EXPORT_BYTES_PER_STEP:
+                    yield search.progress() | {"text": text.decode()}
+                    text.clear()
+        yield search.result(csv.columns.notes()) | {"text": text.decode()}
+
+    return await session.scans.start(steps())
+
+
+async def latest(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Start a scan for the newest committed record of each key. Its result has the first keys, in their order."""
+    table = LatestTable[ConsumerRecord](_TABLE_BYTES_MAX)
+
+    def add(records: Sequence[ConsumerRecord], matches: Sequence[Match]) -> None:
+        numbers = {match.number for match in matches}
+        for number, record in enumerate(records):
+            size_bytes = len(record.value or b"") + sum(len(name) + len(it or b"") for name, it in record.headers)
+            table.add(record, record if number in numbers else None, size_bytes)
+
+    async def steps() -> Steps:
+        async with _search(session, arguments, uncommitted=False) as search:
+            async for records, matches in search.batches():
+                try:
+                    await asyncio.to_thread(add, records, matches)
+                except TableTooLarge as error:
+                    raise BadRequest(str(error)) from None
+                search.matches = len(table)
+                if search.timer.is_due:
+                    yield search.progress()
+        first = await asyncio.to_thread(heapq.nsmallest, _ROWS_SHOWN, table.rows(), lambda it: (it.key, it.partition))
+        decoded = await session.decoding.decode(first, search.decodings)
+        views = [record_view(record, it) | _history(record) for record, it in zip(first, decoded, strict=True)]
+        yield search.result(table.notes()) | {"records": views, "topic_id": search.topic_id}
+
+    return await session.scans.start(steps())
+
+
+def _history(record: ConsumerRecord) -> dict[str, Any]:
+    """Return the search for all records with this key."""
+    if not record.key or len(record.key) > _HISTORY_KEY_BYTES_MAX:
+        return {}
+    text = record.key.decode(errors="replace")
+    if text.isprintable() and text.encode() == record.key:
+        return {"history": {"exact_key": text, "key_as": "text"}}
+    return {"history": {"exact_key": record.key.hex(), "key_as": "hex"}}

@@ -1,0 +1,73 @@
+"""What a replay would send, grouped by destination and error. No I/O."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from client.consumer.record_reader import ConsumerRecord
+from client.network.metadata import TopicMetadata
+from tools.replay.ledger import LEDGER_TOPIC
+
+GROUPS_MAX = 500
+_OWN_TOPICS: Final = ("_schemas", LEDGER_TOPIC)
+
+
+class Kind(NamedTuple):
+    """The destination is empty for a record that names none, and the error is None for all beyond `GROUPS_MAX`."""
+
+    destination: str
+    error: str | None
+
+
+@dataclass(slots=True, kw_only=True)
+class Group:
+    kind: Kind
+    #: Why these records cannot be sent, with the cure.
+    obstacle: str | None
+    waiting: int = 0
+    sent: int = 0
+    #: The partition and the offset of the first record that waits.
+    first: tuple[int, int] | None = None
+
+
+class Plan:
+    """`topics` are all topics that the user can see."""
+
+    def __init__(self, source: str, topics: Mapping[str, TopicMetadata]) -> None:
+        self._source, self._topics = source, topics
+        self._groups: dict[Kind, Group] = {}
+
+    @property
+    def groups(self) -> list[Group]:
+        """The largest first."""
+        return sorted(self._groups.values(), key=lambda each: (-each.waiting, -each.sent, str(each.kind)))
+
+    @property
+    def sendable(self) -> int:
+        return sum(each.waiting for each in self._groups.values() if each.obstacle is None)
+
+    @property
+    def blocked(self) -> int:
+        return sum(each.waiting for each in self._groups.values() if each.obstacle is not None)
+
+    def add(self, record: ConsumerRecord, kind: Kind, *, is_sent: bool) -> None:
+        if kind not in self._groups and len(self._groups) >= GROUPS_MAX:
+            kind = Kind(kind.destination if kind.destination in self._topics else "", None)
+        if (group := self._groups.get(kind)) is None:
+            group = self._groups[kind] = Group(kind=kind, obstacle=self.obstacle(kind.destination))
+        if is_sent:
+            group.sent += 1
+        else:
+            group.waiting += 1
+            group.first = group.first or (record.partition, record.offset)
+
+    def obstacle(self, destination: str) -> str | None:
+        if not destination:
+            return "no header names an origin -> copy these records to a topic of your choice"
+        if destination not in self._topics:
+            return f"the topic {destination} is missing or hidden from this user -> create it, or choose another topic"
+        if self._topics[destination].is_internal or destination in _OWN_TOPICS:
+            return f"the topic {destination} holds the cluster's own state -> choose another topic"
+        if destination == self._source:
+            return "each run would send the copies of the run before -> choose another topic than the source"
+        return None
