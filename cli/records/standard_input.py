@@ -9,11 +9,9 @@ import codecs
 import os
 import threading
 from collections.abc import AsyncIterator
-from concurrent.futures import CancelledError
 from contextlib import suppress
 from typing import IO, Final
 
-from client.threads import start_on
 from cluster.former_names import add_former_names
 
 _CHUNK_SIZE: Final = 256 * 1024
@@ -24,31 +22,34 @@ _PAUSE_S: Final = 0.5
 async def read_chunks(source: IO[bytes]) -> AsyncIterator[bytes]:
     """Yield chunks from `source` as they arrive, until end of file. Raises OSError."""
     loop = asyncio.get_running_loop()
-    chunks: asyncio.Queue[bytes | OSError] = asyncio.Queue(_CHUNKS_AHEAD)
+    chunks: asyncio.Queue[bytes | OSError] = asyncio.Queue()
+    room, is_closed = threading.Semaphore(_CHUNKS_AHEAD), False
     read = _reader(source)
 
     def pump() -> None:
         # The event loop may be closed while this thread is reading.
-        with suppress(RuntimeError, CancelledError):
-            while True:
+        with suppress(RuntimeError):
+            while room.acquire() and not is_closed:
                 chunk: bytes | OSError
                 try:
                     chunk = read()
                 except OSError as error:
                     chunk = error
-                start_on(loop, chunks.put(chunk)).result()
+                loop.call_soon_threadsafe(chunks.put_nowait, chunk)
                 if not chunk or isinstance(chunk, OSError):
                     return
 
     # A daemon thread, because it may still be blocked in a read when the command ends.
     threading.Thread(target=pump, name="standard input", daemon=True).start()
-    while True:
-        chunk = await chunks.get()
-        if isinstance(chunk, OSError):
-            raise chunk
-        if not chunk:
-            return
-        yield chunk
+    try:
+        while chunk := await chunks.get():
+            if isinstance(chunk, OSError):
+                raise chunk
+            room.release()
+            yield chunk
+    finally:
+        is_closed = True
+        room.release()
 
 
 async def read_lines(
