@@ -5,11 +5,14 @@
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from typing import Final
 
 from cluster.config.differences import AGREED_KEYS, agreed_values_of, normal_text
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.metadata.image import MetadataImage
+
+_OTHER_NAMES: Final = {"log.retention.ms": " (a file may have it as log.retention.minutes or log.retention.hours)"}
 
 
 class AgreedSettings:
@@ -55,7 +58,8 @@ class AgreedSettings:
                 listed = ", and ".join(
                     f"{value!r} in {_place(source, ids)}" for (value, source), ids in brokers.items()
                 )
-                yield f"{name} is {listed}. The brokers use {repr(agreed) if agreed else 'none of these values'}"
+                used = repr(agreed) if agreed else "none of these values"
+                yield f"{name} is {listed}{_OTHER_NAMES.get(name, '')}. The brokers use {used}"
 
     def _by_broker(self, image: MetadataImage, name: str) -> dict[int, str]:
         """Return each broker's value, this broker's first."""

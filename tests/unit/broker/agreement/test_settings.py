@@ -56,8 +56,8 @@ def test_the_same_retention_in_another_unit_is_no_difference():
 def test_a_difference_names_the_files_and_the_dynamic_configs():
     image = replace(IMAGE, configs={(ResourceType.BROKER, "3"): {"log.retention.ms": "5"}})
     assert list(settings_of({}, {}, {}).differences(image)) == [
-        "log.retention.ms is '604800000' in the files of brokers 1, 2, and '5' in the dynamic config of broker 3. "
-        "The brokers use '604800000'"
+        "log.retention.ms is '604800000' in the files of brokers 1, 2, and '5' in the dynamic config of broker 3 "
+        "(a file may have it as log.retention.minutes or log.retention.hours). The brokers use '604800000'"
     ]
 
 
