@@ -4,7 +4,8 @@ An unfenced broker rejoins its ISRs within seconds. A series of quick passes ret
 it is not idle until the next periodic pass. `preferred_leaders.py` selects the partitions.
 
 A process that loses its lease repeatedly gets its leaderships back later each time, because every such failure
-interrupts them for seconds. A restarted broker begins afresh. Only the active controller remembers the failures.
+interrupts them for seconds. A restarted broker begins afresh, unless it keeps crashing soon after its start: its
+groups would never finish a rebalance. Only the active controller remembers the failures.
 A broker that another broker cannot reach gets no leaderships back while that lasts. If it lasts long, one end of each
 blocked link loses its leaderships, even if rebalancing is disabled: see `blocked_links.py`.
 """
@@ -42,6 +43,8 @@ class RebalanceSettings:
     backoff_max_ms: int = 300_000
     #: A broker's failures are forgotten after this time without one.
     forget_after_ms: int = 600_000
+    #: After this many failures in a row, each within `backoff_ms` of its return, a restarted broker is held back too.
+    short_lives_max: int = 8
     #: For how long a link must be reported as blocked before leaderships move away from one of its ends.
     blocked_link_ms: int = 10_000
 
@@ -58,6 +61,9 @@ class Rebalancer:
         self._quick_passes_left = 0
         #: For each broker that failed: the time of its last failure, and the number of its failures.
         self._failures: dict[int, tuple[int, int]] = {}
+        #: When each broker last became active, and how often in a row it has failed soon afterwards.
+        self._returned_ms: dict[int, int] = {}
+        self._short_lives: dict[int, int] = {}
         #: The time before which a broker gets no leaderships back.
         self._held_until_ms: dict[int, int] = {}
         #: For each broker, the brokers that its last heartbeat has named as unreachable, each with the first such time.
@@ -83,6 +89,8 @@ class Rebalancer:
         for broker_id, broker in image.brokers.items():
             previous = before.get(broker_id)
             was_active = previous is not None and previous.active
+            if was_active and not broker.active:
+                self._count_life(broker_id, has_failed=broker.fenced)
             if previous is None or previous.incarnation_id != broker.incarnation_id:
                 self._failures.pop(broker_id, None)
                 self._held_until_ms.pop(broker_id, None)
@@ -113,11 +121,17 @@ class Rebalancer:
         failed_ms, failures = self._failures.get(broker_id, (0, 0))
         return failures if self._clock.now_ms() - failed_ms < self._settings.forget_after_ms else 0
 
+    def _count_life(self, broker_id: int, *, has_failed: bool) -> None:
+        returned_ms = self._returned_ms.get(broker_id)
+        is_short = returned_ms is not None and self._clock.now_ms() - returned_ms < self._settings.backoff_ms
+        self._short_lives[broker_id] = self._short_lives.get(broker_id, 0) + 1 if has_failed and is_short else 0
+
     def _on_returned(self, broker_id: int) -> None:
         settings, failures = self._settings, self._recent_failures(broker_id)
         self._quick_passes_left = settings.quick_passes
-        if failures >= 2:
-            backoff_ms = exponential_ms(failures - 2, settings.backoff_ms, settings.backoff_max_ms)
+        self._returned_ms[broker_id] = self._clock.now_ms()
+        if failures >= 2 or self._short_lives.get(broker_id, 0) >= settings.short_lives_max:
+            backoff_ms = exponential_ms(max(failures - 2, 0), settings.backoff_ms, settings.backoff_max_ms)
             log.info("broker %d failed repeatedly, so its leaderships return in %d s", broker_id, backoff_ms // 1000)
             self._held_until_ms[broker_id] = self._clock.now_ms() + backoff_ms
 

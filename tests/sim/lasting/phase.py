@@ -15,6 +15,7 @@ from functools import partial
 from typing import NamedTuple
 
 from cluster.ids import TopicPartition
+from cluster.metadata.records import NO_LEADER
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tests.sim.copiers import TARGET
 from tests.sim.lasting.faults import LastingFaults, shrink_disks
@@ -113,10 +114,11 @@ class LastingPhase:
             before = old.partition(topic.topic_id, number)
             if before is None or before.leader == state.leader:
                 continue
-            if self._faults.has(LastingKind.RESTARTS, role="broker") and self._faults.node in (
-                before.leader,
-                state.leader,
-            ):
+            # A broker that restarts for ever may be the only one that can lead.
+            if self._faults.has(LastingKind.RESTARTS) and {before.leader, state.leader} == {
+                self._faults.node,
+                NO_LEADER,
+            }:
                 continue
             self._changed_s = self._world.loop.time()
             self._last_change = f"{topic.name}-{number} from {before.leader} to {state.leader}"

@@ -100,5 +100,5 @@ def _fault(rng: random.Random, kind: LastingKind) -> LastingFault:
         is_inward=rng.random() < 2 / 3,
         is_silent=rng.random() < 1 / 2,
         skew_ms=rng.choice((-1, -1, 1)) * rng.choice((2, 8 * 24)) * _HOUR_MS,
-        life_s=rng.choice((0.3, 1.5, 4.0, 10.0)),
+        life_s=rng.choice((0.3, 1.5, 4.0, 7.0)),
     )

@@ -160,6 +160,32 @@ def test_leaders_return_at_once_to_a_broker_that_was_restarted_repeatedly() -> N
     run(scenario)
 
 
+@pytest.mark.parametrize(("life_s", "is_controlled", "wait_s"), [(1, False, 15), (16, False, 0), (1, True, 0)])
+def test_leaders_return_later_to_a_broker_that_keeps_crashing_soon_after_its_start(life_s, is_controlled, wait_s):
+    async def scenario() -> None:
+        machine, rebalancer = _rig(RebalanceSettings())
+        image, broker = machine.image, machine.image.brokers[1]
+        rebalancer.activate(image)
+        for number in range(10):
+            await asyncio.sleep(life_s)
+            steps = [{"in_controlled_shutdown": True}] * is_controlled + [{"fenced": True}]
+            steps += [
+                {"incarnation_id": Uuid(bytes([number]) * 16), "in_controlled_shutdown": False},
+                {"fenced": False},
+            ]
+            for change in steps:
+                broker = replace(broker, **change)
+                rebalancer.on_image(replace(image, brokers={**image.brokers, 1: broker}))
+        running = asyncio.ensure_future(rebalancer.run())
+        await asyncio.sleep(max(0, wait_s - 1))
+        assert _leader(machine) == 2
+        await asyncio.sleep(4)
+        assert _leader(machine) == 1
+        running.cancel()
+
+    run(scenario)
+
+
 def test_a_controller_that_is_not_active_moves_nothing() -> None:
     async def scenario() -> None:
         machine, rebalancer = _rig(RebalanceSettings(check_interval_ms=1000))
