@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from cli.acl.rules import normalize_principal
 from cli.connection import open_admin
 from cli.failures import EXIT_DENIED, CommandFailed, fail_on_errors
 from cli.options import Target
@@ -14,6 +13,7 @@ from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.security.acls import Access
 from tools.reports import access
+from tools.security.acl_rules import normalize_principal
 
 
 async def check(target: Target, accesses: Sequence[Access], style: str) -> None:

@@ -85,7 +85,7 @@ def add(style: str, target: Target, **options: Any) -> None:
       blumfeld acl add --deny-principal '*' --deny-host 10.0.0.0/8 --operation delete --topic '*'
     """
     from cli.acl import run
-    from cli.acl.rules import RuleError, new_entries
+    from tools.security.acl_rules import RuleError, new_entries
 
     try:
         entries = new_entries(run.rules(**options))
@@ -110,7 +110,7 @@ def list_entries(style: str, target: Target, **options: Any) -> None:
       blumfeld acl list --topic orders --resource-pattern-type match        all entries that affect this topic
     """
     from cli.acl import run
-    from cli.acl.rules import RuleError, build_filters
+    from tools.security.acl_rules import RuleError, build_filters
 
     try:
         filters = build_filters(run.rules(**options))
@@ -142,8 +142,8 @@ def remove(dry_run: bool, style: str, target: Target, **options: Any) -> None:
       blumfeld acl remove --principal bob        all entries for bob
     """
     from cli.acl import run
-    from cli.acl.rules import RuleError, build_filters
     from cluster.security.acls import AclFilter
+    from tools.security.acl_rules import RuleError, build_filters
 
     try:
         filters = build_filters(run.rules(**options))
@@ -175,7 +175,7 @@ def check(user: str, host: str, style: str, target: Target, **options: Any) -> N
       blumfeld acl check bob --operation read --group billing --host 10.0.0.7
     """
     from cli.acl import checks, run
-    from cli.acl.rules import RuleError, accesses
+    from tools.security.acl_rules import RuleError, accesses
 
     try:
         wanted = accesses(run.rules(pattern=None, **options), user, host)

@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 
-from cli.acl.rules import Rules, group_resources, parse_operation
 from cli.connection import open_admin
 from cli.failures import EXIT_NOT_FOUND, CommandFailed, fail_on_errors
 from cli.options import Target
@@ -12,6 +11,8 @@ from cli.terminal import echo
 from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.security.acls import Acl, AclFilter, PatternType, pattern_of
+from tools.reports.access import entry_as_json
+from tools.security.acl_rules import Rules, group_resources, parse_operation
 
 
 def rules(
@@ -84,7 +85,7 @@ async def remove(target: Target, filters: Sequence[AclFilter], style: str, *, dr
 
 def _print(entries: Sequence[Acl], style: str, action: str = "") -> None:
     if style == "json":
-        echo(as_json([_to_json(acl) for acl in entries]))
+        echo(as_json([entry_as_json(acl) for acl in entries]))
     elif style == "kafka":
         echo(_kafka_format(entries), nl=bool(entries))
     elif entries:
@@ -103,18 +104,6 @@ def _row(acl: Acl) -> tuple[str, ...]:
         acl.resource_name,
         acl.host,
     )
-
-
-def _to_json(acl: Acl) -> dict[str, str]:
-    return {
-        "principal": acl.principal,
-        "permission": acl.permission.name,
-        "operation": acl.operation.name,
-        "resource_type": acl.resource_type.name,
-        "resource_name": acl.resource_name,
-        "pattern_type": acl.pattern_type.name,
-        "host": acl.host,
-    }
 
 
 def _kafka_format(entries: Sequence[Acl]) -> str:

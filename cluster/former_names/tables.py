@@ -158,8 +158,9 @@ MOVED: Final = {
     "client.admin_transactions": "client.admin.transactions",
     "client.admin_users": "client.admin.users",
     "client.cli.absence": "cli.records.deleted_topics",
+    "client.cli.acl.rules": "tools.security.acl_rules",
     "client.cli.acl_commands": "cli.acl.run",
-    "client.cli.acl_rules": "cli.acl.rules",
+    "client.cli.acl_rules": "tools.security.acl_rules",
     "client.cli.cat": "cli.records.cat",
     "client.cli.cat_commands": "cli.records.run_cat",
     "client.cli.cluster.health": "client.admin.health",
@@ -317,7 +318,7 @@ RENAMED: Final = {
     "client.admin.groups": {
         "GroupHappening": "RebalanceEvent",
     },
-    "cli.acl.rules": {
+    "tools.security.acl_rules": {
         "operation_of": "parse_operation",
         "principal_of": "normalize_principal",
         "resources_of": "group_resources",

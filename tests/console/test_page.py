@@ -11,6 +11,7 @@ import pytest
 
 from blumfeld import Avro, SchemaRegistry, SchemaText
 from blumfeld.sync import Producer, ShareConsumer
+from cluster.errors import KafkaError
 from tests.e2e.consoles import cluster_with_console, standalone_console
 from tests.e2e.harness import blumfeld, wait_for
 
@@ -573,3 +574,80 @@ def test_a_read_only_page_asks_for_the_token_offers_no_changes_and_reports_a_sto
         expect(page.locator("header")).to_contain_text("read-only")
         expect(button(page, "Create topic")).to_have_count(0)
     expect(page.get_by_role("alert")).to_contain_text("does not respond")
+
+
+def test_a_denied_client_is_cured_and_its_names_stay_text(tmp_path, page):
+    def submit(name):
+        page.get_by_role("dialog").get_by_role("button", name=name, exact=True).click()
+        expect(page.get_by_role("dialog")).to_have_count(0)
+
+    with cluster_with_console(tmp_path, "--secure", "-n", "1", "--no-registry", "--no-rest-proxy") as (_, console):
+        console.post("topic/create", name="orders", partitions=1, replicas=1)
+        page.goto(console.url)
+        page.get_by_role("link", name="Access").click()
+        button(page, "Add entries").click()
+        page.get_by_label("User", exact=True).fill("*")
+        page.get_by_label("Name", exact=True).fill("orders")
+        page.get_by_label("Operation").select_option("DESCRIBE")
+        page.get_by_label("Permission").select_option("DENY")
+        submit("Add")
+        expect(page.get_by_role("row", name="all users deny describe topic orders")).to_be_visible()
+
+        page.get_by_role("link", name="Users").click()
+        button(page, "Create user").click()
+        page.get_by_label("Name").fill(MARKUP)
+        for field in page.locator("input[type=password]").all():
+            field.fill("her own")
+        submit("Create")
+        expect(page.get_by_role("row", name=MARKUP)).to_contain_text("SCRAM-SHA-512")
+
+        login = json.loads((tmp_path / "client.json").read_text()) | {
+            "sasl.username": MARKUP,
+            "sasl.password": "her own",
+        }
+
+        def write():
+            with Producer(login) as producer:
+                producer.send("orders", b"one").result()
+
+        page.get_by_role("link", name="Denials").click()
+        for operation, action in (("describe", "Remove"), ("describe", "Allow"), ("write", "Allow")):
+            with pytest.raises(KafkaError, match="AUTHORIZATION"):
+                write()
+            row = page.get_by_role("row", name=f"{MARKUP} from 127.0.0.1: {operation} on topic orders")
+            row.get_by_role("button", name="Cure").click()
+            expect(page.get_by_role("dialog")).to_contain_text("topic orders")
+            submit(action)
+            expect(row).to_contain_text("No entry allows that" if action == "Remove" else "now allowed")
+        write()
+        expect(page.locator("main img")).to_have_count(0)
+
+        page.get_by_role("link", name="ACLs").click()
+        button(page, "Check an access").click()
+        page.get_by_label("User", exact=True).fill(MARKUP)
+        page.get_by_label("Name", exact=True).fill("orders")
+        button(page, "Check").click()
+        expect(page.get_by_role("dialog")).to_contain_text(f"an entry allows User:{MARKUP} write on topic orders")
+        submit("Cancel")
+
+        page.get_by_role("link", name="Quotas").click()
+        button(page, "Set a quota").click()
+        page.get_by_label("producer_byte_rate").fill("1M")
+        submit("Save")
+        expect(page.get_by_role("row", name="any other user")).to_contain_text("1,000,000 bytes per second")
+        button(page, "Remove").click()
+        submit("Remove")
+        expect(page.get_by_text("No quotas")).to_be_visible()
+
+        page.get_by_role("link", name="Brokers").click()
+        page.get_by_label("Search the settings").fill("log.retention.ms")
+        button(page, "Edit log.retention.ms").click()
+        page.get_by_label("Value, in milliseconds").fill("2d")
+        submit("Save")
+        expect(page.get_by_role("row", name="set for all brokers 172800000")).to_be_visible()
+
+
+def test_the_acl_pages_say_that_a_cluster_has_no_authorizer(lab, page):
+    for tab in ("acls", "denials"):
+        page.goto(f"{lab[1].url}#/access/{tab}")
+        expect(page.get_by_role("alert").filter(has_text="the cluster has no authorizer")).to_be_visible()

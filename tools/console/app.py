@@ -17,7 +17,7 @@ from client.schemas.registry import SchemaRegistryError
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 from cluster.wire.primitives import EncodeError
-from tools.console import groups, overview, records, replays, schemas, summaries, topics
+from tools.console import acls, brokers, groups, overview, quotas, records, replays, schemas, summaries, topics, users
 from tools.console.session import Session
 from tools.http.access import AccessPolicy
 from tools.http.arguments import Arguments, BadRequest
@@ -26,6 +26,8 @@ from tools.http.server import error_response, guard, read_json
 from tools.replay.editing import EditError
 from tools.reports.errors import ErrorKind, kind_of
 from tools.search.content import FilterError
+from tools.security.acl_rules import RuleError
+from tools.security.quotas import QuotaError
 
 Handler = Callable[[Session, Arguments], Awaitable[Any]]
 
@@ -73,6 +75,20 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "group/seek"): groups.seek,
     ("POST", "group/delete"): groups.delete,
     ("GET", "transactions"): groups.open_transactions,
+    ("GET", "acls"): acls.list_entries,
+    ("GET", "acls/expand"): acls.expand,
+    ("GET", "acls/check"): acls.check,
+    ("GET", "acls/denials"): acls.denials,
+    ("POST", "acls/add"): acls.add,
+    ("POST", "acls/remove"): acls.remove,
+    ("GET", "users"): users.list_users,
+    ("POST", "user/create"): users.create,
+    ("POST", "user/password"): users.change_password,
+    ("POST", "user/delete"): users.delete,
+    ("GET", "quotas"): quotas.list_quotas,
+    ("POST", "quota/set"): quotas.set_limits,
+    ("GET", "broker/settings"): brokers.settings,
+    ("POST", "broker/configure"): brokers.configure,
 }
 
 _REQUEST_TIMEOUT_S: Final = 60.0
@@ -95,7 +111,16 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
         async with asyncio.timeout(_REQUEST_TIMEOUT_S):
             values = await read_json(request) if request.method == "POST" else request.query_params
             return JSONResponse(await handler(session, Arguments(values)))
-    except (BadRequest, FilterError, EditError, ConfigError, EncodeError, ClientDisconnect) as error:
+    except (
+        BadRequest,
+        FilterError,
+        EditError,
+        RuleError,
+        QuotaError,
+        ConfigError,
+        EncodeError,
+        ClientDisconnect,
+    ) as error:
         return error_response(400, str(error))
     except KafkaError as error:
         return error_response(_STATUSES[kind_of(error)], session.format_error(error))

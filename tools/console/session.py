@@ -10,6 +10,7 @@ from client.admin.admin import Admin
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
 from client.network.client import Cluster
 from cluster.errors import KafkaError
+from cluster.security import jaas
 from tools.console.load import LoadRunner
 from tools.console.node_control import NodeControl
 from tools.console.scans import Scans
@@ -59,6 +60,15 @@ class Session:
     @property
     def topic_admin(self) -> TopicAdmin:
         return TopicAdmin(cluster=self._cluster)
+
+    @property
+    def user_name(self) -> str | None:
+        """The name with which the console logs in, if it uses a password."""
+        security = self._cluster.config
+        if not security.sasl_username and security.sasl_jaas_config.strip():
+            with suppress(jaas.JaasError):
+                return jaas.parse(security.sasl_jaas_config).options.get("username")
+        return security.sasl_username or None
 
     def format_error(self, error: KafkaError) -> str:
         return describe_error(error, self.local_directory)

@@ -49,25 +49,42 @@ def reason_text(check: AccessCheck) -> str:
     return _REASONS.get(check.reason) or "; ".join(map(_entry_text, check.entries))
 
 
-def cures(check: AccessCheck) -> list[str]:
-    """Return the commands that a denied access needs next. After deny entries, it may need an allow entry too."""
+def curing_entries(check: AccessCheck) -> list[Acl]:
+    """Return the deny entries to remove, or else the allow entry to add. The second may be needed after the first."""
     access = check.access
     if check.reason is AccessReason.DENY_ENTRY:
-        return [
-            _command(
-                "remove",
-                *("--deny-principal", each.principal, "--deny-host", each.host, "--operation", _name(each.operation)),
-                *_resource_options(each.resource_type, each.resource_name),
-                *("--resource-pattern-type", each.pattern_type.name.lower()),
-            )
-            for each in check.entries
-        ]
+        return list(check.entries)
     # A client chooses its names, and in an entry this one would mean all users or all resources.
     is_wildcard = WILDCARD in (access.resource_name, access.principal.partition(":")[2])
     if check.reason.is_allowed or is_wildcard:
         return []
-    resource = _resource_options(access.resource_type, access.resource_name)
-    return [_command("add", "--allow-principal", access.principal, "--operation", _name(access.operation), *resource)]
+    entry = Acl(
+        resource_type=access.resource_type,
+        resource_name=access.resource_name,
+        pattern_type=PatternType.LITERAL,
+        principal=access.principal,
+        host=WILDCARD,
+        operation=access.operation,
+        permission=Permission.ALLOW,
+    )
+    return [entry]
+
+
+def cures(check: AccessCheck) -> list[str]:
+    """Return the commands that a denied access needs next."""
+    return list(map(_cure_command, curing_entries(check)))
+
+
+def entry_as_json(acl: Acl) -> dict[str, str]:
+    return {
+        "principal": acl.principal,
+        "permission": acl.permission.name,
+        "operation": acl.operation.name,
+        "resource_type": acl.resource_type.name,
+        "resource_name": acl.resource_name,
+        "pattern_type": acl.pattern_type.name,
+        "host": acl.host,
+    }
 
 
 def as_json(check: AccessCheck) -> dict[str, Any]:
@@ -83,6 +100,14 @@ def as_json(check: AccessCheck) -> dict[str, Any]:
         "denials": check.denials,
         "last_denied_ms": check.last_denied_ms,
     }
+
+
+def _cure_command(acl: Acl) -> str:
+    scope = ("--operation", _name(acl.operation), *_resource_options(acl.resource_type, acl.resource_name))
+    if acl.permission is Permission.ALLOW:
+        return _command("add", "--allow-principal", acl.principal, *scope)
+    pattern = ("--resource-pattern-type", acl.pattern_type.name.lower())
+    return _command("remove", "--deny-principal", acl.principal, "--deny-host", acl.host, *scope, *pattern)
 
 
 def _entry_text(acl: Acl) -> str:

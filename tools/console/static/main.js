@@ -1,6 +1,8 @@
 // The frame of the console: navigation, the health verdict, the theme and the token.
 
+import { accessPage } from "./access.js";
 import { get, poll, setToken } from "./api.js";
+import { brokersPage } from "./brokers.js";
 import { clusterPage } from "./cluster.js";
 import { h, update } from "./dom.js";
 import { groupPage, groupsPage, transactionsPage } from "./groups.js";
@@ -16,6 +18,8 @@ const SECTIONS = {
   schemas: ["Schemas", subjectsPage, subjectPage],
   groups: ["Groups", groupsPage, groupPage],
   transactions: ["Transactions", transactionsPage],
+  access: ["Access", accessPage],
+  brokers: ["Brokers", brokersPage],
 };
 
 const main = document.getElementById("page");
@@ -119,7 +123,7 @@ function navigate() {
   const [name, ...path] = address.split("/").map(decodePart);
   section = Object.hasOwn(SECTIONS, name) ? name : "cluster";
   const [title, listPage, itemPage] = SECTIONS[section];
-  document.title = `${path[0] || title} · Blumfeld`;
+  document.title = `${(itemPage && path[0]) || title} · Blumfeld`;
   showHeader();
   const context = { ...pageContext(current.signal), query: Object.fromEntries(new URLSearchParams(query)) };
   (path[0] && itemPage ? itemPage : listPage)(context, ...path);

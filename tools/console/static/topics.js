@@ -8,6 +8,7 @@ import { groupsCard } from "./groups.js";
 import { latestTab } from "./latest.js";
 import { recordsTab } from "./records.js";
 import { subjectsList } from "./schemas.js";
+import { settingsCard, valueFields } from "./settings.js";
 import {
   card,
   changeButton,
@@ -37,10 +38,6 @@ const PAGE_SIZE = 50;
 /** A topic's rate is the growth of its offsets in about this time. */
 const RATE_WINDOW_MS = 10_000;
 const GROUPS_NAMED_MAX = 2;
-const UNIT_HINTS = {
-  ms: ", in milliseconds or with a unit: 30s, 10m, 12h, 7d",
-  bytes: ", in bytes or with a unit: 500MB, 10GiB",
-};
 const SCHEMAS_TOPIC = "_schemas";
 const COLUMNS = [
   "Name",
@@ -310,6 +307,7 @@ function tiersCard({ summary, store_problems, rows }) {
 function configurationTab({ show, guard, signal }, name) {
   let topic;
   let filter = "";
+  const originOf = (entry) => entry.overridden && "set for this topic";
   const refresh = poll(signal, 5000, () =>
     guard(async () => {
       topic = await get("topic", { name });
@@ -318,16 +316,6 @@ function configurationTab({ show, guard, signal }, name) {
   );
 
   function render() {
-    const configs = topic.configs
-      .filter((entry) => `${entry.name} ${entry.doc ?? ""}`.toLowerCase().includes(filter.toLowerCase()))
-      .toSorted((a, b) => b.overridden - a.overridden);
-    const row = (entry) => [
-      entry.name,
-      [h("code", entry.name), " ", entry.overridden && h("span.pill.accent", "set for this topic")],
-      [h("code", entry.value ?? "–"), " ", h("span.muted", format.inLargerUnit(entry.name, entry.value))],
-      h("span.muted", entry.doc),
-      h("button.changes", { "aria-label": `Edit ${entry.name}`, onclick: () => edit(entry) }, "Edit"),
-    ];
     const onchange = (text) => {
       filter = text;
       render();
@@ -340,23 +328,13 @@ function configurationTab({ show, guard, signal }, name) {
         ...topic.mirror.map((line) => h("p", `Mirror: ${line}`)),
         topic.tiers && h("p", `Tiered storage: ${topic.tiers}`),
       ),
-      card(
-        "Configuration",
-        search("Search the settings", onchange),
-        configs.length
-          ? table(["Key", "Value", "~Meaning", "#Change"], configs.map(row))
-          : empty("No configuration", topic.configs.length ? "Change the search." : "This user may not read it."),
-      ),
+      settingsCard("Configuration", topic.configs, { filter, onchange, edit, originOf }),
     );
   }
 
   function edit(entry) {
     const fields = [
-      entry.doc && h("p.muted", entry.doc),
-      field(
-        `Value${UNIT_HINTS[entry.name.split(".").at(-1)] ?? ""}`,
-        h("input", { name: "value", value: entry.value ?? "" }),
-      ),
+      valueFields(entry),
       entry.overridden && checkbox("Reset to the cluster's default", { name: "reset" }),
     ];
     dialog(entry.name, "Save", fields, async ({ value, reset }) => {

@@ -10,11 +10,11 @@ from broker.security.authorizer import AccessRules, Authorizer
 from broker.security.explanations import explain
 from broker.security.recent_denials import RecentDenials
 from cli.acl import command, run
-from cli.acl.rules import build_filters, new_entries
 from client.admin.access_checks import AccessCheck
 from cluster.security.acls import OPERATIONS, Access, AccessReason, AclOperation, AclResourceType
 from tests.unit.broker.security.test_authorizer import ENTRIES, HOST
 from tools.reports.access import cures
+from tools.security.acl_rules import build_filters, new_entries
 
 TOPIC = AclResourceType.TOPIC
 

@@ -1,4 +1,4 @@
-"""Translates the options of `blumfeld acl` into ACL entries and filters. No I/O.
+"""Translates the options of `blumfeld acl`, and the console's forms, into ACL entries and filters. No I/O.
 
 Source: Kafka's AclCommand, which has the same options.
 """

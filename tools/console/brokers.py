@@ -1,0 +1,51 @@
+"""The API of the page of the brokers' settings."""
+
+from typing import Any
+
+from client.admin.admin import AlterOperation, ConfigChange, ConfigResource, ResourceType
+from cluster.config.keys import BROKER_KEYS
+from cluster.errors import KafkaError
+from tools.console.rights import needing
+from tools.console.session import Session
+from tools.http.arguments import INT32_MAX, Arguments, BadRequest
+from tools.reports.config_units import without_units
+
+
+async def settings(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the brokers in service, and the settings of `broker`, which is the first of them by default."""
+    admin = await session.reachable_admin()
+    brokers = sorted(each.node_id for each in (await admin.describe_cluster()).brokers)
+    broker = arguments.number("broker", min(brokers, default=0), high=INT32_MAX)
+    if broker not in brokers:
+        raise BadRequest(f"broker {broker} is not in service, and only a broker itself reports its settings")
+    resource = ConfigResource(ResourceType.BROKER, str(broker))
+    with needing("DescribeConfigs", "read the brokers' settings"):
+        if isinstance(entries := (await admin.describe_configs([resource]))[resource], KafkaError):
+            raise entries
+    return {
+        "brokers": brokers,
+        "broker": broker,
+        "configs": [
+            {
+                "name": entry.name,
+                "value": None if entry.is_sensitive else entry.value,
+                "source": entry.source.name,
+                "is_read_only": entry.is_read_only,
+                "is_sensitive": entry.is_sensitive,
+                "doc": BROKER_KEYS[entry.name].doc if entry.name in BROKER_KEYS else None,
+            }
+            for entry in entries
+        ],
+    }
+
+
+async def configure(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Set keys for one `broker`, or without it for all brokers. A null value removes what was set in this way."""
+    broker = str(arguments.number("broker", high=INT32_MAX)) if arguments.has("broker") else ""
+    changes = [
+        ConfigChange(key, value, AlterOperation.DELETE if value is None else AlterOperation.SET)
+        for key, value in without_units(arguments.texts("configs")).items()
+    ]
+    with needing("AlterConfigs", "change the brokers' settings"):
+        await session.admin.alter_configs(ConfigResource(ResourceType.BROKER, broker), changes)
+    return {}

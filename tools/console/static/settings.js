@@ -1,0 +1,43 @@
+// The settings of a topic or a broker: their list, and the field for a new value.
+
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import { card, empty, field, search, table } from "./widgets.js";
+
+const UNIT_HINTS = {
+  ms: ", in milliseconds or with a unit: 30s, 10m, 12h, 7d",
+  bytes: ", in bytes or with a unit: 500MB, 10GiB",
+};
+
+/** `originOf` says where an entry was set, or nothing for a default. Entries that were set come first. */
+export function settingsCard(title, entries, { filter, onchange, edit, originOf }) {
+  const shown = entries
+    .filter((entry) => `${entry.name} ${entry.doc ?? ""}`.toLowerCase().includes(filter.toLowerCase()))
+    .toSorted((a, b) => Boolean(originOf(b)) - Boolean(originOf(a)));
+  const row = (entry) => [
+    entry.name,
+    [h("code", entry.name), " ", originOf(entry) && h("span.pill.accent", originOf(entry))],
+    entry.is_sensitive
+      ? h("span.muted", "hidden")
+      : [h("code.setting", entry.value ?? "–"), " ", h("span.muted", format.inLargerUnit(entry.name, entry.value))],
+    h("span.muted", entry.doc),
+    entry.is_read_only
+      ? h("span.muted", "needs a restart")
+      : h("button.changes", { "aria-label": `Edit ${entry.name}`, onclick: () => edit(entry) }, "Edit"),
+  ];
+  return card(
+    title,
+    search("Search the settings", onchange),
+    shown.length
+      ? table(["Key", "Value", "~Meaning", "#Change"], shown.map(row))
+      : empty("No configuration", entries.length ? "Change the search." : "This user may not read it."),
+  );
+}
+
+export const valueFields = (entry) => [
+  entry.doc && h("p.muted", entry.doc),
+  field(
+    `Value${UNIT_HINTS[entry.name.split(".").at(-1)] ?? ""}`,
+    h("input", { name: "value", value: entry.value ?? "", type: entry.is_sensitive && "password" }),
+  ),
+];

@@ -1,0 +1,1 @@
+"""What the commands and the console share to manage ACLs, users and quotas."""
