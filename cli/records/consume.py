@@ -55,7 +55,7 @@ if TYPE_CHECKING:
 @filter_options
 @click.option("--latest", is_flag=True, help="Only the newest committed record of each key, unless it is a tombstone.")
 @click.option(
-    "--count-by", metavar="PATH", help="Print how many records have each value at a path, such as status or @.key."
+    "--count-by", metavar="PATH", help="Count the committed records by their value at a path, such as status or @.key."
 )
 @click.option(
     "-f",
@@ -178,7 +178,7 @@ def consume(
         wanted=None if wanted.is_empty else wanted,
         template=template,
         as_json=as_json,
-        committed=committed or latest,
+        committed=committed or is_summary,
         quiet=quiet,
         registry=registry,
         decodings=decodings,

@@ -81,7 +81,13 @@ async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender
         if wanted.group is not None:
             consumer.subscribe(wanted.topics)
         elif wanted.exit_at_end:
-            scan = Scan(consumer, await offsets_at(consumer, wanted.position, log_ends), ends)
+            starts = await offsets_at(consumer, wanted.position, log_ends)
+            scan = Scan(consumer, starts, ends)
+            if isinstance(wanted.position, Beginning) and (
+                gone := [key for key in ends if 0 < ends[key] < starts[key]]
+            ):
+                names = ", ".join(f"{topic}/{number}" for topic, number in sorted(gone))
+                echo(f"warning: all records before --until have been deleted from {names}", err=True)
         else:
             # Seek explicitly, so that an invalid offset is an error instead of a silent reset.
             starts = await offsets_at(consumer, wanted.position, log_ends)
@@ -100,7 +106,7 @@ async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender
         if is_in_time:
             results.finish()
         _report(scan, results, quiet=quiet)
-        if scan is not None and results.is_search and wanted.committed:
+        if scan is not None and results.is_search and config.get("isolation.level") == "read_committed":
             for note in await open_transaction_notes(Admin(cluster=cluster), consumer, ends):
                 echo(f"warning: {note}", err=True)
     # Raised outside the block, so that a group commits what was printed.

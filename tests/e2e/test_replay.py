@@ -85,6 +85,7 @@ def test_a_filtered_run_hides_no_other_dead_letter_and_a_second_run_repeats_none
     ]
     misspelled = command("replay", "dlq.jobs", "--where", "@.headers.tarce != 1", "--send")
     assert (misspelled.returncode, "nothing is sent" in misspelled.stderr) == (2, True)
+    assert "no dead letter has this error and origin" in command("replay", "dlq.jobs", "--origin", "jbos").stderr
     assert values(cluster, "jobs", 1) == []
 
     assert command("replay", "dlq.jobs", "--error", "odd", "--send").stdout.endswith("sent 2 records\n")
@@ -188,7 +189,7 @@ def test_the_console_sends_only_what_its_preview_has_shown(lab):
 
 
 def test_a_compacted_topic_is_a_table_behind_transactions_and_can_be_emptied(lab):
-    cluster, console, _ = lab
+    cluster, console, command = lab
     console.post("topic/create", name="table", partitions=1, replicas=1, configs={"cleanup.policy": "compact"})
     with Producer(bootstrap_servers=cluster.bootstrap, transactional_id="table") as producer:
         for value, end in ("committed", producer.commit), ("aborted", producer.abort), ("open", producer.flush):
@@ -199,10 +200,16 @@ def test_a_compacted_topic_is_a_table_behind_transactions_and_can_be_emptied(lab
         table = scan(console, "records/latest", topic="table")
         assert [each["value"]["text"] for each in table["records"]] == ["committed"]
         assert table["notes"] == ["an open transaction holds back 1 offset"]
+        counted = command("consume", "table", "--count-by", "@.value", "--json")
+        assert counted.stdout == '{"value": "committed", "count": 1}\n'
+        assert "an open transaction holds back 1 offset" in counted.stderr
+        searched = command("consume", "table", "--until", "end", "--key", "k", "-X", "isolation.level=read_committed")
+        assert "an open transaction holds back 1 offset" in searched.stderr
         producer.commit()
     assert values(cluster, "table") == [b"committed", b"open"]
     console.post("topic/empty", name="table")
     assert scan(console, "records/latest", topic="table")["records"] == []
+    assert "before --until have been deleted from table/0" in command("consume", "table", "--until", "1").stderr
 
 
 def test_the_searches_of_the_manual_run(lab, tmp_path, monkeypatch):

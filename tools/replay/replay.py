@@ -159,6 +159,8 @@ class Replay:
             yield
         self._missing_paths = choice.wanted.missing_paths()
         self.notes = choice.wanted.notes() + choice.wanted.undecoded_notes() + await self._compaction_notes()
+        if (choice.errors or choice.origin is not None) and not self.plan.groups:
+            self.notes.append("no dead letter has this error and origin -> omit --error and --origin to see the groups")
         self.notes += await open_transaction_notes(self._admin, self._consumer, self.ends)
 
     async def samples(self, limit: int) -> list[ConsumerRecord]:
@@ -260,11 +262,13 @@ class Replay:
     async def _compaction_notes(self) -> list[str]:
         names = sorted({each.kind.destination for each in self.plan.groups if each.waiting and not each.obstacle})
         resources = [ConfigResource(ResourceType.TOPIC, name) for name in names]
-        return [
-            f"{resource.name} is compacted, so the copies replace any newer values of their keys"
-            for resource, entries in (await self._admin.describe_configs(resources, names=("cleanup.policy",))).items()
-            if not isinstance(entries, KafkaError) and any("compact" in (each.value or "") for each in entries)
-        ]
+        notes, effect = [], "the copies replace any newer values of their keys"
+        for resource, entries in (await self._admin.describe_configs(resources, names=("cleanup.policy",))).items():
+            if isinstance(entries, KafkaError):
+                notes.append(f"the settings of {resource.name} cannot be read; if that topic is compacted, {effect}")
+            elif any("compact" in (each.value or "") for each in entries):
+                notes.append(f"{resource.name} is compacted, so {effect}")
+        return notes
 
     async def _content(self, record: ConsumerRecord, letter: DeadLetter | None) -> ConsumerRecord | None:
         """Return the record whose key and value are sent, or None if that no longer exists."""
