@@ -607,7 +607,7 @@ def test_a_denied_client_is_cured_and_its_names_stay_text(tmp_path, page):
         }
 
         def write():
-            with Producer(login) as producer:
+            with Producer(login, enable_idempotence=False) as producer:
                 producer.send("orders", b"one").result()
 
         page.get_by_role("link", name="Denials").click()

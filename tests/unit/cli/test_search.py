@@ -165,6 +165,7 @@ def test_a_search_finds_and_counts_what_a_plain_loop_does(fake, run, monkeypatch
     monkeypatch.setattr(run_consume, "_RECORDS_MAX", poll)
     fake.topics.clear()
     topics, expected, read, offsets = {"a": fake.add_topic("a", 2), "b": fake.add_topic("b")}, [], 0, 0
+    committed = Counter()
     for (name, number), batches in zip(PLACES, logs, strict=True):
         written = write(log := topics[name].logs[number], batches)
         visible = [each for each in written if each[0] < until and (mode == "--json" or each[3] != "aborted")]
@@ -172,9 +173,10 @@ def test_a_search_finds_and_counts_what_a_plain_loop_does(fake, run, monkeypatch
         if mode == "--latest":
             newest = {each[1]: each for each in visible}
             visible = [each for key, each in newest.items() if key is not None and each[2] is not None]
-        for offset, key, value, _ in visible:
+        for offset, key, value, kind in visible:
             if all(FILTERS[each](key, value or {}) for each in filters):
                 expected.append((name, number, offset, key))
+                committed[name] += kind != "aborted"
     options = ["a", "b", "--until", str(until), mode, "--json", *(word for each in filters for word in each)]
     options += ["-X", "fetch.max.wait.ms=5"]
 
@@ -186,4 +188,4 @@ def test_a_search_finds_and_counts_what_a_plain_loop_does(fake, run, monkeypatch
     assert f"read {read} record" in result.stderr
     assert f"skipped {offsets - read} offset" in result.stderr if offsets > read else "skipped" not in result.stderr
     lines = map(json.loads, run("consume", *options, "--count-by", "@.topic").stdout.splitlines())
-    assert {each["value"]: each["count"] for each in lines} == Counter(each[0] for each in expected)
+    assert {each["value"]: each["count"] for each in lines} == +committed
