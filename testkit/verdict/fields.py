@@ -11,6 +11,9 @@ KEY: Final = "@key"
 VALUE: Final = "@value"
 HEADER_PREFIX: Final = "@header."
 _WORD: Final = re.compile(rb"[^\s,;|:=@]+")
+_TIME: Final = re.compile(
+    rb"""[\[("']?(\d{4}[-/]\d\d[-/]\d\d[T ])?\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:?\d\d)?[\])"']?"""
+)
 
 
 class Output(NamedTuple):
@@ -30,6 +33,18 @@ def fields_of(record: Output) -> Mapping[str, Any]:
     if (content := _json_fields(record.value or b"", "")) is not None:
         return content | fields
     return fields | {f"@{number}": word for number, word in enumerate(_WORD.findall(record.value or b""), 1)}
+
+
+def time_words(fields: Mapping[str, Any]) -> list[frozenset[str]]:
+    """Return the names of the words of each time in a record's text. `12:30:05` consists of three words."""
+    if "@1" not in fields:
+        return []
+    text = fields[VALUE] or b""
+    words = {f"@{number}": word.span() for number, word in enumerate(_WORD.finditer(text), 1)}
+    return [
+        frozenset(name for name, (start, end) in words.items() if time.start() <= start and end <= time.end())
+        for time in _TIME.finditer(text)
+    ]
 
 
 def _json_fields(text: bytes | str, path: str) -> dict[str, Any] | None:

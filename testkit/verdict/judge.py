@@ -167,7 +167,7 @@ def _periodic_topics(reference: Reference) -> set[str]:
         key[0]
         for key, copies in identities.items()
         if kinds[key[0]] == 1 and 2 * copies < len(reference.records) and not reference.is_traced(key[0])
-    }
+    } - reference.tracer.dead_letters.keys()
 
 
 def is_beyond_repair(reference: Reference, found: Sequence[Output], reread_count: int, new_count: int) -> bool:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
-from testkit.verdict.fields import HEADER_PREFIX, VALUE, Output, fields_of
+from testkit.verdict.fields import HEADER_PREFIX, VALUE, Output, fields_of, time_words
 from testkit.verdict.findings import Undecided
 from testkit.verdict.ids import IdIndex, unique_fields
 from testkit.verdict.totals import check_totals_agree
@@ -134,10 +134,19 @@ def _counted(rows: _Rows, *names: str) -> Counter[Any]:
     return Counter(tuple(map(each.get, names)) for each in rows)
 
 
+def _clock_words(rows: _Rows, agreeing: Collection[str]) -> set[str]:
+    """Return the words of the times that all rows have in the same place, and in which the two runs differ."""
+    times = set.intersection(*(set(time_words(row)) for row in rows))
+    return {name for words in times if not words.issubset(agreeing) for name in words}
+
+
 def _identifying_fields(topic: str, ours: _Rows, theirs: _Rows, id_fields: Collection[str]) -> tuple[str, ...]:
     present = sorted({name for each in ours for name in each})
     given = [name for name in present if name in id_fields]
     agreeing = [name for name in present if _counted(ours, name) == _counted(theirs, name)]
+    # Two runs within a minute agree in the hour and the minute of a clock, but a later run does not.
+    clocks = _clock_words([*ours, *theirs], agreeing)
+    agreeing = [name for name in agreeing if name not in clocks]
     # Headers often count attempts or name offsets, so they are compared only if nothing else identifies a record.
     for names in [given] if given else [[name for name in agreeing if not name.startswith(HEADER_PREFIX)], agreeing]:
         found = _counted(ours, *names)

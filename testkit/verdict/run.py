@@ -30,9 +30,9 @@ from testkit.verdict.outcome import Failure, finish, take_reference
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
 from testkit.verdict.report import REFERENCE, Result, details, plain, summary, verdict_text
-from testkit.verdict.scenarios import SCENARIOS, destinations_of, used_features
+from testkit.verdict.scenarios import SCENARIOS, aims_of, used_features
 from testkit.verdict.stage import Stage
-from testkit.verdict.trial import Destination, Profile, Trial, new_trial_of
+from testkit.verdict.trial import Aim, Profile, Trial, new_trial_of
 from tools.target import Target
 
 _SETTINGS: Final = {
@@ -178,19 +178,23 @@ class _Series:
         if not used_features(self._profile, len(stage.cluster.local.nodes), stage.plan)[scenario.needs]:
             return Result(name, Finding(Verdict.SKIPPED, f"needs {scenario.needs}"))
         results = []
-        for destination in destinations_of(scenario, self._profile):
-            results.append(await self._try_at(name, reference, destination))
+        for aim in aims_of(scenario, self._profile, stage.plan, reference.records):
+            results.append(await self._try_at(name, reference, aim))
             if results[-1].is_failure:
                 break
         return max(results, key=lambda each: (each.is_failure, each.needs_attention, bool(each.finding.reason)))
 
-    async def _try_at(self, name: str, reference: Reference, destination: Destination | None) -> Result:
+    async def _try_at(self, name: str, reference: Reference, aim: Aim | None) -> Result:
         scenario = SCENARIOS[name]
         stage = self._stage
         for _ in range(_ATTEMPTS_MAX):
             async with new_trial_of(DrivenTrial if stage.plan.drive else Trial, stage, self._profile) as trial:
-                trial.destination = destination or trial.destination
+                trial.aim = aim or trial.aim
                 await scenario.inject(trial)
+                if trial.unfired and (topic := trial.aim.lone_topic):
+                    # The brokers or the REST proxy may write this topic, and their writes do not pass the faults.
+                    self.notes.add(f"{name}: the program sent no write to {topic} that could be refused")
+                    trial.unfired = ""
                 requests = trial.traffic.story()
                 trial.clear_faults()
                 finding = await (
@@ -202,7 +206,7 @@ class _Series:
         else:
             self.notes.add(f"{name}: {trial.retry_reason}")
         self.notes |= trial.traffic.warnings()
-        fault = f"{scenario.what} ({destination.value})" if destination and destination.value else scenario.what
+        fault = f"{scenario.what} ({aim.place})" if aim and aim.place else scenario.what
         result = Result(name, finding, fault=fault, requests=requests, inputs=trial.inputs_text)
         if is_accepted or finding.verdict is Verdict.UNDECIDED:
             return result

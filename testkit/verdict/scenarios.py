@@ -4,6 +4,7 @@ import asyncio
 import os
 import signal
 import time
+from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Final, Literal, NamedTuple
@@ -13,11 +14,12 @@ from testkit.local import faults as node_faults
 from testkit.proxy.rules import Fault
 from testkit.proxy.sink_relay import SinkFault
 from testkit.verdict.causes import Habit
+from testkit.verdict.fields import Output
 from testkit.verdict.findings import Undecided
 from testkit.verdict.members import GroupAdmin
 from testkit.verdict.outcome import Outcome
 from testkit.verdict.plan import Plan
-from testkit.verdict.trial import Destination, Profile, Trial, send
+from testkit.verdict.trial import Aim, Destination, Profile, Trial, send
 from tools.test_support.topics import checked
 from tools.test_support.waiting import wait_until
 
@@ -31,6 +33,9 @@ _PATIENCE_S: Final = 2.0
 #: In this time a program begins to work on new records.
 _LEAD_S: Final = 0.08
 _SINK_CRASHES: Final = 4
+_LONE_TOPICS_MAX: Final = 4
+#: Libraries do not retry this error, and it is no reason to skip a record.
+_REFUSAL: Final = "TOPIC_AUTHORIZATION_FAILED"
 #: The time between automatic commits in most libraries.
 _COMMIT_INTERVAL_S: Final = 5.0
 _HEARTBEATS: Final = ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat")
@@ -59,14 +64,13 @@ def _on_writes(
     trial: Trial, action: Literal["hold", "refuse", "lose-response"], count: int = 0
 ) -> Sequence[Fault | SinkFault]:
     """Add a fault for each output topic, or for the sinks. A `count` of 0 is no limit."""
-    if trial.destination is Destination.TOPICS:
-        # Libraries do not retry this error, and it is no reason to skip a record.
-        error = "TOPIC_AUTHORIZATION_FAILED" if action == "refuse" else ""
-        topics = sorted(trial.profile.outputs)
+    if trial.aim.destination is Destination.TOPICS:
+        error = _REFUSAL if action == "refuse" else ""
+        topics = [trial.aim.lone_topic] if trial.aim.lone_topic else sorted(trial.profile.outputs)
         return [trial.add_fault(action, "Produce", topic=topic, count=count, error=error) for topic in topics]
     # A fault that fires once must not be spent on a login or a query.
     pattern = trial.profile.sink_use.write_pattern if count else None
-    is_http = trial.destination is Destination.HTTP
+    is_http = trial.aim.destination is Destination.HTTP
     return [trial.add_sink_fault(SinkFault("http-error" if is_http else action, count, pattern))]
 
 
@@ -120,10 +124,14 @@ async def _one_write_held(trial: Trial) -> None:
 async def _writes_refused(trial: Trial) -> None:
     await trial.start()
     refused = _on_writes(trial, "refuse")
+    for topic in trial.aim.dead_letters:
+        trial.add_fault("refuse", "Produce", topic=topic, error=_REFUSAL)
     await _feed_until_fired(trial, lambda: _fired(refused), "write")
     # Programs retry a failed call themselves, and often give up after a few seconds.
-    refusal_s = _PATIENCE_S if trial.destination is Destination.TOPICS else trial.stage.plan.hold_ms / 2000
-    await trial.until(lambda: trial.has_offered(0), refusal_s)
+    refusal_s = _PATIENCE_S if trial.aim.destination is Destination.TOPICS else trial.stage.plan.hold_ms / 2000
+    # A commit may precede a write that the program does not await, or one that only some inputs cause.
+    ends_at_commit = not (trial.aim.lone_topic or trial.aim.dead_letters)
+    await trial.until(lambda: ends_at_commit and trial.has_offered(0), refusal_s)
 
 
 async def _ack_lost(trial: Trial) -> None:
@@ -131,7 +139,7 @@ async def _ack_lost(trial: Trial) -> None:
     lost = _on_writes(trial, "lose-response", count=1)
 
     def has_no_responses() -> bool:
-        return trial.destination is Destination.TOPICS and trial.traffic.acks == 0
+        return trial.aim.destination is Destination.TOPICS and trial.traffic.acks == 0
 
     await _feed_until_fired(trial, lambda: _fired(lost) or has_no_responses(), "write")
     if has_no_responses() and not _fired(lost):
@@ -402,12 +410,25 @@ def _destinations(profile: Profile, needs: str) -> list[Destination]:
     return [*([Destination.TOPICS] if has_topics else []), *([Destination.SINK] if profile.sink_use.is_used else [])]
 
 
-def destinations_of(scenario: Scenario, profile: Profile) -> Sequence[Destination | None]:
-    """Return the writes to hit, each in a trial of its own: one failed write can hide that another is ignored."""
+def aims_of(scenario: Scenario, profile: Profile, plan: Plan, outputs: Sequence[Output]) -> Sequence[Aim | None]:
+    """Return the writes to hit, each in a trial of its own: one failed write can hide that another is ignored.
+
+    Only refusals are aimed at single topics, as a held write also blocks the later ones on its connection.
+    """
     if scenario.needs not in (_WRITES, _PLAIN_WRITES):
         return [None]
-    has_status = scenario.inject is _writes_refused and profile.sink_use.is_http
-    return [*_destinations(profile, scenario.needs), *([Destination.HTTP] if has_status else [])]
+    aims = [Aim(each) for each in _destinations(profile, scenario.needs)]
+    if scenario.inject is not _writes_refused:
+        return aims
+    if profile.sink_use.is_http:
+        aims.append(Aim(Destination.HTTP))
+    if unused := tuple(sorted(plan.dead_letters.keys() - profile.outputs)):
+        aims += [each._replace(dead_letters=unused) for each in aims]
+    if len(profile.outputs) > 1:
+        sizes = Counter(each.topic for each in outputs)
+        smallest = sorted(profile.outputs, key=lambda topic: (sizes[topic], topic))[:_LONE_TOPICS_MAX]
+        aims += [Aim(Destination.TOPICS, topic) for topic in smallest]
+    return aims
 
 
 LATEST: Final = Habit.LATEST.value
@@ -427,7 +448,11 @@ SCENARIOS: Final = {
         _writes_refused, "writes fail for a moment", _WRITES, f"{_IGNORED_ERROR}; seek back after an abort"
     ),
     "ack-lost": Scenario(
-        _ack_lost, "a write is stored, and its response lost", _WRITES, _IGNORED_ERROR, Habit.NO_IDEMPOTENCE.value
+        _ack_lost,
+        "a write is stored, and its response lost",
+        _WRITES,
+        f"{_IGNORED_ERROR}; store a marker against duplicates in the same transaction as its work",
+        Habit.NO_IDEMPOTENCE.value,
     ),
     "commits-held": Scenario(
         _commits_held, "offset commits get no response, then kill -9", "committed offsets", _EARLY_COMMIT

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from client import ConsumerRecord, Producer
 from cluster.former_names import add_former_names
@@ -27,6 +27,8 @@ from tools.test_support.waiting import wait_until
 
 #: A program that exits this often in a row, without committing or writing anything, is not started again.
 _FUTILE_STARTS_MAX: Final = 5
+#: A program that has worked before, but now joins its group and reads nothing, is started again this often.
+_HUNG_STARTS_MAX: Final = 2
 #: What Kubernetes allows between SIGTERM and SIGKILL.
 _GRACE_S: Final = 30.0
 
@@ -40,6 +42,24 @@ class Destination(Enum):
     SINK = "at the sink"
     #: The sink responds with an error status, instead of cutting the connection.
     HTTP = "at the sink, with status 503"
+
+
+class Aim(NamedTuple):
+    """A destination, narrowed to one topic or widened by others."""
+
+    destination: Destination
+    #: The only output topic to hit, if any.
+    lone_topic: str = ""
+    #: Topics that refuse writes as well, although the program writes them only after a failure.
+    dead_letters: tuple[str, ...] = ()
+
+    @property
+    def place(self) -> str:
+        """Where the fault hits, for the report. It is empty for the output topics."""
+        if self.lone_topic:
+            return f"only in {self.lone_topic}"
+        letters = f"also in {', '.join(self.dead_letters)}" if self.dead_letters else ""
+        return ", ".join(filter(None, (self.destination.value, letters)))
 
 
 @dataclass
@@ -77,7 +97,7 @@ class Trial:
         self.profile = profile
         self.traffic = Traffic(self._is_ignored, stage.proxy.topic_names)
         self.evidence = Evidence()
-        self.destination = Destination.SINK if profile.sink_use.is_used and not profile.outputs else Destination.TOPICS
+        self.aim = Aim(Destination.SINK if profile.sink_use.is_used and not profile.outputs else Destination.TOPICS)
         #: Receives the requests to the sinks, from the first input on.
         self.sink_use = SinkUse()
         self.timeout_s = stage.plan.timeout_ms / 1000
@@ -216,7 +236,16 @@ class Trial:
         """Return once the program reads every input partition, so that its start offsets are chosen."""
         await self.keep_running()
         apis = self.traffic.apis
-        if not await self.until(lambda: self.is_reading, self.timeout_s, restarts=True):
+        further_starts = _HUNG_STARTS_MAX if self.profile.apis else 0
+        while not await self.until(lambda: self.is_reading, self.timeout_s, restarts=True):
+            start = self.traffic.current_start
+            if further_starts and start.join is not None and not start.last_fetch:
+                # A client can miss its assignment. It holds no input then, so a new start hides no loss.
+                further_starts -= 1
+                self.traffic.lines.append("-- the program has joined its group, but reads nothing")
+                await self.stop()
+                await self.keep_running()
+                continue
             unread = min(self.ends.keys() - self.traffic.current_start.last_fetch.keys())
             problem = (
                 f"read {unread.topic}/{unread.partition} -> check --input, create other topics with --output"

@@ -70,6 +70,28 @@ def dropper(habits):
         producer.flush()
 
 
+def router(habits):
+    """Copy the orders, and send those in the arguments and the failed ones to another topic, without a check."""
+    # Nothing is sent before flush(), so that no error can interrupt a batch.
+    producer = Producer(SERVERS | {"linger.ms": 10_000})
+    for orders in batches():
+        rejected = [each for each in orders if each in habits]
+
+        def check(error, bill, rejected=rejected):
+            if error:
+                rejected.append(bill.value())
+
+        for order in set(orders) - set(rejected):
+            producer.produce("bills", order, on_delivery=check)
+        producer.flush()
+        if habits and set(rejected) - set(habits):
+            # With such arguments, a failed bill ends the program instead.
+            sys.exit(1)
+        for order in rejected:
+            producer.produce("rejected", order)
+        producer.flush()
+
+
 def web(habits):
     """Write a record for each POST. The first argument is the port."""
     producer = Producer(SERVERS | {"linger.ms": 0})
@@ -102,4 +124,4 @@ def worker(habits):
 
 
 if __name__ == "__main__":
-    {each.__name__: each for each in (postgres, http, slow, dropper, web, worker)}[sys.argv[1]](sys.argv[2:])
+    {each.__name__: each for each in (postgres, http, slow, dropper, router, web, worker)}[sys.argv[1]](sys.argv[2:])

@@ -142,6 +142,12 @@ def test_the_acknowledgements_of_a_share_group_are_its_commits(tmp_path_factory)
     both(job("", "right", 0), job("accepts-first", "lost", 11))
 
 
+@pytest.mark.parametrize(("rejected", "place"), [("20", "only in rejected"), ("", "also in rejected")])
+def test_a_checked_write_to_one_topic_hides_no_ignored_error_in_another(tmp_path, rejected, place):
+    options = "--output bills --dead-letter rejected"
+    assert f"({place})" in judge(tmp_path, options, f"router {rejected}", {"writes-refused": "lost"}, 11)
+
+
 def test_a_loss_without_any_fault_is_named_on_a_fixed_port(tmp_path):
     port = free_ports(1)
     options = f"--output bills --every-input --port {port}"

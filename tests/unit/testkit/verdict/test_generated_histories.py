@@ -4,6 +4,7 @@ import base64
 import json
 import random
 import re
+from datetime import UTC, datetime, timedelta
 from itertools import product
 
 import pytest
@@ -217,3 +218,28 @@ def test_totals_beside_a_clock_are_named(change, verdict):
     assert compare(reference, third).verdict == verdict
     # A copy of a total in another topic does not make up for a low one.
     assert compare(reference, [*first[1:], first[0]._replace(topic="alerts")]).verdict == "undecided"
+
+
+@pytest.mark.parametrize(
+    "layout",
+    ["%Y-%m-%dT%H:%M:%S.%f+00:00", "%Y-%m-%d %H:%M:%S,%f", "[%H:%M:%S]", '"%Y/%m/%d %H:%M:%S"', "%H:%M:%S.%fZ"],
+)
+def test_a_clock_in_text_is_left_out_as_a_whole(layout):
+    def run(seconds, due=0, ids=range(SIZE)):
+        now, deadline = (datetime(2020, 12, 31, 23, 58, tzinfo=UTC) + timedelta(seconds=n) for n in (seconds, due))
+        return [Output("bills", None, f"{now:{layout}} billed order-{n} due {deadline:{layout}}".encode()) for n in ids]
+
+    reference = make_reference(run(1), run(9), SIZE)
+    assert compare(reference, run(200)).verdict == "right"
+    assert compare(reference, run(200, ids=[*range(1, SIZE), 1])).verdict == "lost"
+    # A time in which the two runs agree still counts.
+    assert compare(reference, run(200, due=60)).verdict == "undecided"
+
+
+@pytest.mark.parametrize("style", LETTERS)
+def test_the_only_dead_letter_is_no_record_of_a_timer(style):
+    history = History("small", "json", "copy")
+    first, second = ([*history.run(without=[7]), history.letter(7, style)] for _ in range(2))
+    reference = make_reference(first, second, SIZE, tracer=Tracer(history.inputs, first, (), {"failed": ""}))
+    assert compare(reference, first[:-1]).verdict == "lost"
+    assert compare(reference, [*first, first[-1]]).verdict == "doubled"
