@@ -12,6 +12,7 @@ import threading
 import time
 import uuid
 from contextlib import closing, contextmanager, suppress
+from http.client import HTTPConnection
 from itertools import count, islice
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -20,7 +21,7 @@ import httpx
 import psutil
 import pytest
 
-from blumfeld.sync import Producer
+from blumfeld.sync import Admin, Producer
 from node.runtime import node_lock
 from testkit.local.cluster import load
 from testkit.local.free_ports import free_ports
@@ -296,6 +297,93 @@ def test_nothing_of_a_response_that_was_not_sent_is_committed(proxy):
     assert proxy.read(proxy.instance(topic, topic)) == ["second"]
 
 
+def assigned(proxy, topic, **settings):
+    uri = proxy.instance(topic, **settings)
+    proxy.call("POST", f"{uri}/assignments", {"partitions": [{"topic": topic, "partition": 0}]})
+    return uri
+
+
+@contextmanager
+def waiting_read(proxy, uri, topic, offset):
+    """Yield the connection of a read that has begun, as its automatic commit of `offset` shows."""
+    observer = proxy.instance(topic)
+    with proxy.raw_get(f"{urlsplit(uri).path}/records?timeout=60000") as raw:
+        wait_for(lambda: proxy.committed(observer, topic) == [offset] or None, "the automatic commit")
+        yield raw
+
+
+def test_a_commit_leaves_out_the_records_of_a_read_for_which_it_has_waited(proxy):
+    topic = proxy.topic()
+    uri = assigned(proxy, topic)
+    proxy.write(topic, ["handled"])
+    assert proxy.read(uri) == ["handled"]
+    with waiting_read(proxy, uri, topic, 1), closing(HTTPConnection(urlsplit(uri).netloc, timeout=90)) as committing:
+        committing.request("GET", "/")
+        committing.getresponse().read()
+        committing.request("POST", f"{urlsplit(uri).path}/offsets")
+        proxy.call("GET", "/brokers")
+        proxy.write(topic, ["not handled"])
+        assert committing.getresponse().status == 204
+    assert proxy.committed(uri, topic) == [1]
+
+
+@pytest.mark.parametrize("size", [1, 400_000], ids=["fetching", "paused"])
+def test_no_offset_of_a_deleted_topic_is_committed_for_a_new_one(proxy, size):
+    topic, where = proxy.topic(), ("--dir", str(proxy.directory))
+    uri = assigned(proxy, topic, **{"auto.commit.enable": False})
+    proxy.write(topic, ["old", "old", *["x" * size] * 8])
+    assert proxy.read(uri, count=1) == ["old"]
+    with Admin(bootstrap_servers=load(proxy.directory).bootstrap_servers) as admin:
+        admin.delete_topics([topic])
+    wait_for(lambda: topic not in proxy.call("GET", "/topics") or None, "the deletion")
+    blumfeld("topic", "create", topic, "-p", "1", *where)
+    proxy.write(topic, ["new"])
+    proxy.call("POST", f"{uri}/offsets")
+    assert proxy.committed(uri, topic) in ([], [0])
+    assert proxy.read(uri) == ["new"]
+
+
+def test_a_commit_that_is_held_up_keeps_back_no_record_and_is_not_lost(proxy):
+    topic, where = proxy.topic(), ("--dir", str(proxy.directory))
+    uri = assigned(proxy, topic)
+    proxy.write(topic, range(2))
+    assert proxy.read(uri, count=1) == [0]
+    blumfeld("node", "pause", "1", *where)
+    try:
+        assert proxy.read(uri) == [1]
+    finally:
+        blumfeld("node", "resume", "1", *where)
+    blumfeld("cluster", "status", "--wait", "--timeout", "60s", *where)
+    proxy.call("DELETE", uri)
+    assert proxy.committed(proxy.instance(topic), topic) == [2]
+
+
+def test_a_pattern_can_be_sent_again_and_one_without_a_match_ends_the_reading(proxy):
+    topic = proxy.topic()
+    proxy.write(topic, range(3))
+    uri = proxy.instance(topic)
+    for value in (0, 1):
+        proxy.call("POST", f"{uri}/subscription", {"topic_pattern": topic})
+        assert proxy.read(uri, count=1) == [value]
+    proxy.call("POST", f"{uri}/subscription", {"topic_pattern": "no such topic"})
+    assert (proxy.read(uri, timeout=0), proxy.committed(uri, topic)) == ([], [2])
+
+
+def test_a_proxy_that_is_stopped_answers_its_reads_and_leaves_its_groups(proxy):
+    topic = proxy.topic()
+    proxy.write(topic, [1])
+    uri = proxy.instance(topic, topic)
+    assert proxy.read(uri) == [1]
+    with proxy.raw_get(f"/topics/{topic}/events") as stream, waiting_read(proxy, uri, topic, 1) as raw:
+        assert stream.recv(12) == b"HTTP/1.1 200"
+        server = psutil.Process(server_pid(proxy.directory))
+        server.terminate()
+        with raw.makefile("rb") as response:
+            assert b'"error_code":50003' in response.read()
+        server.wait(60)
+    assert re.search(f"{topic} +Empty", blumfeld("group", "list", "--dir", str(proxy.directory)).stdout)
+
+
 def test_a_record_that_cannot_be_decoded_is_named_and_can_be_passed(proxy):
     topic = proxy.topic()
     proxy.post(topic, [{"value": each} for each in ("1", "no JSON", "3")], "text")
@@ -384,6 +472,12 @@ def test_requests_run_as_their_user_on_a_secured_cluster_and_on_a_node_with_the_
         assert proxy.code("GET", f"{uri}/records", auth=bob) == 40403
         assert proxy.read(uri) == [1]
         assert proxy.code("GET", f"{proxy.instance('other', topic)}/records?timeout=60000") == 40301
+
+        proxy.http.auth = ann = ("ann", "new-secret-of-ann")
+        run(tmp_path, "sh", "-c", f"echo {ann[1]} | blumfeld user create ann --dir .")
+        for action in ("stop", "start"):
+            blumfeld("node", action, "1", *where)
+        wait_for(lambda: proxy.http.get(f"{uri}/records").status_code == 404 or None, "the end of the instance")
 
     url, origin = f"https://127.0.0.1:{free_ports(1)}", "https://app.example"
     settings = (f"listener={url}", f"client.config={tmp_path}/client.properties", f"allowed.origins={origin}")

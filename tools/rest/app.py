@@ -17,6 +17,7 @@ from tools.rest.routes import find_route
 from tools.rest.settings import RestSettings
 
 _IDLE_CHECK_S: Final = 5.0
+_STOP_S: Final = 2.0
 _PREFLIGHT_HEADERS: Final = [
     (b"access-control-allow-methods", b"GET, POST, DELETE"),
     (b"access-control-allow-headers", b"authorization, content-type, accept, last-event-id"),
@@ -31,12 +32,23 @@ class App:
         self._callers = Callers(settings, needs_login=needs_login)
         self._instances = Instances()
         self._budget = BodyBudget()
+        self._requests: set[asyncio.Task[Any]] = set()
 
     async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
         exchange = Exchange(scope, receive, send, self._budget)
+        task = asyncio.current_task()
+        assert task is not None
+        self._requests.add(task)
         try:
             # A name may contain slashes, so the path is split before it is decoded.
             await self._serve(exchange, [unquote(segment) for segment in scope["raw_path"].split(b"/") if segment])
+        except asyncio.CancelledError:
+            # Only a server that stops cancels a request, and the task ends here.
+            if exchange.has_responded:
+                await exchange.abort()
+            else:
+                error = RestError(Code.KAFKA_RETRIABLE, "the REST proxy has stopped during the request -> try again")
+                await _respond(exchange, error.status, error.as_json())
         except Exception as cause:
             error = as_rest_error(cause)
             if error.code is Code.NOT_LOGGED_IN:
@@ -47,6 +59,7 @@ class App:
                 await _respond(exchange, error.status, error.as_json())
         finally:
             exchange.end()
+            self._requests.remove(task)
 
     async def _serve(self, exchange: Exchange, segments: list[str]) -> None:
         if self._admit_web_page(exchange) and exchange.method == "OPTIONS":
@@ -91,6 +104,9 @@ class App:
 
     async def close(self) -> None:
         """Let the instances leave their groups, so that other members need not wait for their sessions to expire."""
+        # The requests have been cancelled, and an instance is idle only once its requests have ended.
+        if self._requests:
+            await asyncio.wait(self._requests, timeout=_STOP_S)
         await self._instances.remove_idle(idle_s=0)
         await self._callers.close_idle(idle_s=0)
 

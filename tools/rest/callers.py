@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Final
 
 from client.admin.admin import Admin
-from client.config import Setting, client_config, producer_config
+from client.config import Setting, client_config, consumer_config, producer_config
 from client.consumer.consumer import Consumer
 from client.network.client import Cluster
 from client.producer.producer import Producer
@@ -24,6 +24,8 @@ from tools.rest.topic_limits import TopicLimitsCache
 
 CALLERS_MAX: Final = 100
 IDLE_S: Final = 300.0
+#: Includes the wait for other logins, which pile up while the brokers do not respond.
+LOGIN_TIMEOUT_S: Final = 30
 
 
 class Caller:
@@ -42,9 +44,13 @@ class Caller:
         self.checked_s = self.used_s = time.monotonic()
         self.requests = 0
 
-    def new_consumer(self, settings: dict[str, Setting]) -> Consumer:
+    def new_consumer(self, settings: dict[str, Setting], cluster: Cluster | None = None) -> Consumer:
         """Raises ConfigError."""
-        return Consumer(consumer_settings(self._target) | settings)
+        return Consumer(consumer_settings(self._target) | settings, cluster=cluster)
+
+    def new_cluster(self) -> Cluster:
+        """Return the connections and the metadata for one consumer, which closes them."""
+        return Cluster(consumer_config(consumer_settings(self._target)))
 
     @contextmanager
     def in_use(self) -> Iterator[None]:
@@ -76,9 +82,13 @@ class Callers:
         if not self._is_checked(key):
             if (credentials := read_basic(authorization)) is None:
                 raise RestError(Code.NOT_LOGGED_IN, NO_LOGIN)
-            async with self._logins:
-                if not self._is_checked(key):
-                    await self._log_in(key, *credentials)
+            try:
+                async with asyncio.timeout(LOGIN_TIMEOUT_S), self._logins:
+                    if not self._is_checked(key):
+                        await self._log_in(key, *credentials)
+            except TimeoutError:
+                message = f"the cluster has not checked the password within {LOGIN_TIMEOUT_S} s -> try again later"
+                raise RestError(Code.KAFKA_RETRIABLE, message) from None
         return self._callers[key]
 
     def _is_checked(self, key: bytes) -> bool:

@@ -25,6 +25,8 @@ from tools.rest.rendering import Rendering
 
 #: How long a request without a timeout of its own waits for the group's first assignment.
 JOIN_TIMEOUT_S: Final = 15.0
+#: How long a read waits for its automatic commit.
+_COMMIT_WAIT_S: Final = 1.0
 _NAME_CHARS_MAX: Final = 255
 _PATTERN_CHARS_MAX: Final = 1000
 #: The names of Confluent's first API.
@@ -64,10 +66,12 @@ async def create_instance(call: Call) -> Json:
         if settings.get("fetch.min.bytes") == "-1":
             del settings["fetch.min.bytes"]
         call.instances.check_new(key)
-        consumer = call.caller.new_consumer(settings | {"group.id": key.group})
+        cluster = call.caller.new_cluster()
+        consumer = call.caller.new_consumer(settings | {"group.id": key.group}, cluster)
     except (BadRequest, ConfigError) as error:
         raise RestError(Code.INVALID_CONSUMER_SETTING, str(error)) from None
-    call.instances.add(key, Instance(consumer, rendering, commits_automatically=is_automatic, timeout_ms=timeout_ms))
+    instance = Instance(consumer, cluster, rendering, commits_automatically=is_automatic, timeout_ms=timeout_ms)
+    call.instances.add(key, instance)
     path = f"/consumers/{quote(key.group, safe='')}/instances/{quote(key.name, safe='')}"
     return {"instance_id": key.name, "base_uri": call.exchange.base_url + path}
 
@@ -88,14 +92,13 @@ async def subscribe(call: Call, instance: Instance) -> None:
     fields = await call.exchange.json()
     topics, arguments = fields.get("topics"), Arguments(fields)
     if arguments.has("topic_pattern") and not topics:
-        instance.subscribe([], _pattern(arguments.text("topic_pattern")))
-        await instance.match_topics(call.caller.admin)
+        await instance.subscribe(_pattern(arguments.text("topic_pattern")), call.caller.admin)
         return
     if arguments.has("topic_pattern") or not isinstance(topics, list) or not topics:
         raise BadRequest('a subscription needs either "topics", a list of names, or "topic_pattern"')
     for topic in topics:
         check_topic_name(topic if isinstance(topic, str) else "")
-    instance.subscribe(sorted(set(topics)))
+    await instance.subscribe(sorted(set(topics)), call.caller.admin)
 
 
 def _pattern(text: str) -> LinearPattern:
@@ -138,8 +141,10 @@ async def read(call: Call, instance: Instance) -> object:
     timeout_s = timeout_s_of(exchange, instance.timeout_ms)
     if instance.topics is None and not instance.consumer.assignment:
         raise RestError(Code.WRONG_STATE, "the instance reads no partition -> POST its subscription or assignments")
-    await instance.match_topics(call.caller.admin)
-    await instance.commit_if_automatic()
+    # The reads of a caller that gives up and tries again must not pile up.
+    if exchange.is_connected:
+        await instance.match_topics(call.caller.admin)
+        await instance.commit_if_automatic(_COMMIT_WAIT_S)
     if not exchange.query.has("timeout"):
         await _wait_until_joined(call, instance)
     await send_records(call, reader, rendering, timeout_s)
@@ -152,8 +157,14 @@ async def _wait_until_joined(call: Call, instance: Instance) -> None:
         await reader.wait_until(lambda: reader.has_joined or not call.exchange.is_connected, JOIN_TIMEOUT_S)
 
 
-@_on_instance
-async def commit(call: Call, instance: Instance) -> None:
+async def commit(call: Call) -> None:
+    # The request may have to wait for a read, whose records the caller cannot have handled.
+    on_arrival = call.instances.find(_key(call)).reader.positions(counts_in_transit=True)
+    async with call.instances.using(_key(call)) as instance:
+        await _commit(call, instance, on_arrival)
+
+
+async def _commit(call: Call, instance: Instance, on_arrival: dict[TopicPartition, int]) -> None:
     fields = await call.exchange.json()
     if fields and "offsets" not in fields:
         raise BadRequest('the body needs "offsets". Without a body, all records that were sent are committed')
@@ -165,9 +176,11 @@ async def commit(call: Call, instance: Instance) -> None:
         ]
         partitions = await _existing(call, items)
         await _wait_until_joined(call, instance)
+        await instance.cancel_automatic_commit()
         await instance.consumer.commit(dict(zip(partitions, offsets, strict=True)))
-    elif fields.get("offsets") is None and (positions := instance.reader.positions()):
-        await instance.consumer.commit(positions)
+    elif fields.get("offsets") is None:
+        await instance.cancel_automatic_commit()
+        await instance.commit_sent(on_arrival)
 
 
 @_on_instance

@@ -132,9 +132,12 @@ class Exchange:
         if self.is_connected:
             await self._send({"type": "http.response.body", "body": b""})
         else:
-            # uvicorn logs an unfinished response as an error, unless it has seen the connection end.
-            self._transport.abort()
-            await asyncio.sleep(0)
+            await self.abort()
+
+    async def abort(self) -> None:
+        self._transport.abort()
+        # uvicorn logs an unfinished response as an error, unless it has seen the connection end.
+        await asyncio.sleep(0)
 
     def end(self) -> None:
         self._budget.used_bytes -= self._body_bytes

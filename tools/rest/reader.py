@@ -41,6 +41,8 @@ class Reader(RebalanceListener):
         self._before_revocation = before_revocation
         #: Ordered within each partition.
         self.pending: list[ConsumerRecord] = []
+        #: The pending records of the response that is being sent.
+        self._in_transit: Sequence[ConsumerRecord] = ()
         self.is_full = False
         #: Whether the group has made an assignment since the last subscription.
         self.has_joined = False
@@ -79,6 +81,15 @@ class Reader(RebalanceListener):
                 async with asyncio.timeout(min(remaining_s, _CHECK_S)):
                     await self._changed.wait()
 
+    async def send(self, records: Sequence[ConsumerRecord], sending: Awaitable[bool]) -> None:
+        """Await the response with these pending records, which says whether it has been sent."""
+        self._in_transit = records
+        try:
+            if await sending:
+                self.on_sent(records)
+        finally:
+            self._in_transit = ()
+
     def on_sent(self, records: Sequence[ConsumerRecord]) -> None:
         """Forget pending records. A rebalance may have dropped some of them meanwhile."""
         sent = set(map(id, records))
@@ -98,10 +109,12 @@ class Reader(RebalanceListener):
         self.pending = records
         self.is_full = len(records) >= _RECORDS_MAX or sum(map(_size, records)) >= _BYTES_MAX
 
-    def positions(self) -> dict[TopicPartition, int]:
+    def positions(self, *, counts_in_transit: bool = False) -> dict[TopicPartition, int]:
         """Return for each assigned partition the first offset that has not been sent, where that is known."""
+        sent = set(map(id, self._in_transit)) if counts_in_transit else set()
+        unsent = (each for each in reversed(self.pending) if id(each) not in sent)
         positions = {partition: each.offset for partition, each in self.consumer.consumed().items()}
-        return positions | {TopicPartition(each.topic, each.partition): each.offset for each in reversed(self.pending)}
+        return positions | {TopicPartition(each.topic, each.partition): each.offset for each in unsent}
 
     def on_partitions_assigned(self, partitions: list[TopicPartition]) -> None:
         self.has_joined = True

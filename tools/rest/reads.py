@@ -51,8 +51,8 @@ async def send_records(call: Call, reader: Reader, rendering: Rendering, timeout
     await reader.wait_until(lambda: reader.pending or not exchange.is_connected, timeout_s)
     records = reader.pending[:count_max]
     lines = await rendering.render(records, bytes_max, call.caller.schemas) if records else []
-    if await exchange.respond(200, b"[%b]" % b",".join(lines), media_type(rendering.value_format)):
-        reader.on_sent(records[: len(lines)])
+    body = b"[%b]" % b",".join(lines)
+    await reader.send(records[: len(lines)], exchange.respond(200, body, media_type(rendering.value_format)))
 
 
 async def read_partition(call: Call) -> object:
