@@ -1,6 +1,7 @@
 """Elections, lost disks, retention and switches of a tiered topic. Each test removes the local copy before it reads."""
 
 import asyncio
+import errno
 
 import pytest
 
@@ -414,7 +415,10 @@ def test_a_disk_without_space_does_not_wait_for_a_segment_to_fill(is_full):
         await asyncio.sleep(4)
         assert not lab.objects(), "so few bytes are not worth a segment of their own"
         if is_full:
-            lab.world.machines[lab.state().leader].running["broker"].server._replicas.is_disk_full = True
+            for machine in lab.world.machines.values():
+                server = machine.running["broker"].server
+                server._reserve.has_space_to_resume = lambda: False
+                server._on_storage_error(OSError(errno.ENOSPC, "full"))
         else:
             limit_disks(lab, 5000)
         await lab.evicted()
