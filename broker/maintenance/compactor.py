@@ -76,7 +76,7 @@ class Compactor:
         self._properties = properties
         #: The logs whose compaction has failed unexpectedly, each with the time of its next attempt.
         self._failed: dict[PartitionLog, int] = {}
-        #: The logs whose last pass has freed nothing for lack of space, each with the free bytes of that time.
+        #: The logs whose last pass did not fit, each with the bytes that it could use. Another amount ends the wait.
         self._too_large: dict[PartitionLog, int] = {}
         self._free_bytes = LONG_MAX
         #: The free bytes when the logs were last looked at, or 0.
@@ -133,7 +133,7 @@ class Compactor:
         self._too_large = {
             each: then
             for each, then in self._too_large.items()
-            if 4 * abs(free_bytes - then) <= then and not each.closed
+            if 4 * abs(self._usable_bytes() - then) <= then and not each.closed
         }
         for partition in self._replicas.partitions():
             if self._may_be_due(partition.log):
@@ -203,9 +203,7 @@ class Compactor:
         partition, dirty, time = due
         partition_log, free_bytes = partition.log, self._free_bytes
         latest = OffsetMap.of_size(map_bytes // passes)
-        # A full disk takes no appends, so only the metadata needs the rest.
-        spared_bytes = min(free_bytes // 2, FREE_BYTES_MIN if self._replicas.is_disk_full else LONG_MAX)
-        usable_bytes = (free_bytes - spared_bytes) // passes
+        usable_bytes = self._usable_bytes() // passes
         compaction = CompactionPass(partition_log, dirty, latest, time, partition.purge_limit, usable_bytes)
         started_ms, steps = self._clock.now_ms(), compaction.steps()
         try:
@@ -227,7 +225,7 @@ class Compactor:
             compaction.abandon()
         if compaction.lacked_space:
             if compaction.bytes_written >= compaction.bytes_before:
-                self._too_large[partition_log] = free_bytes
+                self._too_large[partition_log] = usable_bytes
                 log.warning(
                     "%s: compaction waits: the live records of a segment need more than %d of the %d free bytes",
                     partition_log.partition,
@@ -246,6 +244,12 @@ class Compactor:
         )
         # The old segments are freed, and the disk is measured again, within a second.
         return not self._is_short_of_space
+
+    def _usable_bytes(self) -> int:
+        """Return how much all passes together may write."""
+        # A full disk takes no appends, so only the metadata needs the rest.
+        spared_bytes = min(self._free_bytes // 2, FREE_BYTES_MIN if self._replicas.is_disk_full else LONG_MAX)
+        return self._free_bytes - spared_bytes
 
     def _on_failure(self, partition_log: PartitionLog, error: OSError) -> None:
         if error.errno in FULL:

@@ -20,6 +20,11 @@ def test_the_cluster_goes_on_beside_each_kind_of_lasting_fault(seed):
     assert run(replace(drawn, lasting=replace(drawn.lasting, idle_s=0.0))).violation is None
 
 
+def test_a_pass_that_shared_the_space_of_a_full_disk_is_tried_again_alone():
+    drawn = draw_lasting(100159, 10.0)
+    assert run(replace(drawn, lasting=replace(drawn.lasting, idle_s=0.0))).violation is None
+
+
 def test_the_seeds_have_every_kind():
     assert {draw_lasting(seed).lasting.faults[0].kind for seed in SEEDS} == set(LastingKind)
 
