@@ -52,7 +52,9 @@ async def give_up(target: Target, brokers: Collection[int], *, dry_run: bool) ->
         errors = await _elect(admin, due)
     if elected := len(due) - len(errors):
         echo(f"elected leaders for {count(elected, 'partition')}")
-    echo(f"next, start a node with an empty disk as broker {min(brokers)}, or: blumfeld cluster remove {min(brokers)}")
+    lost = min(brokers)
+    echo(f"next, start a node with an empty disk as broker {lost}, or: blumfeld cluster remove {lost}")
+    echo(f"  add --reduce-replicas if no broker is spare; if the node was a controller: blumfeld quorum remove {lost}")
     fail_on_errors(errors)
     if len(due) < len(outlooks):
         raise CommandFailed(f"still without a leader: {count(len(outlooks) - len(due), 'partition')}")

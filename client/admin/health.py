@@ -271,11 +271,12 @@ class Health:
         if not has_stopped:
             return None
         nodes = f"start or reconnect {'nodes' if len(down) > 1 else 'node'} {join_ids(down)}"
+        if_running = "a node that runs already says in its log what it waits for, such as disk space"
         if self.has_no_controller:
             needed = "a majority of the controllers must run and reach each other"
-            return f"{nodes}; {needed}" if down else needed
+            return f"{nodes}; {needed}; {if_running}" if down else needed
         if down:
-            return nodes + self._wait_for_replicas(down)
+            return nodes + (self._wait_for_replicas(down) or f"; {if_running}" + (f". Also {advice}" if advice else ""))
         for topic in self.topics:
             for partition in topic.partitions.values():
                 if partition.leader_id < 0:
@@ -292,7 +293,10 @@ class Health:
         if hung := sorted(self._hung_dirs):
             return f"check the {_disks_of(hung)}; a broker restarts by itself when its disk responds"
         if full := brokers_with_full_disks(self.log_dirs):
-            return f"enlarge the {_disks_of(full)}, or delete records: blumfeld topic delete-records --help"
+            return (
+                f"enlarge the {_disks_of(full)}, or delete other programs' files there, or records: "
+                "blumfeld topic delete-records --help; for a compacted topic, blumfeld topic clear --help"
+            )
         return None
 
     def _wait_for_replicas(self, down: list[int]) -> str:
