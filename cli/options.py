@@ -146,6 +146,17 @@ _OPTIONS: Final = (
 )
 
 
+partitions_option: Final = click.option(
+    "-p",
+    "--partition",
+    "partitions",
+    type=click.IntRange(min=0),
+    multiple=True,
+    metavar="N",
+    help="Only this partition; may be repeated.",
+)
+
+
 def throttle_option(command: F) -> F:
     """Add --throttle, which the command receives in bytes per second."""
     return click.option(

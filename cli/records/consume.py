@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, Target, duration_ms, target_options
+from cli.options import HELP_OPTIONS, Target, duration_ms, partitions_option, target_options
 from cli.records.filters import filter_options
 from cli.records.repeated_options import WarningCommand
 from cli.schema.options import registry_options
@@ -27,15 +27,7 @@ if TYPE_CHECKING:
     help="beginning, end, an offset, -N for the last N, 2026-03-01T12:00:00, @MILLISECONDS, 10m for ten minutes ago.  "
     "[default: end; with --until, --latest or --count-by, beginning]",
 )
-@click.option(
-    "-p",
-    "--partition",
-    "partitions",
-    type=click.IntRange(min=0),
-    multiple=True,
-    metavar="N",
-    help="Only this partition; may be repeated.",
-)
+@partitions_option
 @click.option("--tail", type=click.IntRange(min=0), metavar="N", help="Start with each partition's last N: --from -N.")
 @click.option(
     "-g",

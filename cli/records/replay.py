@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, target_options
+from cli.options import HELP_OPTIONS, partitions_option, target_options
 from cli.records.filters import filter_options
 from cli.records.repeated_options import WarningCommand
 from cli.schema.options import registry_options
@@ -42,15 +42,7 @@ def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> 
     help="As for consume.",
 )
 @click.option("--until", callback=_position, metavar="WHERE", help="As for consume.  [default: the present end]")
-@click.option(
-    "-p",
-    "--partition",
-    "partitions",
-    type=click.IntRange(min=0),
-    multiple=True,
-    metavar="N",
-    help="Only this partition; may be repeated.",
-)
+@partitions_option
 @filter_options
 @click.option("--key-as", type=click.Choice(DECODINGS), default="auto", help="How the filters read keys.")
 @click.option("--value-as", type=click.Choice(DECODINGS), default="auto", help="How the filters read values.")

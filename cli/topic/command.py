@@ -6,7 +6,15 @@ from typing import Final
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options, throttle_option
+from cli.options import (
+    HELP_OPTIONS,
+    Target,
+    format_option,
+    parse_assignments,
+    partitions_option,
+    target_options,
+    throttle_option,
+)
 from tools.reports.config_units import without_units
 
 #: The topics that hold the state of the cluster or of its schema registry, and what deleting them costs.
@@ -221,20 +229,9 @@ def compact(name: str, target: Target) -> None:
     failures.run(for_tests.compact(target, name))
 
 
-_PARTITIONS: Final = click.option(
-    "-p",
-    "--partition",
-    "partitions",
-    type=click.IntRange(min=0),
-    multiple=True,
-    metavar="N",
-    help="Only this partition; may be repeated.",
-)
-
-
 @topic.command("delete-records")
 @click.argument("name")
-@_PARTITIONS
+@partitions_option
 @click.option(
     "--before",
     metavar="WHERE",
@@ -263,7 +260,7 @@ def delete_records(name: str, partitions: tuple[int, ...], before: str, target: 
 
 @topic.command("give-up")
 @click.argument("name")
-@_PARTITIONS
+@partitions_option
 @click.option(
     "--force", is_flag=True, help="Even if a replica may have them, but is down or damaged. It loses them too."
 )
@@ -286,7 +283,7 @@ def give_up(name: str, partitions: tuple[int, ...], force: bool, dry_run: bool, 
 
 @topic.command()
 @click.argument("name", required=False)
-@_PARTITIONS
+@partitions_option
 @click.option(
     "--to",
     "replicas",
@@ -324,7 +321,7 @@ def reassign(name: str | None, partitions: tuple[int, ...], replicas: str | None
 
 @topic.command()
 @click.argument("name")
-@_PARTITIONS
+@partitions_option
 @click.option(
     "--unclean", is_flag=True, help="If no replica with all acknowledged records is left, elect the most complete one."
 )
