@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from cli.repeated_options import warn_of_repeated_options
 from cluster import PACKAGE_PREFIX
 
 #: Subcommand -> its one-line summary, in the order shown by --help.
@@ -95,6 +96,14 @@ class LazyGroup(click.Group):
         if cmd_name in _NEEDS_UNIX and not hasattr(os, "fork"):
             raise click.ClickException(f"blumfeld {cmd_name} needs Linux or macOS -> run it in WSL, or in a container")
         return load_command(cmd_name) if cmd_name in COMMANDS or cmd_name in _MODULES else None
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        name, command, rest = super().resolve_command(ctx, args)
+        if command is not None and not ctx.resilient_parsing:
+            warn_of_repeated_options(command, ctx, rest)
+        return name, command, rest
 
     def invoke(self, ctx: click.Context) -> Any:
         try:

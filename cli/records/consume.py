@@ -8,7 +8,6 @@ import click
 from cli import failures
 from cli.options import HELP_OPTIONS, Target, duration_ms, partitions_option, target_options
 from cli.records.filters import filter_options
-from cli.records.repeated_options import WarningCommand
 from cli.schema.options import registry_options
 from client.schemas.records.decodings import DECODINGS
 from tools.registry_target import RegistryTarget
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
     from tools.search.selection import Selection
 
 
-@click.command(cls=WarningCommand, context_settings=HELP_OPTIONS)
+@click.command(context_settings=HELP_OPTIONS)
 @click.argument("topics", nargs=-1, required=True, metavar="TOPIC...")
 @click.option(
     "--from",

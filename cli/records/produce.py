@@ -8,7 +8,6 @@ import click
 
 from cli import failures
 from cli.options import HELP_OPTIONS, parse_assignments, target_options
-from cli.records.repeated_options import WarningCommand
 from cli.schema.options import registry_options
 from tools.registry_target import RegistryTarget
 
@@ -50,7 +49,7 @@ def _check_encoding(ctx: click.Context, param: click.Parameter, value: str | Non
     return value
 
 
-@click.command(cls=WarningCommand, context_settings=HELP_OPTIONS)
+@click.command(context_settings=HELP_OPTIONS)
 @click.argument("topic")
 @click.option(
     "--format",

@@ -7,7 +7,6 @@ import click
 from cli import failures
 from cli.options import HELP_OPTIONS, partitions_option, target_options
 from cli.records.filters import filter_options
-from cli.records.repeated_options import WarningCommand
 from cli.schema.options import registry_options
 from client.schemas.records.decodings import DECODINGS
 from tools.positions import Position, PositionError, parse_position
@@ -26,7 +25,7 @@ def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> 
         raise click.BadParameter(str(error)) from None
 
 
-@click.command(cls=WarningCommand, context_settings=HELP_OPTIONS)
+@click.command(context_settings=HELP_OPTIONS)
 @click.argument("topic")
 @click.option("--send", is_flag=True, help="Send the records.  [default: only show what would be sent, and where]")
 @click.option("--to", metavar="TOPIC", help="Copy the records to this topic.  [default: each dead letter's origin]")

@@ -46,11 +46,6 @@ def test_repeated_filters_must_all_match(orders, run, options, offsets):
     assert result.stderr == f"{len(offsets)} match{'es' * (len(offsets) > 1)}; read 5 records\n"
 
 
-def test_an_option_with_one_value_warns_if_it_is_repeated(orders, run):
-    result = run("consume", "orders", *ALL, "--from", "1", "--from", "2", "-f", "%o")
-    assert (result.stdout, result.stderr) == ("2", "warning: --from is given 2 times, and only the last counts\n")
-
-
 def test_a_search_says_what_it_has_not_read_and_which_path_no_record_had(orders, run):
     result = run("consume", "orders", *ALL, "-n", "1", "--where", "@.value.staus != 'paid'")
     assert result.stderr.splitlines() == [
