@@ -65,7 +65,6 @@ def _further_samples():
 def absent_values(recorder):
     topic = CreatableTopic(name=TOPIC, num_partitions=1, replication_factor=1)
     recorder.send_unrecorded(CreateTopicsRequest(topics=[topic], timeout_ms=10_000), 7)
-    recorder.wait_for_metadata()
     samples = [*_further_samples(), *(each[:2] for each in sample_requests(recorder.metadata(TOPIC).topic_id))]
     for number, (sample, version) in enumerate(samples):
         if version not in recorder.versions(sample):

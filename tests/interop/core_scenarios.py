@@ -203,7 +203,6 @@ def keys_of_topics(recorder: Recorder) -> None:
             recorder.ask(f"{key}={value!r}", _incremental(TOPIC, "keys", (key, SET, value), validate_only=True))
         recorder.ask(f"{key} deleted", _incremental(TOPIC, "keys", (key, DELETE, None)))
         recorder.ask(f"{key} appended", _incremental(TOPIC, "keys", (key, APPEND, "1"), validate_only=True))
-    recorder.wait_for_metadata()
     recorder.ask_all(
         "described", _describe(TOPIC, "keys", *(key for key in TOPIC_KEYS if key != "no.such.key")), range(1, 9)
     )
@@ -233,7 +232,6 @@ def configs(recorder: Recorder) -> None:
     recorder.ask_all("whole", _whole(TOPIC, "configs", retention_ms="5"))
     recorder.ask("whole: null", _whole(TOPIC, "configs", retention_ms=None))
     recorder.ask("whole: unknown", _whole(TOPIC, "configs", no_such="1"))
-    recorder.wait_for_metadata()
     recorder.ask("whole: described", _describe(TOPIC, "configs", "retention.ms"))
     for key, value in (
         ("num.io.threads", "4"), ("num.io.threads", "x"), ("num.io.threads", "0"), ("num.network.threads", "4"),
@@ -303,7 +301,6 @@ def configs_of_groups(recorder: Recorder) -> None:
     recorder.ask("no name", _incremental(GROUP, "", ("consumer.session.timeout.ms", SET, "50000")))
     recorder.ask("described before", _describe(GROUP, "settings"))
     recorder.ask_all("set", _incremental(GROUP, "settings", ("consumer.session.timeout.ms", SET, "50000")))
-    recorder.wait_for_metadata()
     recorder.ask_all("described", _describe(GROUP, "settings"))
     recorder.ask("described: no name", _describe(GROUP, ""))
     recorder.ask("listed", ListConfigResourcesRequest(resource_types=[GROUP]))
@@ -311,13 +308,11 @@ def configs_of_groups(recorder: Recorder) -> None:
         "slower than its session", _incremental(GROUP, "settings", ("consumer.heartbeat.interval.ms", SET, "55000"))
     )
     recorder.ask("whole", _whole(GROUP, "settings", consumer_heartbeat_interval_ms="6000"))
-    recorder.wait_for_metadata()
     recorder.ask(
         "described again", _describe(GROUP, "settings", "consumer.heartbeat.interval.ms", "consumer.session.timeout.ms")
     )
     recorder.ask("removed", _incremental(GROUP, "settings", ("consumer.heartbeat.interval.ms", DELETE, None)))
     recorder.ask("removed: unknown", _incremental(GROUP, "settings", ("no.such", DELETE, None)))
-    recorder.wait_for_metadata()
     recorder.ask("described in the end", _describe(GROUP, "settings"))
 
 
@@ -330,11 +325,9 @@ def configs_of_metrics(recorder: Recorder) -> None:
     recorder.ask("described before", _describe(METRICS, "some"))
     recorder.ask("set", _incremental(METRICS, "some", ("interval.ms", SET, "1000"), ("metrics", SET, "org.apache")))
     recorder.ask("appended", _incremental(METRICS, "some", ("metrics", APPEND, "other")))
-    recorder.wait_for_metadata()
     recorder.ask("described", _describe(METRICS, "some"))
     recorder.ask_all("listed", ListConfigResourcesRequest(resource_types=[METRICS]))
     recorder.ask("removed", _incremental(METRICS, "some", ("interval.ms", DELETE, None), ("metrics", DELETE, None)))
-    recorder.wait_for_metadata()
     recorder.ask("listed again", ListConfigResourcesRequest(resource_types=[METRICS]))
 
 

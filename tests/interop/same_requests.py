@@ -45,17 +45,32 @@ _CLUSTER_SPECIFIC = frozenset(
 _RANDOM_FIELDS = frozenset(
     ("member_id", "leader", "leader_id", "producer_id", "voter_directory_id", "replica_directory_id")
 )
+#: The APIs whose changes Apache Kafka applies to its brokers only after the response.
+_CHANGES = frozenset(
+    (
+        "CreateTopics",
+        "CreatePartitions",
+        "DeleteTopics",
+        "AlterConfigs",
+        "IncrementalAlterConfigs",
+        "AlterPartitionReassignments",
+        "ElectLeaders",
+        "UpdateFeatures",
+    )
+)
 
 
 class Recorder:
     """A connection to one cluster that records each response under the name given to its request.
 
-    `source` is the local address to connect from.
+    After a request that changes the metadata, the recorder waits until the broker has applied the change. That needs
+    the right to alter quotas; `waits=False` is for users without it. `source` is the local address to connect from.
     """
 
-    def __init__(self, bootstrap: str, source: str = "") -> None:
+    def __init__(self, bootstrap: str, source: str = "", *, waits: bool = True) -> None:
         host, port = bootstrap.split(",")[0].rsplit(":", 1)
         self._raw = Raw(int(port), host, source)
+        self._waits = waits
         self.responses: dict[str, Any] = {}
         self._scenario = ""
         served = self._raw.ask(ApiVersionsRequest(client_software_name="scenario", client_software_version="1"), 3)
@@ -80,7 +95,7 @@ class Recorder:
         version = max(self.versions(request)) if version is None else version
         label = f"{self._scenario}: {name} ({type(request).__name__.removesuffix('Request')} v{version})"
         assert label not in self.responses, f"two requests are named {label}"
-        response = self._raw.ask(request, version)
+        response = self.send_unrecorded(request, version)
         self.responses[label] = plain(response)
         return response
 
@@ -94,7 +109,10 @@ class Recorder:
 
     def send_unrecorded(self, request: Request[Any], version: int) -> Any:
         """Send a request and return the response without recording it."""
-        return self._raw.ask(request, version)
+        response = self._raw.ask(request, version)
+        if self._waits and request.api.name in _CHANGES and not getattr(request, "validate_only", False):
+            self._wait_for_metadata()
+        return response
 
     def record(self, name: str, value: Any) -> None:
         self.responses[f"{self._scenario}: {name}"] = plain(value)
@@ -104,8 +122,8 @@ class Recorder:
         chosen = max(self.versions(request)) if version is None else version
         wait_for(lambda: predicate(self.send_unrecorded(request, chosen)) or None, type(request).__name__)
 
-    def wait_for_metadata(self) -> None:
-        """Wait until the broker has applied all earlier changes. Apache Kafka responds to a change before that.
+    def _wait_for_metadata(self) -> None:
+        """Wait until the broker has applied all earlier changes.
 
         Changes are applied in order, so it is enough to set and remove a quota, and to see each take effect.
         """

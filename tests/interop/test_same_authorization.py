@@ -124,7 +124,7 @@ def create(administrator: Recorder, entries: Iterable[Acl]) -> None:
 
 @pytest.mark.parametrize("who", RIGHTS)
 def test_every_api_denies_the_same_requests(clusters: Clusters, who: str) -> None:
-    ours, theirs = (Recorder(bootstrap, ADDRESSES[who]) for bootstrap in clusters)
+    ours, theirs = (Recorder(bootstrap, ADDRESSES[who], waits=False) for bootstrap in clusters)
     for recorder, bootstrap in zip((ours, theirs), clusters, strict=True):
         recorder.begin(who)
         topic_id = Recorder(bootstrap, ADMINISTRATOR).metadata(TOPIC).topic_id

@@ -93,7 +93,6 @@ class Log:
 
     def alter(self, name, configs):
         self._recorder.ask(name, change(self._topic, configs))
-        self._recorder.wait_for_metadata()
 
     def append(self, batches):
         for _ in range(batches):
