@@ -26,6 +26,10 @@ class Habit(Enum):
     OVERTAKING_COMMIT = (
         "an offset is committed before earlier records are done -> commit only up to the first unfinished record"
     )
+    UNAWAITED_WRITE = (
+        "the write to one topic is not awaited -> wait for the result of every delivery, also of dead letters, before "
+        "the input counts as done"
+    )
     IGNORED_ERROR = "a failed write is ignored -> check each delivery's result, and retry or exit without committing"
     EARLY_COMMIT = (
         "offsets are committed before the work is done -> turn off automatic commits, and commit only once buffers, "
@@ -55,6 +59,7 @@ _EXPLANATIONS: Final = {
     Verdict.LOST: (
         Habit.LATEST,
         Habit.REUSED_SEQUENCE,
+        Habit.UNAWAITED_WRITE,
         Habit.EARLY_ANSWER,
         Habit.COMMIT_AT_CLOSE,
         Habit.OVERTAKING_COMMIT,

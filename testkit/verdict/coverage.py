@@ -3,19 +3,27 @@
 from collections.abc import Collection, Sequence
 
 from client.wording import count
+from testkit.verdict.fields import CHECK
 from testkit.verdict.findings import Verdict
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
 from testkit.verdict.report import Result
 
 
-def untested(plan: Plan, reference: Reference | None, results: Sequence[Result], names: Collection[str]) -> list[str]:
-    """`names` are those of all scenarios."""
+def untested(
+    plan: Plan,
+    reference: Reference | None,
+    results: Sequence[Result],
+    names: Collection[str],
+    hit_topics: Collection[str],
+) -> list[str]:
+    """`names` are those of all scenarios. In the `hit_topics`, a fault has hit a write while other topics worked."""
     ran = {each.name for each in results if each.finding.verdict is not Verdict.SKIPPED}
     left = [name for name in names if name not in ran]
     if reference is None or len(left) == len(names):
         return ["any fault"]
     lines = [f"the scenarios {', '.join(left)}"] if left else []
+    lines += _unhit_topics(plan, reference, hit_topics)
     if not plan.sinks:
         lines.append(
             "failed or slow writes to the database or API, so an early commit can go unnoticed -> pass --sink"
@@ -25,6 +33,16 @@ def untested(plan: Plan, reference: Reference | None, results: Sequence[Result],
     if not plan.exactly_once:
         lines.append("whether each record is written only once -> pass --exactly-once")
     return lines + ([] if plan.drive else _unchecked_output(plan, reference))
+
+
+def _unhit_topics(plan: Plan, reference: Reference, hit_topics: Collection[str]) -> list[str]:
+    written = {each.topic for each in reference.records} - {CHECK}
+    lines = []
+    if topics := sorted(written.difference(hit_topics)):
+        lines.append(f"whether the program checks its writes to {', '.join(topics)}, as no fault has hit only those")
+    if topics := sorted({*plan.outputs, *plan.dead_letters}.difference(written, hit_topics)):
+        lines.append(f"any write to {', '.join(topics)} under a fault -> add an input that goes there")
+    return lines
 
 
 def _unchecked_output(plan: Plan, reference: Reference) -> list[str]:

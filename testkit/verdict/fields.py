@@ -10,6 +10,8 @@ from typing import Any, Final, NamedTuple
 KEY: Final = "@key"
 VALUE: Final = "@value"
 HEADER_PREFIX: Final = "@header."
+#: Stands for the topic in a line of the check command.
+CHECK: Final = "--check"
 _WORD: Final = re.compile(rb"[^\s,;|:=@]+")
 _TIME: Final = re.compile(
     rb"""[\[("']?(\d{4}[-/]\d\d[-/]\d\d[T ])?\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:?\d\d)?[\])"']?"""

@@ -9,7 +9,7 @@ from client import ConsumerRecord
 from cluster.ids import TopicPartition
 from testkit.verdict.accounting import describe_inputs, judge_every_input
 from testkit.verdict.causes import Evidence
-from testkit.verdict.fields import Output
+from testkit.verdict.fields import CHECK, Output
 from testkit.verdict.findings import Finding, Undecided, Verdict
 from testkit.verdict.judge import compare, conclude, is_beyond_repair
 from testkit.verdict.reference import Reference, make_reference
@@ -18,8 +18,6 @@ from testkit.verdict.tracing import Tracer
 from testkit.verdict.trial import Profile, Trial, new_trial
 from tools.verify.exit_codes import EXIT_LOST, EXIT_VIOLATION
 
-#: Stands for the topic in a line of the check command.
-_CHECK: Final = "--check"
 _CHECK_VERDICTS: Final = {EXIT_LOST: Verdict.LOST, EXIT_VIOLATION: Verdict.DOUBLED}
 _LOOK_S: Final = 0.2
 #: Longer than the 5 s between automatic commits in most libraries.
@@ -81,7 +79,7 @@ class Outcome:
     async def check(self) -> None:
         if self._stage.plan.check:
             self.check_code, printed = await self._stage.run(["sh", "-c", self._stage.plan.check])
-            self._rows = [Output(_CHECK, None, line) for line in sorted(printed.splitlines()) if line.strip()]
+            self._rows = [Output(CHECK, None, line) for line in sorted(printed.splitlines()) if line.strip()]
 
     async def _read_new_records(self) -> None:
         traffic = self._trial.traffic
@@ -195,7 +193,7 @@ async def take_reference(stage: Stage) -> tuple[Reference, Profile]:
     second, again, _ = await _undisturbed(stage, profile, profile.pause_s + _USUAL_PAUSE_S, len(first))
     # A group whose id changes with each start is left out.
     profile.subscriptions = subscriptions & again
-    profile.outputs = {each.topic for each in first} - {_CHECK}
+    profile.outputs = {each.topic for each in first} - {CHECK}
     check_the_sinks(stage, profile)
     tracer = Tracer(await stage.decode(stage.records), first, plan.id_fields, plan.dead_letters)
     reference = make_reference(first, second, len(stage.records), plan.id_fields, totals=plan.totals, tracer=tracer)
@@ -216,7 +214,7 @@ async def check_the_check(stage: Stage, outputs: Sequence[Output]) -> None:
         await stage.reset()
         code, printed = await stage.run(["sh", "-c", stage.plan.check])
         lines_after_reset = sum(bool(line.strip()) for line in printed.splitlines())
-        if code == 0 and lines_after_reset >= sum(each.topic == _CHECK for each in outputs):
+        if code == 0 and lines_after_reset >= sum(each.topic == CHECK for each in outputs):
             raise Undecided(
                 "the check command finds as much after a reset as after a run -> let --check print a line for each "
                 "stored record, and let --reset delete them"

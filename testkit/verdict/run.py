@@ -110,7 +110,7 @@ async def _run(
             write(f"\n{result.name}: {result.finding.verdict}\n{text}\n")
     lines = [
         *(f"warning: {note}" for note in sorted(series.notes)),
-        *(f"not tested: {each}" for each in untested(plan, series.reference, results, SCENARIOS)),
+        *(f"not tested: {each}" for each in untested(plan, series.reference, results, SCENARIOS, series.hit_topics)),
         summary(results),
     ]
     write("".join(f"\n{plain(line)}" for line in lines) + "\n")
@@ -123,6 +123,8 @@ class _Series:
     def __init__(self, stage: Stage, write: Callable[[str], None] = _print) -> None:
         self.reference: Reference | None = None
         self.notes: set[str] = set()
+        #: The topics in which a fault has hit a write that no other failed write could hide.
+        self.hit_topics: set[str] = set()
         self._stage = stage
         self._write = write
         self._profile = Profile()
@@ -178,7 +180,7 @@ class _Series:
         if not used_features(self._profile, len(stage.cluster.local.nodes), stage.plan)[scenario.needs]:
             return Result(name, Finding(Verdict.SKIPPED, f"needs {scenario.needs}"))
         results = []
-        for aim in aims_of(scenario, self._profile, stage.plan, reference.records):
+        for aim in aims_of(scenario, self._profile, stage.plan, reference):
             results.append(await self._try_at(name, reference, aim))
             if results[-1].is_failure:
                 break
@@ -191,10 +193,11 @@ class _Series:
             async with new_trial_of(DrivenTrial if stage.plan.drive else Trial, stage, self._profile) as trial:
                 trial.aim = aim or trial.aim
                 await scenario.inject(trial)
-                if trial.unfired and (topic := trial.aim.lone_topic):
-                    # The brokers or the REST proxy may write this topic, and their writes do not pass the faults.
-                    self.notes.add(f"{name}: the program sent no write to {topic} that could be refused")
+                if trial.aim.lone_topic:
+                    # The brokers or the REST proxy may write this topic. The summary then names it as not tested.
                     trial.unfired = ""
+                if aim and (aim.single_topics or len(self._profile.outputs) == 1):
+                    self.hit_topics |= trial.traffic.hit_topics.intersection(aim.single_topics or self._profile.outputs)
                 requests = trial.traffic.story()
                 trial.clear_faults()
                 finding = await (

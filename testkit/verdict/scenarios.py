@@ -4,9 +4,10 @@ import asyncio
 import os
 import signal
 import time
-from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Final, Literal, NamedTuple
 
 from client import Producer
@@ -14,11 +15,11 @@ from testkit.local import faults as node_faults
 from testkit.proxy.rules import Fault
 from testkit.proxy.sink_relay import SinkFault
 from testkit.verdict.causes import Habit
-from testkit.verdict.fields import Output
 from testkit.verdict.findings import Undecided
 from testkit.verdict.members import GroupAdmin
 from testkit.verdict.outcome import Outcome
 from testkit.verdict.plan import Plan
+from testkit.verdict.reference import Reference
 from testkit.verdict.trial import Aim, Destination, Profile, Trial, send
 from tools.test_support.topics import checked
 from tools.test_support.waiting import wait_until
@@ -30,6 +31,8 @@ _FEW: Final = 4
 #: The time that a program gets to act on a response.
 _REACTION_S: Final = 0.3
 _PATIENCE_S: Final = 2.0
+#: A program that sends nothing for this time is taken to wait.
+_QUIET_S: Final = 1.0
 #: In this time a program begins to work on new records.
 _LEAD_S: Final = 0.08
 _SINK_CRASHES: Final = 4
@@ -111,6 +114,9 @@ async def _writes_held(trial: Trial) -> None:
 
 async def _one_write_held(trial: Trial) -> None:
     await trial.start()
+    if trial.aim.single_topics:
+        await _single_topics_held(trial)
+        return
     held = _on_writes(trial, "hold", count=1)
     await _feed_until_fired(trial, lambda: _fired(held), "write")
     # A few records at a time, so that their outputs reach other brokers and overtake the held write.
@@ -121,17 +127,65 @@ async def _one_write_held(trial: Trial) -> None:
         await _crash(trial)
 
 
+async def _single_topics_held(trial: Trial) -> None:
+    """Hold the write of one input while no other input is in work, and crash if that input is committed.
+
+    The held write also blocks the later ones on its connection. The program may await one of those, so an input with
+    several outputs proves little, and the next input is tried too.
+    """
+    aim = trial.aim
+    pause_s = trial.profile.pause_s
+    commit_s = max(pause_s, _COMMIT_INTERVAL_S) + _REACTION_S if pause_s > _PATIENCE_S else pause_s + _QUIET_S
+    # A program with periodic commits has time for only one attempt.
+    for position in aim.inputs[: 1 if pause_s > _PATIENCE_S else None] or (0,):
+        await _feed_up_to(trial, position)
+        if aim.dead_letters:
+            _on_writes(trial, "refuse")
+        held = [trial.add_fault("hold", "Produce", topic=topic) for topic in aim.single_topics]
+        has_fired = partial(_fired, held)
+        await trial.feed(0)
+        write_s = _refusal_s(trial) if aim.dead_letters else _PATIENCE_S
+        if not (aim.inputs and await trial.until(has_fired, pause_s + trial.profile.linger_s + write_s)):
+            if aim.lone_topic:
+                # The inputs of the topic are unknown, or the program waits for a full batch.
+                await _feed_until_fired(trial, has_fired, "write")
+                await trial.until(lambda: trial.has_offered_all, commit_s)
+                await _crash(trial)
+            return
+        if await trial.until(lambda: trial.has_offered_all, commit_s):
+            topics = ", ".join(each.topic for each in held if each.fired)
+            trial.evidence.note(Habit.UNAWAITED_WRITE, f"an input was done while its write to {topics} had no response")
+            await _crash(trial)
+            return
+        trial.clear_faults()
+        trial.mark_active()
+
+
+async def _feed_up_to(trial: Trial, position: int) -> None:
+    """Let the program work through the inputs before `position`. Its outputs may depend on their order."""
+    await trial.start()
+    if position > trial.fed_count:
+        await trial.feed((position - trial.fed_count) / len(trial.stage.records))
+    if trial.fed_count:
+        await trial.until(
+            lambda: trial.has_offered_all or (trial.has_fetched_all and trial.idle_s > _QUIET_S),
+            trial.profile.pause_s + 5 * _PATIENCE_S,
+        )
+
+
+def _refusal_s(trial: Trial) -> float:
+    """Programs retry a failed call to a sink themselves, and often give up after a few seconds."""
+    return _PATIENCE_S if trial.aim.destination is Destination.TOPICS else trial.stage.plan.hold_ms / 2000
+
+
 async def _writes_refused(trial: Trial) -> None:
     await trial.start()
     refused = _on_writes(trial, "refuse")
     for topic in trial.aim.dead_letters:
         trial.add_fault("refuse", "Produce", topic=topic, error=_REFUSAL)
     await _feed_until_fired(trial, lambda: _fired(refused), "write")
-    # Programs retry a failed call themselves, and often give up after a few seconds.
-    refusal_s = _PATIENCE_S if trial.aim.destination is Destination.TOPICS else trial.stage.plan.hold_ms / 2000
     # A commit may precede a write that the program does not await, or one that only some inputs cause.
-    ends_at_commit = not (trial.aim.lone_topic or trial.aim.dead_letters)
-    await trial.until(lambda: ends_at_commit and trial.has_offered(0), refusal_s)
+    await trial.until(lambda: not trial.aim.single_topics and trial.has_offered(0), _refusal_s(trial))
 
 
 async def _ack_lost(trial: Trial) -> None:
@@ -410,25 +464,47 @@ def _destinations(profile: Profile, needs: str) -> list[Destination]:
     return [*([Destination.TOPICS] if has_topics else []), *([Destination.SINK] if profile.sink_use.is_used else [])]
 
 
-def aims_of(scenario: Scenario, profile: Profile, plan: Plan, outputs: Sequence[Output]) -> Sequence[Aim | None]:
-    """Return the writes to hit, each in a trial of its own: one failed write can hide that another is ignored.
-
-    Only refusals are aimed at single topics, as a held write also blocks the later ones on its connection.
-    """
+def aims_of(scenario: Scenario, profile: Profile, plan: Plan, reference: Reference) -> Sequence[Aim | None]:
+    """Return the writes to hit, each in a trial of its own: one failed write can hide that another is ignored."""
     if scenario.needs not in (_WRITES, _PLAIN_WRITES):
         return [None]
-    aims = [Aim(each) for each in _destinations(profile, scenario.needs)]
-    if scenario.inject is not _writes_refused:
+    destinations = _destinations(profile, scenario.needs)
+    aims = [Aim(each) for each in destinations]
+    if scenario.inject not in (_writes_refused, _one_write_held):
         return aims
-    if profile.sink_use.is_http:
-        aims.append(Aim(Destination.HTTP))
-    if unused := tuple(sorted(plan.dead_letters.keys() - profile.outputs)):
-        aims += [each._replace(dead_letters=unused) for each in aims]
-    if len(profile.outputs) > 1:
-        sizes = Counter(each.topic for each in outputs)
-        smallest = sorted(profile.outputs, key=lambda topic: (sizes[topic], topic))[:_LONE_TOPICS_MAX]
-        aims += [Aim(Destination.TOPICS, topic) for topic in smallest]
-    return aims
+    with_status = [Aim(Destination.HTTP)] if profile.sink_use.is_http else []
+    # The ids with which a service was driven for the reference are in no fixed order.
+    routes = {} if plan.drive else _routes(reference)
+    unused = tuple(sorted(plan.dead_letters.keys() - profile.outputs))
+    first = (min(routes, default=0),)
+    with_letters = [each._replace(dead_letters=unused, inputs=first) for each in (*aims, *with_status) if unused]
+    sizes = Counter(each.topic for each in reference.records)
+    topics = sorted(profile.outputs, key=lambda topic: (sizes[topic], topic))[:_LONE_TOPICS_MAX]
+    lone = [Aim(Destination.TOPICS, topic, inputs=_inputs_for(topic, routes)) for topic in topics]
+    if scenario.inject is _writes_refused:
+        return [*aims, *with_status, *with_letters, *(lone if len(lone) > 1 else ())]
+    is_rare = any(each.inputs and 2 * sizes[each.lone_topic] <= reference.input_count for each in lone)
+    holds_alone = Destination.TOPICS in destinations and (len(lone) > 1 or is_rare)
+    return [*aims, *with_letters, *(lone if holds_alone else ())]
+
+
+def _routes(reference: Reference) -> dict[int, set[str]]:
+    """Return, for the position of each input, the topics of its outputs."""
+    routes = defaultdict(set)
+    for record in reference.records:
+        for position in reference.tracer.sources(record) or reference.tracer.mentions(record).certain:
+            routes[position].add(record.topic)
+    return routes
+
+
+def _inputs_for(topic: str, routes: Mapping[int, set[str]]) -> tuple[int, ...]:
+    """Return the first inputs with an output in `topic`, up to one that has no other output."""
+    inputs = []
+    for position in sorted(position for position, topics in routes.items() if topic in topics)[:_FEW]:
+        inputs.append(position)
+        if len(routes[position]) == 1:
+            break
+    return tuple(inputs)
 
 
 LATEST: Final = Habit.LATEST.value

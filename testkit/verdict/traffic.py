@@ -57,6 +57,8 @@ class Traffic:
         #: The partitions in which a start began after records, although nothing was committed.
         self.skipped: set[TopicPartition] = set()
         self.written: set[str] = set()
+        #: The topics in which a fault has hit a write.
+        self.hit_topics: set[str] = set()
         #: The partition of the last write that a fault has hit.
         self.last_hit: TopicPartition | None = None
         #: The highest offsets that the program has asked to commit. The broker may not have got or accepted them.
@@ -137,6 +139,7 @@ class Traffic:
                     continue
                 if fault and fault.topic == topic:
                     self.last_hit = TopicPartition(topic, each.index)
+                    self.hit_topics.add(topic)
                 parts.append(f"{topic}/{each.index}: {count(header.record_count, 'record')}")
         return ", ".join(parts)
 

@@ -50,8 +50,15 @@ class Aim(NamedTuple):
     destination: Destination
     #: The only output topic to hit, if any.
     lone_topic: str = ""
-    #: Topics that refuse writes as well, although the program writes them only after a failure.
+    #: Topics that are hit as well, although the program writes them only after a failure.
     dead_letters: tuple[str, ...] = ()
+    #: The positions of inputs that cause such a write, if those are known.
+    inputs: tuple[int, ...] = ()
+
+    @property
+    def single_topics(self) -> tuple[str, ...]:
+        """The topics whose fault no other write can hide."""
+        return (self.lone_topic,) if self.lone_topic else self.dead_letters
 
     @property
     def place(self) -> str:
@@ -143,7 +150,7 @@ class Trial:
             self._active_at = time.monotonic()
 
     def on_sink_request(self, data: bytes, fault: SinkFault | None) -> None:
-        if len(self.unfed) < len(self.stage.records):
+        if self.fed_count:
             self.sink_use.observe(data)
         # The rest of a request follows the bytes whose response is to be lost.
         if fault or not any(each.fired and each.action == "lose-response" for each in self.stage.sink_relay.faults):
@@ -166,6 +173,16 @@ class Trial:
         """Return whether the program has tried to commit this share of the input."""
         offered = sum(self.traffic.offered.get(key, 0) for key in self.ends)
         return self.traffic.commits > 0 and offered >= share * len(self.stage.records)
+
+    @property
+    def fed_count(self) -> int:
+        return len(self.stage.records) - len(self.unfed)
+
+    @property
+    def has_offered_all(self) -> bool:
+        """Whether the program has tried to commit all that was fed."""
+        # Half a record less, against rounding.
+        return self.has_offered((self.fed_count - 0.5) / len(self.stage.records))
 
     @property
     def is_write_held(self) -> bool:

@@ -10,13 +10,14 @@ from testkit.verdict.report import Result
 from testkit.verdict.tracing import Tracer
 
 
-def lines(**options):
+def lines(hit_topics=("bills",), **options):
     inputs = [Output("orders", None, b'{"id": %d}' % n) for n in range(12)]
     first, second = ([Output("bills", None, b'{"id": %d, "at": %d}' % (n, at)) for n in range(9)] for at in (50, 60))
     reference = make_reference(first, second, 12, tracer=Tracer(inputs, first))
+    options = {"outputs": ("bills",), "dead_letters": {}} | options
     plan = SimpleNamespace(**dict.fromkeys(("sinks", "check", "exactly_once", "drive", "every_input")) | options)
     results = [Result("a", Finding(Verdict.RIGHT)), Result("b", Finding(Verdict.SKIPPED))]
-    return untested(plan, reference, results, ["a", "b", "c"])
+    return untested(plan, reference, results, ["a", "b", "c"], hit_topics)
 
 
 def test_each_gap_is_named_with_the_option_that_closes_it():
@@ -28,3 +29,12 @@ def test_each_gap_is_named_with_the_option_that_closes_it():
         "the field at of bills",
     ]
     assert lines(sinks=[1], exactly_once=True, every_input=True) == ["the scenarios b, c", "the field at of bills"]
+
+
+def test_an_output_that_no_fault_has_hit_is_named():
+    topics = {"outputs": ("bills", "mails"), "dead_letters": {"failed": ""}}
+    assert lines((), **topics)[1:3] == [
+        "whether the program checks its writes to bills, as no fault has hit only those",
+        "any write to failed, mails under a fault -> add an input that goes there",
+    ]
+    assert lines(("bills", "mails", "failed"), **topics) == lines()
