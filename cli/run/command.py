@@ -61,7 +61,14 @@ class _ClusterStartFailed(click.ClickException):
     "id_fields",
     multiple=True,
     metavar="PATH",
-    help="Compare outputs by this JSON field, @key, @header.NAME, or a word such as @1; may be repeated.",
+    help="Identify outputs by this JSON field, @key, @header.NAME, or a word such as @1; may be repeated.",
+)
+@click.option(
+    "--ignore-field",
+    "ignored_fields",
+    multiple=True,
+    metavar="PATH",
+    help="This field of the outputs may change after a fault; may be repeated.",
 )
 @click.option("--totals", is_flag=True, help="Outputs are growing counts or sums: compare the last one of each key.")
 @click.option("--check", metavar="SHELL", help="Prints a line for each record that COMMAND has stored outside Kafka.")

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
@@ -35,6 +35,16 @@ def fields_of(record: Output) -> Mapping[str, Any]:
     if (content := _json_fields(record.value or b"", "")) is not None:
         return content | fields
     return fields | {f"@{number}": word for number, word in enumerate(_WORD.findall(record.value or b""), 1)}
+
+
+def overlaps(name: str, paths: Collection[str]) -> bool:
+    """Return whether a field is at one of these paths, lies inside one, or contains one."""
+    return any(
+        f"{name}.".startswith(f"{path}.")
+        or path.startswith(f"{name}.")
+        or (name == VALUE and not path.startswith((KEY, HEADER_PREFIX)))
+        for path in paths
+    )
 
 
 def time_words(fields: Mapping[str, Any]) -> list[frozenset[str]]:

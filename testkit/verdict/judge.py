@@ -47,13 +47,15 @@ def _difference(
     return Difference([record for same in waiting.values() for record in same], doubled, unknown)
 
 
-def compare(reference: Reference, found: Sequence[Output], read_topics: Collection[str] = ()) -> Finding:
+def compare(
+    reference: Reference, found: Sequence[Output], read_topics: Collection[str] = (), *, exactly_once: bool = False
+) -> Finding:
     """Judge the records alone. LOST holds only if the program will write no more: see `conclude`.
 
-    `read_topics` are the topics that the program reads.
+    `read_topics` are the topics that the program reads. With `exactly_once`, a changed field does not hide DOUBLED.
     """
     if reference.is_totals:
-        return compare_totals(reference.records, found, reference.id_fields)
+        return _compare_totals(reference, found, exactly_once=exactly_once)
     missing, doubled, unknown = _difference(reference.records, found, reference.fields)
     if (missing or doubled) and {each.topic for each in (*missing, *doubled)} <= _periodic_topics(reference):
         reason = "a few equal records differ in number -> name the topics that count with --output"
@@ -74,12 +76,13 @@ def compare(reference: Reference, found: Sequence[Output], read_topics: Collecti
         reason = f"nothing is missing, but the reference lacks {count(len(extra), 'record')}"
         advice = f"if they are dead letters, pass --dead-letter {extra[0].topic}; else use --totals or --check"
         return Finding(Verdict.UNDECIDED, _describe_changes(reference, extra) or f"{reason} -> {advice}", extra)
+    if not (doubled and exactly_once) and (changes := _unnamed_changes(reference, found, missing)):
+        return changes
     remarks = [
         f"{len(doubled)} written again" if doubled else "",
         f"{len(missing)} replaced by dead letters in {', '.join(sorted({each.topic for each in used}))}"
         if used
         else "",
-        _describe_unnamed_changes(reference, found),
     ]
     return Finding(Verdict.DOUBLED if doubled else Verdict.RIGHT, "; ".join(filter(None, remarks)), doubled)
 
@@ -136,27 +139,53 @@ def _describe_changes(reference: Reference, records: Sequence[Output]) -> str:
                 choices.append((name not in linked, -len(pairs), name, sorted(changed - {VALUE}) or [VALUE]))
         if choices:
             _, negative_count, name, fields = min(choices)
-            options = "".join(f" --id-field {each}" for each in fields)
-            return (
-                f"{count(-negative_count, 'record')} in {topic} with another {', '.join(fields)} than without faults "
-                f"-> if that is wrong, pass --id-field {name}{options}; if it is harmless, only --id-field {name}"
-            )
+            subject = f"{count(-negative_count, 'record')} in {topic}"
+            return _change_text(subject, fields, f"pass --id-field {name}")
     return ""
 
 
-def _describe_unnamed_changes(reference: Reference, found: Sequence[Output]) -> str:
-    """Name the fields that have changed, but which the user has left out of the comparison."""
-    if not reference.id_fields or not reference.is_distinct:
-        return ""
-    expected = {identity(each, reference.fields): fields_of(each) for each in reference.records}
-    changed = {
-        name
-        for record in found
-        if (old := expected.get(identity(record, reference.fields)))
-        for name in reference.unnamed_fields.get(record.topic, ())
-        if fields_of(record).get(name) != old.get(name)
-    }
-    return f"{', '.join(sorted(changed))} changed, which --id-field leaves out" if changed else ""
+def _change_text(subject: str, fields: Sequence[str], if_wrong: str) -> str:
+    named, ignored = (" ".join(f"{option} {each}" for each in fields) for option in ("--id-field", "--ignore-field"))
+    return (
+        f"{subject} with another {', '.join(fields)} than without faults "
+        f"-> if that is wrong, {if_wrong} {named}; if it is harmless, {ignored}"
+    )
+
+
+def _unnamed_changes(reference: Reference, found: Sequence[Output], missing: Sequence[Output]) -> Finding | None:
+    """Find the records that have an expected id, but other values beside it."""
+    incomplete = {identity(each, reference.fields) for each in missing}
+    for topic, names in reference.unnamed_fields.items():
+        expected, present = (
+            [(identity(each, reference.fields), each) for each in run if each.topic == topic]
+            for run in (reference.records, found)
+        )
+        known = {key for key, _ in expected}
+        changed_ids = {}
+        for name in names:
+            old, new = (Counter((key, fields_of(each).get(name)) for key, each in run) for run in (expected, present))
+            # Where records share an id, a wrong value can equal that of another record.
+            lacking = {key for key, _ in old - new} - incomplete
+            if ids := lacking | known.intersection(key for key, _ in new.keys() - old.keys()):
+                changed_ids[name] = ids
+        if changed_ids:
+            ids = set().union(*changed_ids.values())
+            records = [each for key, each in present if key in ids]
+            fields = sorted(changed_ids.keys() - {VALUE}) or [VALUE]
+            reason = _change_text(f"{count(len(records), 'record')} in {topic}", fields, "add")
+            return Finding(Verdict.UNDECIDED, reason, records)
+    return None
+
+
+def _compare_totals(reference: Reference, found: Sequence[Output], *, exactly_once: bool) -> Finding:
+    finding = compare_totals(reference.records, found, reference.id_fields)
+    if not finding.is_whole or (exactly_once and finding.verdict is Verdict.DOUBLED):
+        return finding
+    others = {name: compare_totals(reference.records, found, [name]) for name in reference.unnamed_totals}
+    if changed := {name: each for name, each in others.items() if each.verdict not in (Verdict.RIGHT, finding.verdict)}:
+        records = list(dict.fromkeys(record for each in changed.values() for record in each.records))
+        return Finding(Verdict.UNDECIDED, _change_text(count(len(records), "key"), list(changed), "add"), records)
+    return finding
 
 
 def _periodic_topics(reference: Reference) -> set[str]:

@@ -103,8 +103,9 @@ class Outcome:
         return None
 
     def finding(self, reference: Reference) -> Finding:
-        read_topics = {key.topic for start in self._trial.traffic.starts for key in start.last_fetch}
-        return self.own_finding or compare(reference, self.outputs, read_topics)
+        return self.own_finding or compare(
+            reference, self.outputs, self._trial.traffic.read_topics, exactly_once=self._stage.plan.exactly_once
+        )
 
     async def _group_offsets(self, group: str) -> dict[TopicPartition, int]:
         admin = self._stage.admin
@@ -196,9 +197,23 @@ async def take_reference(stage: Stage) -> tuple[Reference, Profile]:
     profile.outputs = {each.topic for each in first} - {CHECK}
     check_the_sinks(stage, profile)
     tracer = Tracer(await stage.decode(stage.records), first, plan.id_fields, plan.dead_letters)
-    reference = make_reference(first, second, len(stage.records), plan.id_fields, totals=plan.totals, tracer=tracer)
+    reference = make_reference(
+        first,
+        second,
+        len(stage.records),
+        plan.id_fields,
+        totals=plan.totals,
+        tracer=tracer,
+        ignored_fields=plan.ignored_fields,
+    )
     await check_the_check(stage, first)
     return reference, profile
+
+
+async def run_again(stage: Stage, profile: Profile, reference: Reference) -> list[Output]:
+    """Return the output of a further run without faults. Raises Failure."""
+    outputs, _, _ = await _undisturbed(stage, profile, profile.pause_s + _USUAL_PAUSE_S, len(reference.records))
+    return outputs
 
 
 def check_the_sinks(stage: Stage, profile: Profile) -> None:
@@ -319,6 +334,7 @@ async def finish(trial: Trial, reference: Reference) -> Finding:
             await trial.stop()
         await outcome.collect()
         finding = outcome.finding(reference)
+        trial.outputs = outcome.outputs
         trial.inputs_text = describe_inputs(reference.tracer, reference.records, outcome.outputs)
         new_count = len(outcome.outputs) - earlier_count
         is_over = (

@@ -24,6 +24,7 @@ class Plan:
     settle_ms: int
     timeout_ms: int
     every_input: bool = False
+    ignored_fields: tuple[str, ...] = ()
     #: For each topic of dead letters, the path of their id, or "".
     dead_letters: dict[str, str] = field(default_factory=dict)
     sinks: tuple[Sink, ...] = ()

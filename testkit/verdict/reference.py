@@ -6,10 +6,10 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
-from testkit.verdict.fields import HEADER_PREFIX, VALUE, Output, fields_of, time_words
-from testkit.verdict.findings import Undecided
+from testkit.verdict.fields import HEADER_PREFIX, VALUE, Output, fields_of, overlaps, time_words
+from testkit.verdict.findings import Undecided, Verdict
 from testkit.verdict.ids import IdIndex, unique_fields
-from testkit.verdict.totals import check_totals_agree
+from testkit.verdict.totals import check_totals_agree, compare_totals, number_fields
 from testkit.verdict.tracing import Tracer
 
 _Fields = Mapping[str, tuple[str, ...]]
@@ -29,9 +29,11 @@ class Reference:
     is_partial: bool = False
     #: The fields that the user has named.
     id_fields: Collection[str] = ()
-    #: For each topic, the fields in which the two runs agree, but which the user has not named.
+    #: For each topic, the other fields in which the runs agree. A change in these gives no pass, and no failure.
     unnamed_fields: _Fields = field(default_factory=dict)
     tracer: Tracer = field(default_factory=Tracer)
+    #: The same for totals.
+    unnamed_totals: tuple[str, ...] = ()
 
     @cached_property
     def is_distinct(self) -> bool:
@@ -52,7 +54,7 @@ class Reference:
 
     def uncompared_fields(self, topic: str) -> list[str]:
         """Return the fields of a topic's keys and values in which a wrong output would pass."""
-        if VALUE in (compared := self.fields.get(topic, (VALUE,))):
+        if VALUE in (compared := self.fields.get(topic, (VALUE,)) + self.unnamed_fields.get(topic, ())):
             return []
         rows = [fields_of(each) for each in self.records if each.topic == topic]
         present = {name for row in rows for name, value in row.items() if value is not None}
@@ -71,19 +73,63 @@ def make_reference(
     *,
     totals: bool = False,
     tracer: Tracer | None = None,
+    ignored_fields: Collection[str] = (),
 ) -> Reference:
     """Find the fields in which two runs agree, which leaves out clocks and random ids. Raises Undecided."""
     tracer = tracer or Tracer()
+    present = {name for each in first for name in fields_of(each)}
+    if absent := [path for path in ignored_fields if not any(f"{name}.".startswith(f"{path}.") for name in present)]:
+        raise Undecided(f"no output has the field {absent[0]} -> check --ignore-field")
     if totals:
-        check_totals_agree(first, second, id_fields)
-        return Reference(first, {}, input_count, is_totals=True, id_fields=id_fields)
+        return _reference_of_totals(first, second, input_count, id_fields, ignored_fields)
     try:
-        fields, unnamed = _fields_by_topic(first, second, id_fields)
+        fields, unnamed = _fields_by_topic(first, second, id_fields, ignored_fields)
     except Undecided:
         if (partial := _common_records(first, second, input_count)) is None:
             raise
         return replace(partial, tracer=tracer)
     return Reference(first, fields, input_count, id_fields=id_fields, unnamed_fields=unnamed, tracer=tracer)
+
+
+def _reference_of_totals(
+    first: Sequence[Output],
+    second: Sequence[Output],
+    input_count: int,
+    id_fields: Collection[str],
+    ignored_fields: Collection[str],
+) -> Reference:
+    numbers = sorted(name for name in number_fields(first) if not overlaps(name, ignored_fields))
+    if ignored_fields and not id_fields:
+        if not numbers:
+            raise Undecided("no total is left to compare -> check --ignore-field")
+        id_fields = numbers
+    check_totals_agree(first, second, id_fields)
+    unnamed = tuple(
+        name
+        for name in numbers
+        if id_fields and name not in id_fields and compare_totals(first, second, [name]).verdict is Verdict.RIGHT
+    )
+    return Reference(first, {}, input_count, is_totals=True, id_fields=id_fields, unnamed_totals=unnamed)
+
+
+def without_changing_fields(reference: Reference, later: Sequence[Output]) -> Reference:
+    """Leave out the fields that have changed in a later run without faults, such as a clock with whole minutes.
+
+    The fields of a topic stay if the rest would identify its records less well, and so do those that the user named.
+    """
+    fields, unnamed = dict(reference.fields), dict(reference.unnamed_fields)
+    for topic, names in reference.fields.items():
+        ours, theirs = ([fields_of(each) for each in run if each.topic == topic] for run in (reference.records, later))
+        agreeing = _agreeing_fields(ours, theirs)
+        kept = tuple(name for name in names if name in agreeing or name in reference.id_fields)
+        found = _counted(ours, *kept)
+        is_identified = kept == names or len(found) == len(ours)
+        if is_identified and found == _counted(theirs, *kept):
+            fields[topic] = kept
+            unnamed[topic] = _fields_beside(
+                kept, [name for name in unnamed.get(topic, ()) if name in agreeing], ours, theirs
+            )
+    return replace(reference, fields=fields, unnamed_fields=unnamed)
 
 
 def _common_records(first: Sequence[Output], second: Sequence[Output], input_count: int) -> Reference | None:
@@ -105,9 +151,9 @@ def _common_records(first: Sequence[Output], second: Sequence[Output], input_cou
 
 
 def _fields_by_topic(
-    first: Sequence[Output], second: Sequence[Output], id_fields: Collection[str]
+    first: Sequence[Output], second: Sequence[Output], id_fields: Collection[str], ignored_fields: Collection[str]
 ) -> tuple[_Fields, _Fields]:
-    """Return the fields to compare, and those that could be compared too."""
+    """Return the fields that identify the records, and the others in which the runs agree."""
     chosen = {}
     unnamed = {}
     for topic in sorted({each.topic for each in (*first, *second)}):
@@ -119,12 +165,12 @@ def _fields_by_topic(
                 "the program's state with --reset, compare aggregates with --totals, or name the topics that count "
                 "with --output"
             )
-        names = chosen[topic] = _identifying_fields(topic, ours, theirs, id_fields)
-        unnamed[topic] = tuple(
-            name
-            for name in sorted({name for row in ours for name in row} - {VALUE, *names})
-            if not name.startswith(HEADER_PREFIX) and _counted(ours, name, *names) == _counted(theirs, name, *names)
-        )
+        # A field that only another topic has must not take this topic's whole value out of the comparison.
+        present = {name for row in ours for name in row} - {VALUE}
+        ignored = [path for path in ignored_fields if path == VALUE or any(overlaps(name, [path]) for name in present)]
+        agreeing = [name for name in _agreeing_fields(ours, theirs) if not overlaps(name, ignored)]
+        chosen[topic] = _identifying_fields(topic, ours, theirs, id_fields, agreeing)
+        unnamed[topic] = _fields_beside(chosen[topic], agreeing, ours, theirs)
     if absent := set(id_fields).difference(*chosen.values()):
         raise Undecided(f"no output has the field {min(absent)} -> check --id-field")
     return chosen, unnamed
@@ -140,13 +186,30 @@ def _clock_words(rows: _Rows, agreeing: Collection[str]) -> set[str]:
     return {name for words in times if not words.issubset(agreeing) for name in words}
 
 
-def _identifying_fields(topic: str, ours: _Rows, theirs: _Rows, id_fields: Collection[str]) -> tuple[str, ...]:
+def _agreeing_fields(ours: _Rows, theirs: _Rows) -> list[str]:
     present = sorted({name for each in ours for name in each})
-    given = [name for name in present if name in id_fields]
     agreeing = [name for name in present if _counted(ours, name) == _counted(theirs, name)]
     # Two runs within a minute agree in the hour and the minute of a clock, but a later run does not.
     clocks = _clock_words([*ours, *theirs], agreeing)
-    agreeing = [name for name in agreeing if name not in clocks]
+    return [name for name in agreeing if name not in clocks]
+
+
+def _fields_beside(names: Sequence[str], agreeing: Sequence[str], ours: _Rows, theirs: _Rows) -> tuple[str, ...]:
+    """Return the other fields in which the records with the same `names` agree."""
+    return tuple(
+        name
+        for name in agreeing
+        if name not in names
+        and not name.startswith(HEADER_PREFIX)
+        and _counted(ours, name, *names) == _counted(theirs, name, *names)
+    )
+
+
+def _identifying_fields(
+    topic: str, ours: _Rows, theirs: _Rows, id_fields: Collection[str], agreeing: list[str]
+) -> tuple[str, ...]:
+    present = sorted({name for each in ours for name in each})
+    given = [name for name in present if name in id_fields]
     # Headers often count attempts or name offsets, so they are compared only if nothing else identifies a record.
     for names in [given] if given else [[name for name in agreeing if not name.startswith(HEADER_PREFIX)], agreeing]:
         found = _counted(ours, *names)

@@ -25,10 +25,11 @@ from testkit.verdict.coverage import untested
 from testkit.verdict.driven import DrivenTrial, finish_driven, take_driven_reference
 from testkit.verdict.fields import VALUE
 from testkit.verdict.findings import Finding, Undecided, Verdict
+from testkit.verdict.judge import compare, conclude
 from testkit.verdict.members import GroupAdmin
-from testkit.verdict.outcome import Failure, finish, take_reference
+from testkit.verdict.outcome import Failure, finish, run_again, take_reference
 from testkit.verdict.plan import Plan
-from testkit.verdict.reference import Reference
+from testkit.verdict.reference import Reference, without_changing_fields
 from testkit.verdict.report import REFERENCE, Result, details, plain, summary, verdict_text
 from testkit.verdict.scenarios import SCENARIOS, aims_of, used_features
 from testkit.verdict.stage import Stage
@@ -128,6 +129,8 @@ class _Series:
         self._stage = stage
         self._write = write
         self._profile = Profile()
+        #: Whether a further run without faults may still show that a field changes by itself.
+        self._may_run_again = not stage.plan.drive
         self._broker_warnings = BrokerWarnings([node.log_file for node in stage.cluster.local.nodes])
 
     async def run(self, name: str) -> Result:
@@ -145,7 +148,7 @@ class _Series:
         if name == REFERENCE and not result.needs_attention:
             self.notes.update(f"a broker says: {each}" for each in warnings)
         seconds = time.monotonic() - started
-        result = replace(result, seconds=seconds, log=self._stage.log_tail(), broker_warnings=warnings)
+        result = replace(result, seconds=seconds, log=result.log or self._stage.log_tail(), broker_warnings=warnings)
         self._write(f"{result.seconds:3.0f} s  {verdict_text(result)}\n")
         return result
 
@@ -181,15 +184,32 @@ class _Series:
             return Result(name, Finding(Verdict.SKIPPED, f"needs {scenario.needs}"))
         results = []
         for aim in aims_of(scenario, self._profile, stage.plan, reference):
-            results.append(await self._try_at(name, reference, aim))
+            results.append(await self._try_at(name, aim))
             if results[-1].is_failure:
                 break
         return max(results, key=lambda each: (each.is_failure, each.needs_attention, bool(each.finding.reason)))
 
-    async def _try_at(self, name: str, reference: Reference, aim: Aim | None) -> Result:
+    async def _judge_again(self, trial: Trial, reference: Reference, finding: Finding) -> Finding:
+        """Find out whether a field that has changed after a fault also changes without one, and leave it out then."""
+        if finding.verdict is not Verdict.UNDECIDED or not finding.records or not self._may_run_again:
+            return finding
+        if reference.is_totals or reference.is_partial:
+            return finding
+        self._may_run_again = False
+        self.reference = without_changing_fields(reference, await run_again(self._stage, self._profile, reference))
+        if self.reference == reference:
+            return finding
+        self._may_run_again = True
+        exactly_once = self._stage.plan.exactly_once
+        again = compare(self.reference, trial.outputs, trial.traffic.read_topics, exactly_once=exactly_once)
+        return finding if again.verdict is Verdict.LOST else conclude(again, unfired=trial.unfired)
+
+    async def _try_at(self, name: str, aim: Aim | None) -> Result:
         scenario = SCENARIOS[name]
         stage = self._stage
         for _ in range(_ATTEMPTS_MAX):
+            reference = self.reference
+            assert reference is not None
             async with new_trial_of(DrivenTrial if stage.plan.drive else Trial, stage, self._profile) as trial:
                 trial.aim = aim or trial.aim
                 await scenario.inject(trial)
@@ -203,6 +223,8 @@ class _Series:
                 finding = await (
                     finish_driven(trial, reference) if isinstance(trial, DrivenTrial) else finish(trial, reference)
                 )
+            log = stage.log_tail()
+            finding = await self._judge_again(trial, reference, finding)
             is_accepted = finding.verdict is Verdict.RIGHT or (finding.is_whole and not stage.plan.exactly_once)
             if not (trial.retry_reason and is_accepted):
                 break
@@ -210,7 +232,7 @@ class _Series:
             self.notes.add(f"{name}: {trial.retry_reason}")
         self.notes |= trial.traffic.warnings()
         fault = f"{scenario.what} ({aim.place})" if aim and aim.place else scenario.what
-        result = Result(name, finding, fault=fault, requests=requests, inputs=trial.inputs_text)
+        result = Result(name, finding, fault=fault, requests=requests, log=log, inputs=trial.inputs_text)
         if is_accepted or finding.verdict is Verdict.UNDECIDED:
             return result
         self._profile.has_lost |= finding.verdict is Verdict.LOST

@@ -33,6 +33,10 @@ def _is_equal(first: float, second: float) -> bool:
     return math.isclose(first, second, rel_tol=1e-13)
 
 
+def number_fields(records: Sequence[Output]) -> set[str]:
+    return {name for *_, name in _totals(records, ())}
+
+
 def check_totals_agree(first: Sequence[Output], second: Sequence[Output], names: Collection[str]) -> None:
     """Raise Undecided unless two runs without faults have ended with the same numbers."""
     ours, theirs = _totals(first, names), _totals(second, names)

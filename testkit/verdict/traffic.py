@@ -75,6 +75,10 @@ class Traffic:
     def current_start(self) -> ProgramStart:
         return self.starts[-1]
 
+    @property
+    def read_topics(self) -> set[str]:
+        return {key.topic for start in self.starts for key in start.last_fetch}
+
     def observe(self, call: Call, fault: Fault | None) -> None:
         self.apis.add(call.api)
         self.groups.update(call.groups)

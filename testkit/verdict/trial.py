@@ -17,6 +17,7 @@ from testkit.proxy.calls import Call
 from testkit.proxy.rules import Fault
 from testkit.proxy.sink_relay import SinkFault
 from testkit.verdict.causes import Evidence, Habit
+from testkit.verdict.fields import Output
 from testkit.verdict.findings import Undecided
 from testkit.verdict.program import Program
 from testkit.verdict.sinks import SinkUse
@@ -117,8 +118,9 @@ class Trial:
         self.retry_reason = ""
         #: Why a missing record may still exist, if it may.
         self.loss_excuse = ""
-        #: What has become of the inputs, once the trial is judged.
+        #: What has become of the inputs, and the outputs, once the trial is judged.
         self.inputs_text = ""
+        self.outputs: Sequence[Output] = ()
         self.kills_at_commit = False
         self.longest_pause_s = 0.0
         self._producer = producer

@@ -14,7 +14,7 @@ from client.schemas.records.as_json import json_encoder
 from client.schemas.registry import SchemaText, SchemaVersion
 from testkit.verdict.accounting import describe_inputs, judge_accepted, judge_every_input
 from testkit.verdict.decoding import OutputDecoder
-from testkit.verdict.fields import Output
+from testkit.verdict.fields import Output, fields_of
 from testkit.verdict.findings import Undecided
 from testkit.verdict.judge import compare
 from testkit.verdict.reference import Reference, make_reference
@@ -136,6 +136,9 @@ def test_each_harm_gets_its_verdict(history):
     changed = [each for n in victims for each in history.outputs(n, total=999)]
     assert verdict(rest + changed) == "undecided"
     assert verdict(history.run() + changed) == "undecided"
+    if name := {"json": "id", "avro": "id", "renamed": "order", "text": "@2", "key": "@key"}.get(history.style):
+        by_id = history.reference([name])
+        assert [compare(by_id, each).verdict for each in (history.run(), rest + changed)] == ["right", "undecided"]
 
 
 def test_each_input_is_accounted_for(history):
@@ -231,6 +234,8 @@ def test_a_clock_in_text_is_left_out_as_a_whole(layout):
 
     reference = make_reference(run(1), run(9), SIZE)
     assert compare(reference, run(200)).verdict == "right"
+    name = next(name for name, word in fields_of(run(1)[0]).items() if word == b"order-0")
+    assert compare(make_reference(run(1), run(9), SIZE, [name]), run(200)).verdict == "right"
     assert compare(reference, run(200, ids=[*range(1, SIZE), 1])).verdict == "lost"
     # A time in which the two runs agree still counts.
     assert compare(reference, run(200, due=60)).verdict == "undecided"

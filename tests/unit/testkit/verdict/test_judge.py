@@ -15,6 +15,7 @@ from testkit.verdict.judge import (
     is_beyond_repair,
     make_reference,
 )
+from testkit.verdict.reference import without_changing_fields
 from testkit.verdict.report import Result, exit_code, junit
 
 ALL = range(10)
@@ -36,10 +37,72 @@ def test_a_field_in_which_both_runs_agree_counts_until_the_user_says_otherwise()
     runs, found = (bills(ALL, day=1), bills(ALL, day=1), 10), bills(ALL, day=2)
     verdict, reason, _ = compare(make_reference(*runs), found)
     assert verdict == "undecided"
-    assert reason.endswith("pass --id-field id --id-field day; if it is harmless, only --id-field id")
+    assert reason.endswith("pass --id-field id --id-field day; if it is harmless, --ignore-field day")
     assert compare(make_reference(*runs, ["id", "day"]), found).verdict == "lost"
-    assert compare(make_reference(*runs, ["id"]), found)[:2] == ("right", "day changed, which --id-field leaves out")
+    assert compare(make_reference(*runs, ignored_fields=["day"]), found).verdict == "right"
     assert compare(make_reference(*runs), found[1:]).verdict == "lost"
+
+
+def test_a_wrong_total_beside_a_named_id_is_no_pass():
+    def run(total, at):
+        return bills(ALL, sum={"total": total}, at=at)
+
+    runs, found = (run(5, 1), run(5, 2), 10, ["id"]), run(5, 3)[:7] + run(4, 3)[7:]
+    reference = make_reference(*runs)
+    assert compare(reference, run(5, 3)).verdict == "right"
+    assert compare(reference, found) == (
+        "undecided",
+        "3 records in bills with another sum.total than without faults -> if that is wrong, add --id-field sum.total; "
+        "if it is harmless, --ignore-field sum.total",
+        found[7:],
+    )
+    assert compare(reference, found[1:]).verdict == "lost"
+    assert compare(reference, run(5, 3) + found).verdict == "undecided"
+    assert compare(reference, run(5, 3) + found, exactly_once=True).verdict == "doubled"
+    assert compare(make_reference(*runs[:3], ["id", "sum.total"]), found).verdict == "lost"
+    assert compare(make_reference(*runs, ignored_fields=["sum"]), found).verdict == "right"
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong"), [([b"1", b"2"], [b"1", b"1"]), ([b"\0:"], [b"\0;"]), ([b'{"a": 1}'], [b'{"a": 1, "b": 2}'])]
+)
+def test_any_changed_value_beside_a_named_key_is_no_pass(right, wrong):
+    run, found = ([Output("t", b"k", each) for each in values] for values in (right, wrong))
+    assert compare(make_reference(run, run, 2, ["@key"]), found).verdict == "undecided"
+
+
+def test_a_wrong_total_beside_a_named_total_is_no_pass():
+    first, second, found = (bills([7], total=total, at=at) for at, total in enumerate((50, 50, 49)))
+    verdict, reason, _ = compare(make_reference(first, second, 9, ["id"], totals=True), found)
+    assert (verdict, reason.rpartition(", ")[2]) == ("undecided", "--ignore-field total")
+    for options, verdict in (({"ignored_fields": ["at"]}, "lost"), ({"ignored_fields": ["at", "total"]}, "right")):
+        assert compare(make_reference(first, second, 9, totals=True, **options), found).verdict == verdict
+
+
+@pytest.mark.parametrize("id_fields", [[], ["id"]])
+def test_a_field_that_also_changes_without_faults_is_left_out(id_fields):
+    first, later = (bills(ALL, minute=minute, total=5) for minute in (1, 2))
+    reference = make_reference(first, first, 10, id_fields)
+    assert compare(reference, later).verdict == "undecided"
+    reference = without_changing_fields(reference, later)
+    assert reference.uncompared_fields("bills") == ["minute"]
+    assert compare(reference, bills(ALL, minute=3, total=5)).verdict == "right"
+    assert compare(reference, bills(ALL, minute=3, total=4)).verdict == "undecided"
+
+
+@pytest.mark.parametrize(
+    ("id_fields", "later"),
+    [([], bills(ALL[1:], day=2)), ([], bills(range(10, 20), day=1)), (["id", "day"], bills(ALL, day=2))],
+)
+def test_a_later_run_takes_away_no_field_that_identifies_records(id_fields, later):
+    reference = make_reference(bills(ALL, day=1), bills(ALL, day=1), 10, id_fields)
+    assert without_changing_fields(reference, later) == reference
+
+
+@pytest.mark.parametrize("totals", [False, True])
+def test_an_ignored_field_must_exist(totals):
+    with pytest.raises(Undecided, match="field dya -> check --ignore-field"):
+        make_reference(bills(ALL, day=1), bills(ALL, day=1), 10, totals=totals, ignored_fields=["dya"])
 
 
 def test_a_doubled_record_hides_no_lost_one():
@@ -64,7 +127,7 @@ def test_a_counter_that_restarts_with_the_program_is_no_loss():
 
     runs, found = (numbered(ALL), numbered(ALL), 10), numbered(ALL[:4]) + numbered(ALL[4:])
     assert compare(make_reference(*runs), found).verdict == "undecided"
-    assert compare(make_reference(*runs, ["id"]), found).verdict == "right"
+    assert compare(make_reference(*runs, ignored_fields=["number"]), found).verdict == "right"
 
 
 def test_a_program_that_drops_its_last_buffer_can_fail_but_not_pass():
