@@ -28,8 +28,10 @@ from tools.test_support.waiting import wait_until
 
 #: A program that exits this often in a row, without committing or writing anything, is not started again.
 _FUTILE_STARTS_MAX: Final = 5
-#: A program that has worked before, but now joins its group and reads nothing, is started again this often.
+#: A program that joins its group and reads nothing is started again this often, or once if it has never worked.
 _HUNG_STARTS_MAX: Final = 2
+#: Such a start is given up after this time, plus twice the longest time that a start has needed.
+_HUNG_START_S: Final = 10.0
 #: What Kubernetes allows between SIGTERM and SIGKILL.
 _GRACE_S: Final = 30.0
 
@@ -84,6 +86,8 @@ class Profile:
     subscriptions: set[tuple[str, str]] = field(default_factory=set)
     #: The longest pause in its work. A longer one suggests that it is stuck.
     pause_s: float = 0.0
+    #: The longest time from a start until it reads its input, once one has got that far.
+    start_s: float | None = None
     #: For how long it writes after its last commit.
     linger_s: float = 0.0
     #: It does not commit its last records soon, so it is stopped instead of awaited.
@@ -255,10 +259,23 @@ class Trial:
         """Return once the program reads every input partition, so that its start offsets are chosen."""
         await self.keep_running()
         apis = self.traffic.apis
-        further_starts = _HUNG_STARTS_MAX if self.profile.apis else 0
-        while not await self.until(lambda: self.is_reading, self.timeout_s, restarts=True):
+        profile = self.profile
+        further_starts = 1 if profile.start_s is None else _HUNG_STARTS_MAX
+        usual_s = self.timeout_s if profile.start_s is None else _HUNG_START_S + 2 * profile.start_s
+
+        def may_start_again() -> bool:
             start = self.traffic.current_start
-            if further_starts and start.join is not None and not start.last_fetch:
+            return further_starts > 0 and start.join is not None and not start.last_fetch
+
+        while True:
+            began = time.monotonic()
+            await self.until(
+                lambda: self.is_reading or (may_start_again() and self.idle_s > usual_s), self.timeout_s, restarts=True
+            )
+            if self.is_reading:
+                profile.start_s = max(profile.start_s or 0, time.monotonic() - began)
+                break
+            if may_start_again():
                 # A client can miss its assignment. It holds no input then, so a new start hides no loss.
                 further_starts -= 1
                 self.traffic.lines.append("-- the program has joined its group, but reads nothing")

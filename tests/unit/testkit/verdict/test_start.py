@@ -14,11 +14,18 @@ PARTITIONS = [TopicPartition("orders", n) for n in range(2)]
 
 @pytest.mark.parametrize(
     ("has_run", "fetched_counts", "starts_reading"),
-    [(True, [2], True), (True, [0, 0, 2], True), (True, [0, 0, 0], False), (True, [1], False), (False, [0], False)],
+    [
+        (True, [2], True),
+        (True, [0, 0, 2], True),
+        (True, [0, 0, 0], False),
+        (True, [1], False),
+        (False, [0, 2], True),
+        (False, [0, 0], False),
+    ],
 )
 def test_only_a_start_without_any_fetch_is_repeated(has_run, fetched_counts, starts_reading):
     stage = MagicMock(records=[], plan=MagicMock(timeout_ms=1))
-    trial = Trial(stage, Profile(apis={"Fetch"} if has_run else set()), None)
+    trial = Trial(stage, Profile(start_s=1 if has_run else None), None)
     trial.ends = dict.fromkeys(PARTITIONS, 0)
     counts = list(fetched_counts)
 
