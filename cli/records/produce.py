@@ -1,40 +1,15 @@
 """`blumfeld produce`: lines, JSON documents or CSV rows become records."""
 
 from functools import partial
-from pathlib import Path
-from typing import IO, Final
+from typing import IO
 
 import click
 
 from cli import failures
 from cli.options import HELP_OPTIONS, parse_assignments, target_options
 from cli.schema.options import registry_options
+from tools.files.formats import FORMATS, FORMATS_OF, format_of
 from tools.registry_target import RegistryTarget
-
-#: The options that only some formats take.
-_FORMATS_OF: Final = {
-    "key_separator": ("lines",),
-    "tombstones": ("lines",),
-    "keep_partitions": ("json",),
-    "array": ("json-values", "json"),
-    "key_field": ("json-values", "csv"),
-    "encoding": ("json", "json-values", "csv"),
-    "delimiter": ("csv",),
-    "skip_lines": ("csv",),
-    "json_column": ("csv",),
-}
-#: The extension of a file -> the formats that it may have. The first one that takes all given options is chosen.
-_FORMATS_BY_EXTENSION: Final = {
-    **dict.fromkeys((".csv", ".tsv"), ("csv", "lines")),
-    ".json": ("json-values", "json", "lines"),
-    **dict.fromkeys((".jsonl", ".ndjson"), ("lines", "json-values", "json")),
-}
-
-
-def _format_of(source: IO[bytes], given: list[str]) -> str:
-    """`given` are the names of the options that only some formats take."""
-    possible = _FORMATS_BY_EXTENSION.get(Path(str(getattr(source, "name", ""))).suffix.lower(), ("lines",))
-    return next((each for each in possible if all(each in _FORMATS_OF[name] for name in given)), possible[0])
 
 
 def _with_tab(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
@@ -54,7 +29,7 @@ def _check_encoding(ctx: click.Context, param: click.Parameter, value: str | Non
 @click.option(
     "--format",
     "style",
-    type=click.Choice(["lines", "json", "json-values", "csv"]),
+    type=click.Choice(FORMATS),
     help="json: whole records, as consume --json or kcat -J prints them. json-values: the values in JSON Lines or a "
     "JSON array. csv: each row becomes a JSON object.  [default: csv for a --file *.csv or *.tsv, json-values for "
     "*.json, else lines]",
@@ -168,15 +143,15 @@ def produce(
       blumfeld produce bills --file bills.txt --transactional-id billing-1         all of the file, or nothing
     """
     from cli.records import run_produce
-    from cli.records.documents import CsvSplitter, JsonSplitter
-    from cli.records.input_records import exported_record, value_record
+    from tools.files.documents import CsvSplitter, JsonSplitter
+    from tools.files.input_records import exported_record, value_record
 
-    given = [name for name in _FORMATS_OF if click.get_current_context().params[name]]
-    if style is None and (style := _format_of(source, given)) != "lines" and not quiet:
+    given = [name for name in FORMATS_OF if click.get_current_context().params[name]]
+    if style is None and (style := format_of(str(getattr(source, "name", "")), given)) != "lines" and not quiet:
         click.echo(f"reading the file as --format {style}", err=True)
     for name in given:
-        if style not in _FORMATS_OF[name]:
-            raise click.UsageError(f"--{name.replace('_', '-')} is for --format {' or '.join(_FORMATS_OF[name])}")
+        if style not in FORMATS_OF[name]:
+            raise click.UsageError(f"--{name.replace('_', '-')} is for --format {' or '.join(FORMATS_OF[name])}")
     if delimiter is not None and (len(delimiter) != 1 or delimiter in '"\r\n'):
         raise click.UsageError("--delimiter needs one character, other than a quotation mark or a line break")
     if keep_partitions and partition is not None:

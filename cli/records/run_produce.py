@@ -12,8 +12,6 @@ from cli.failures import CommandFailed, exit_code_of, format_error
 from cli.options import Target
 from cli.output import count
 from cli.records.deleted_topics import DeletionCheck
-from cli.records.documents import BadLine, CsvSplitter, Document, JsonSplitter
-from cli.records.input_records import InputRecord
 from cli.records.standard_input import read_lines, read_text, with_pauses
 from cli.terminal import echo
 from client.config import PRODUCER_KEYS, producer_config
@@ -23,6 +21,9 @@ from client.producer.producer import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
 from cluster.host.clock import SystemClock
+from tools.files.documents import BadLine, CsvSplitter, Document, JsonSplitter
+from tools.files.formats import ESCAPED_SIZE_FACTOR
+from tools.files.input_records import InputRecord
 
 _PROGRESS_INTERVAL_MS: Final = 500
 _CHECK_INTERVAL_S: Final = 0.5
@@ -32,8 +33,6 @@ _WARN_AFTER_MS: Final = 2000
 _RATE_RECORDS_MIN: Final = 1000
 #: How long an interrupted command waits for outstanding acknowledgements.
 _FINAL_FLUSH_TIMEOUT_MS: Final = 2000
-#: JSON writes a byte as up to six characters.
-_ESCAPED_SIZE_FACTOR: Final = 6
 _SHORT_DOCUMENT_CHARS: Final = 2**16
 #: With a rate, a delay up to this is made up for.
 _CATCH_UP_MS: Final = 100
@@ -110,7 +109,7 @@ class DocumentFormat:
         """An unfinished document is parsed from its start. That is done again only when a long one has doubled, or
         when the input pauses, so that the time stays linear.
         """
-        splitter, chars_max = self.splitter, _ESCAPED_SIZE_FACTOR * size_bytes_max
+        splitter, chars_max = self.splitter, ESCAPED_SIZE_FACTOR * size_bytes_max
         held = ""
         try:
             async for text in with_pauses(read_text(source, self.encoding)):

@@ -16,7 +16,7 @@ from tools.search.decoding import may_have_schema_id
 from tools.search.selection import Selection
 
 if TYPE_CHECKING:
-    from cli.records.column_types import ColumnTypes
+    from tools.files.column_types import ColumnTypes
 
 
 def decoding(
@@ -92,7 +92,7 @@ def column_types(
     registry: RegistryTarget, subject: str, source: str | int | None = None, message: str | None = None
 ) -> "ColumnTypes":
     """Return the types of the schema that `encoder` uses for these arguments. Raises click.ClickException."""
-    from cli.records.column_types import ColumnTypes
+    from tools.files.column_types import ColumnTypes
 
     with connected(registry) as client:
         entry = client.find(source, subject) if isinstance(source, int) else client.version(source or subject)

@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import IO, Final
 
 from cluster.former_names import add_former_names
+from tools.files.text import LineSplitter, Utf8Converter
 
 _CHUNK_SIZE: Final = 256 * 1024
 _CHUNKS_AHEAD: Final = 4
@@ -60,17 +61,14 @@ async def read_lines(
     Unless `exact` is set, a byte-order mark and trailing carriage returns are removed and UTF-16 is converted to UTF-8.
     Raises ValueError for a line longer than `line_size_max` bytes, and OSError.
     """
-    suffix = b"" if exact else b"\r"
-    rest = b""
+    splitter = LineSplitter(delimiter, exact=exact)
     async for chunk in read_chunks(source) if exact else _as_utf8(read_chunks(source)):
-        lines = (rest + chunk).split(delimiter)
-        rest = lines.pop()
-        if lines:
-            yield [line.removesuffix(suffix) for line in lines]
-        if len(rest) > line_size_max:
+        if lines := splitter.feed(chunk, is_last=False):
+            yield lines
+        if len(splitter.rest) > line_size_max:
             raise ValueError(f"a line has more than {line_size_max} bytes")
-    if rest:
-        yield [rest.removesuffix(suffix)]
+    if lines := splitter.feed(b"", is_last=True):
+        yield lines
 
 
 async def read_text(source: IO[bytes], encoding: str | None) -> AsyncIterator[str]:
@@ -100,24 +98,11 @@ async def with_pauses(pieces: AsyncIterator[str]) -> AsyncIterator[str | None]:
 
 
 async def _as_utf8(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """Strip a byte-order mark, which Windows programs often write, and convert UTF-16 to UTF-8. Raises ValueError."""
-    head = b""
-    decoder: codecs.IncrementalDecoder | None = None
-    is_bom_checked = False
+    """Raises ValueError."""
+    converter = Utf8Converter()
     async for chunk in chunks:
-        if not is_bom_checked:
-            head += chunk
-            if len(head) < len(codecs.BOM_UTF8) and codecs.BOM_UTF8.startswith(head):
-                continue
-            is_bom_checked, chunk = True, head.removeprefix(codecs.BOM_UTF8)
-            if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-                decoder = codecs.getincrementaldecoder("utf-16")()
-        try:
-            yield chunk if decoder is None else decoder.decode(chunk).encode()
-        except UnicodeError:
-            raise ValueError("the input starts with a UTF-16 byte-order mark but is not valid UTF-16") from None
-    if not is_bom_checked and head:
-        yield head
+        yield converter.feed(chunk, is_last=False)
+    yield converter.feed(b"", is_last=True)
 
 
 class _DescriptorReader:

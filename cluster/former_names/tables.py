@@ -178,6 +178,8 @@ MOVED: Final = {
     "client.cli.produce_command": "cli.records.run_produce",
     "client.cli.quota_commands": "cli.quota.run",
     "client.cli.record_format": "cli.records.record_format",
+    "client.cli.records.documents": "tools.files.documents",
+    "client.cli.records.input_records": "tools.files.input_records",
     "client.cli.standard_input": "cli.records.standard_input",
     "client.cli.topic.guarantee": "tools.reports.guarantee",
     "client.cli.topic_commands": "cli.topic.run",

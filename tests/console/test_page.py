@@ -442,6 +442,46 @@ def test_one_click_finds_an_early_record_and_all_matches_are_counted_exported_an
     expect(page.get_by_text("Done: sent 63 records")).to_be_visible()
 
 
+def test_files_are_checked_and_loaded_and_an_id_is_followed_through_their_topics(lab, page):
+    cluster, console = lab
+
+    def check(topic, name, text):
+        page.goto(f"{console.url}#/topics/{topic}")
+        expect(page.get_by_role("heading", name=topic)).to_be_visible()
+        button(page, "Load file").click()
+        page.get_by_label("File", exact=True).set_input_files({"name": name, "mimeType": "", "buffer": text.encode()})
+        page.get_by_label("Key field").fill("id")
+        button(page, "Check").click()
+
+    for name in ("carts", "parcels"):
+        cluster.create_topic(name)
+    check("carts", "carts.csv", "id,note\n7,first\n8\n")
+    expect(page.get_by_role("alert")).to_contain_text("Line 3: the header has 2 columns")
+    rows = "".join(f"{number},{MARKUP}{'ä' * 200}\n" for number in range(1500))
+    for topic, name, text, records in (
+        ("carts", f"{MARKUP}.csv", f"id,note\n{rows}", "1,500 records"),
+        ("parcels", "parcels.json", '[{"id": 7}, {"id": 70}]', "2 records"),
+    ):
+        check(topic, name, text)
+        expect(page.locator(".outcome")).to_contain_text(f"has {records} for {topic}")
+        expect(page.locator("main img")).to_have_count(0)
+        button(page, "Load now").click()
+        expect(page.get_by_text(f"Done: sent {records}")).to_be_visible()
+
+    page.get_by_role("link", name="Search", exact=True).click()
+    page.get_by_label("Topics", exact=True).fill("parcels, carts")
+    page.get_by_label("Exact key").fill("7")
+    page.keyboard.press("Enter")
+    expect(page.get_by_text("Matches: 1 in parcels, 1 in carts")).to_be_visible()
+    page.reload()
+    expect(page.locator(".record summary")).to_contain_text([MARKUP, "parcels/"])
+    expect(page.locator("main img")).to_have_count(0)
+    page.locator(".record summary").last.click()
+    with page.expect_download() as download:
+        button(page, "Download value").click()
+    assert Path(download.value.path()).read_text() == '{"id": 7}'
+
+
 def test_dead_letters_are_grouped_and_sent_back_after_one_was_repaired(lab, page):
     cluster, console = lab
     for name in ("tasks", "tasks-dlt"):

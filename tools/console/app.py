@@ -17,7 +17,20 @@ from client.schemas.registry import SchemaRegistryError
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 from cluster.wire.primitives import EncodeError
-from tools.console import acls, brokers, groups, overview, quotas, records, replays, schemas, summaries, topics, users
+from tools.console import (
+    acls,
+    brokers,
+    file_loads,
+    groups,
+    overview,
+    quotas,
+    records,
+    replays,
+    schemas,
+    summaries,
+    topics,
+    users,
+)
 from tools.console.session import Session
 from tools.http.access import AccessPolicy
 from tools.http.arguments import Arguments, BadRequest
@@ -56,6 +69,9 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "records/count"): summaries.count,
     ("POST", "records/export-all"): summaries.export,
     ("POST", "records/latest"): summaries.latest,
+    ("POST", "records/find"): summaries.find,
+    ("POST", "file/check"): file_loads.check,
+    ("POST", "file/load"): file_loads.load,
     ("POST", "scan/advance"): summaries.advance,
     ("POST", "scan/stop"): summaries.stop,
     ("GET", "replay/value"): replays.value_text,

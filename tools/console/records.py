@@ -151,6 +151,11 @@ def consumer_settings(session: Session, *, uncommitted: bool) -> dict[str, Setti
     }
 
 
+def producer_settings(session: Session) -> dict[str, Setting]:
+    timeouts = {"max.block.ms": 10_000, "delivery.timeout.ms": 15_000, "request.timeout.ms": 10_000}
+    return session.config_for(PRODUCER_KEYS) | timeouts
+
+
 async def long_value(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return a longer view of one record's value than a search does."""
     record = await record_at(session, arguments)
@@ -233,7 +238,7 @@ async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
     if arguments.flag("encode_key") and key is not None:
         key = await asyncio.to_thread(_encode, session, topic, "key", key, warnings)
     headers = tuple((name, None if each is None else each.encode()) for name, each in arguments.pairs("headers"))
-    high = await _partition_count(session, topic) - 1
+    high = await partition_count(session, topic) - 1
     partition = arguments.number("partition", high=high) if arguments.has("partition") else None
     if arguments.flag("tombstone") and key is not None and partition is None:
         ours, theirs = (partition_by_name(name, key, high + 1) for name in ("murmur2", "consistent"))
@@ -246,13 +251,13 @@ async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
 async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Send the key, value and headers of a record to the topic `to`. In its own topic, it keeps its partition."""
     topic = arguments.text("to")
-    await _partition_count(session, topic)
+    await partition_count(session, topic)
     record = await record_at(session, arguments)
     partition = record.partition if topic == record.topic else None
     return await _produce(session, topic, partition, record.key, record.value, record.headers)
 
 
-async def _partition_count(session: Session, topic: str) -> int:
+async def partition_count(session: Session, topic: str) -> int:
     """Raises KafkaError for a missing topic, which a producer would create."""
     described = (await session.admin.describe_topics([topic]))[topic]
     if isinstance(described, KafkaError):
@@ -263,8 +268,7 @@ async def _partition_count(session: Session, topic: str) -> int:
 async def _produce(
     session: Session, topic: str, partition: int | None, key: bytes | None, value: bytes | None, headers: Headers
 ) -> dict[str, Any]:
-    timeouts = {"max.block.ms": 10_000, "delivery.timeout.ms": 15_000, "request.timeout.ms": 10_000}
-    async with Producer(session.config_for(PRODUCER_KEYS) | timeouts) as producer:
+    async with Producer(producer_settings(session)) as producer:
         written = await producer.send_and_wait(topic, value, key=key, partition=partition, headers=headers)
     return {"partition": written.partition, "offset": written.offset}
 

@@ -6,10 +6,10 @@ import time
 from collections.abc import AsyncGenerator
 from typing import Any, Final
 
-from tools.http.arguments import BadRequest
+from tools.http.arguments import Arguments, BadRequest
 
-#: Each step yields progress. The last one has `is_done`.
-Steps = AsyncGenerator[dict[str, Any], None]
+#: Each step yields progress, and gets the arguments of the request for the next step. The last one has `is_done`.
+Steps = AsyncGenerator[dict[str, Any], Arguments | None]
 
 #: Each scan holds a consumer, and may hold counts or a table.
 SCANS_MAX: Final = 4
@@ -44,14 +44,14 @@ class Scans:
         """Return the first step. Unless that is the last, `scan` names the scan for `advance` and `stop`."""
         if len(self._waiting) + self._running >= SCANS_MAX:
             raise BadRequest(f"{SCANS_MAX} scans are running -> stop one, or try again in {IDLE_S:.0f} s")
-        return await self._step(secrets.token_hex(16), steps)
+        return await self._step(secrets.token_hex(16), steps, None)
 
-    async def advance(self, name: str) -> dict[str, Any]:
+    async def advance(self, name: str, arguments: Arguments | None = None) -> dict[str, Any]:
         if name not in self._waiting:
             raise BadRequest("the scan has ended, because the page did not continue it -> start it again")
         steps, timer = self._waiting.pop(name)
         timer.cancel()
-        return await self._step(name, steps)
+        return await self._step(name, steps, arguments)
 
     def stop(self, name: str) -> None:
         if name in self._waiting:
@@ -65,10 +65,10 @@ class Scans:
             self.stop(name)
         await asyncio.gather(*self._closing)
 
-    async def _step(self, name: str, steps: Steps) -> dict[str, Any]:
+    async def _step(self, name: str, steps: Steps, arguments: Arguments | None) -> dict[str, Any]:
         self._running += 1
         try:
-            result = await anext(steps)
+            result = await steps.asend(arguments)
             if result.get("is_done"):
                 await steps.aclose()
                 return result

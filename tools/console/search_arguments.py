@@ -1,9 +1,23 @@
 """The filters and the range of a request that searches records. All functions raise BadRequest and FilterError."""
 
+from typing import Final
+
 from tools.console.groups import position_of
-from tools.http.arguments import Arguments
+from tools.http.arguments import Arguments, BadRequest
 from tools.positions import Beginning, Position
 from tools.search.selection import Selection
+
+_TOPICS_MAX: Final = 100
+
+
+def topics_of(arguments: Arguments) -> list[str]:
+    """Return the names in `topics`, such as `orders, bills`, or else the `topic`."""
+    if not arguments.has("topics"):
+        return [arguments.text("topic")]
+    topics = list(dict.fromkeys(arguments.text("topics").replace(",", " ").split()))
+    if not 0 < len(topics) <= _TOPICS_MAX:
+        raise BadRequest(f"name 1 to {_TOPICS_MAX} topics, with commas between them")
+    return topics
 
 
 def selection_of(arguments: Arguments) -> Selection:

@@ -1,9 +1,12 @@
-"""The API for results that need all matches of a search: counts, exports and the newest value of each key."""
+"""The API for results that need all matches of a search: counts, exports, tables, and lists across topics."""
 
 import asyncio
+import bisect
 import heapq
+from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from operator import itemgetter
 from typing import Any, Final
 
 from client.admin.admin import Admin
@@ -18,7 +21,7 @@ from tools.console.decoding import decodings_of
 from tools.console.record_views import record_view
 from tools.console.records import consumer_settings
 from tools.console.scans import Steps, StepTimer
-from tools.console.search_arguments import selection_of, start_of, until_of
+from tools.console.search_arguments import selection_of, start_of, topics_of, until_of
 from tools.console.session import Session
 from tools.http.arguments import Arguments, BadRequest
 from tools.search.columns import Columns, CsvFormat, split_paths
@@ -36,12 +39,14 @@ _STALL_TIMEOUT_MS: Final = 20_000
 
 
 class _Search:
-    """One scan of the request's topic with its filters."""
+    """One scan of the request's topics with its filters."""
 
-    def __init__(self, session: Session, arguments: Arguments, scan: Scan, topic_id: str, notes: list[str]) -> None:
+    def __init__(
+        self, session: Session, arguments: Arguments, scan: Scan, topic_ids: dict[str, str], notes: list[str]
+    ) -> None:
         self._decoding, self._scan, self._notes = session.decoding, scan, notes
         self._wanted, self.decodings = selection_of(arguments), decodings_of(arguments)
-        self.topic_id = topic_id
+        self.topic_ids = topic_ids
         self.matches = 0
         self.timer = StepTimer()
 
@@ -63,29 +68,71 @@ class _Search:
 @asynccontextmanager
 async def _search(session: Session, arguments: Arguments, *, uncommitted: bool) -> AsyncIterator[_Search]:
     """Unlike the list of records, a summary fails if a partition cannot be read."""
-    topic, config = arguments.text("topic"), consumer_settings(session, uncommitted=uncommitted)
+    topics, config = topics_of(arguments), consumer_settings(session, uncommitted=uncommitted)
     cluster = Cluster(consumer_config(config))
     async with Consumer(config, cluster=cluster) as consumer:
-        metadata = await consumer.partitions_for(topic)
-        numbers = list(metadata.partitions)
-        if arguments.has("partition"):
-            numbers = [arguments.number("partition", high=len(numbers) - 1)]
-        keys = [TopicPartition(topic, number) for number in numbers]
-        unconfirmed = {key: silent for key, silent in (await confirm_leaders(cluster, [topic])).items() if key in keys}
+        keys: list[TopicPartition] = []
+        topic_ids = {}
+        for topic in topics:
+            metadata = await consumer.partitions_for(topic)
+            numbers = list(metadata.partitions)
+            if arguments.has("partition"):
+                numbers = [arguments.number("partition", high=len(numbers) - 1)]
+            keys += [TopicPartition(topic, number) for number in numbers]
+            topic_ids[topic] = format_uuid(metadata.topic_id)
+        unconfirmed = {key: silent for key, silent in (await confirm_leaders(cluster, topics)).items() if key in keys}
         notes = [describe_unconfirmed(unconfirmed)] if unconfirmed else []
         starts, ends = await bounds(consumer, keys, start_of(arguments), until_of(arguments))
         if not uncommitted:
             notes += await open_transaction_notes(Admin(cluster=cluster), consumer, ends)
-        yield _Search(session, arguments, Scan(consumer, starts, ends), format_uuid(metadata.topic_id), notes)
+        yield _Search(session, arguments, Scan(consumer, starts, ends), topic_ids, notes)
 
 
 async def advance(session: Session, arguments: Arguments) -> dict[str, Any]:
-    return await session.scans.advance(arguments.text("scan"))
+    return await session.scans.advance(arguments.text("scan"), arguments)
 
 
 async def stop(session: Session, arguments: Arguments) -> dict[str, Any]:
     session.scans.stop(arguments.text("scan"))
     return {}
+
+
+async def find(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Start a scan for the oldest matches in `topics`. A step has their `records` if those have changed."""
+    #: Each match is shortened at once. The first item is its `_order`.
+    oldest: list[tuple[tuple[int, str, int, int], dict[str, Any]]] = []
+    totals: Counter[str] = Counter()
+    has_changed = True
+
+    def add(matches: Sequence[Match], topic_ids: dict[str, str]) -> None:
+        nonlocal has_changed
+        totals.update(match.record.topic for match in matches)
+        for _, record, decoded in sorted(matches, key=lambda match: _order(match.record)):
+            if len(oldest) == _ROWS_SHOWN and _order(record) > oldest[-1][0]:
+                break
+            view = record_view(record, decoded) | {"topic": record.topic, "topic_id": topic_ids[record.topic]}
+            bisect.insort(oldest, (_order(record), view), key=itemgetter(0))
+            del oldest[_ROWS_SHOWN:]
+            has_changed = True
+
+    def found(search: _Search) -> dict[str, Any]:
+        nonlocal has_changed
+        records, has_changed = [view for _, view in oldest] if has_changed else None, False
+        return {"topics": [(topic, totals[topic]) for topic in search.topic_ids], "records": records}
+
+    async def steps() -> Steps:
+        async with _search(session, arguments, uncommitted=arguments.flag("uncommitted")) as search:
+            async for _, matches in search.batches():
+                await asyncio.to_thread(add, matches, search.topic_ids)
+                if search.timer.is_due:
+                    yield search.progress() | found(search)
+        yield search.result([]) | found(search)
+
+    return await session.scans.start(steps())
+
+
+def _order(record: ConsumerRecord) -> tuple[int, str, int, int]:
+    return record.timestamp, record.topic, record.partition, record.offset
 
 
 async def count(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -134,7 +181,9 @@ async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def latest(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Start a scan for the newest committed record of each key. Its result has the first keys, in their order."""
-    table = LatestTable[ConsumerRecord](_TABLE_BYTES_MAX)
+    topic, table = arguments.text("topic"), LatestTable[ConsumerRecord](_TABLE_BYTES_MAX)
+    if arguments.has("topics"):
+        raise BadRequest("a table has one topic -> omit topics")
 
     def add(records: Sequence[ConsumerRecord], matches: Sequence[Match]) -> None:
         numbers = {match.number for match in matches}
@@ -155,7 +204,7 @@ async def latest(session: Session, arguments: Arguments) -> dict[str, Any]:
         first = await asyncio.to_thread(heapq.nsmallest, _ROWS_SHOWN, table.rows(), lambda it: (it.key, it.partition))
         decoded = await session.decoding.decode(first, search.decodings)
         views = [record_view(record, it) | _history(record) for record, it in zip(first, decoded, strict=True)]
-        yield search.result(table.notes()) | {"records": views, "topic_id": search.topic_id}
+        yield search.result(table.notes()) | {"records": views, "topic_id": search.topic_ids[topic]}
 
     return await session.scans.start(steps())
 

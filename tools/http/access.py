@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 from cluster.config.addresses import is_loopback
 
 _READING_POSTS: Final = (
-    *(f"/api/records/{name}" for name in ("search", "export", "export-all", "count", "latest")),
+    *(f"/api/records/{name}" for name in ("search", "export", "export-all", "count", "latest", "find")),
     "/api/replay/preview",
     # A read-only console starts no scan that writes.
     "/api/scan/advance",

@@ -10,12 +10,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cli.records import run_produce, standard_input
-from cli.records.column_types import ColumnTypes
-from cli.records.documents import CsvSplitter, JsonSplitter
-from cli.records.input_records import exported_record
 from client.consumer.record_reader import ConsumerRecord
 from client.schemas.records.codec_factory import codec_of
 from client.schemas.registry import SchemaText
+from tools.files.column_types import ColumnTypes
+from tools.files.documents import CsvSplitter, JsonSplitter
+from tools.files.input_records import exported_record
 from tools.reports.records import render_json
 
 DATA = st.none() | st.binary() | st.text().map(str.encode)

@@ -7,6 +7,7 @@ import { clusterPage } from "./cluster.js";
 import { h, update } from "./dom.js";
 import { groupPage, groupsPage, transactionsPage } from "./groups.js";
 import { subjectPage, subjectsPage } from "./schemas.js";
+import { searchPage } from "./search.js";
 import { topicPage, topicsPage } from "./topics.js";
 import { card, field, notice, outageNotice, pill, valuesOf, verdictOf } from "./widgets.js";
 
@@ -15,6 +16,7 @@ const THEME_KEY = "blumfeld.theme";
 const SECTIONS = {
   cluster: ["Cluster", clusterPage],
   topics: ["Topics", topicsPage, topicPage],
+  search: ["Search", searchPage],
   schemas: ["Schemas", subjectsPage, subjectPage],
   groups: ["Groups", groupsPage, groupPage],
   transactions: ["Transactions", transactionsPage],

@@ -7,7 +7,7 @@ import { scanRunner } from "./scan.js";
 import { inUtc } from "./search_form.js";
 import { changeButton, dialog, field, notice, table, toast } from "./widgets.js";
 
-/** `valuesNow` returns the values of the present search. */
+/** `valuesNow` returns the values of the present search. Without a `topic`, those name the topics. */
 export function matchActions(topic, signal, valuesNow, render) {
   const scans = scanRunner(signal, render);
   /** The result of the latest action, as a function that renders it. */
@@ -31,7 +31,7 @@ export function matchActions(topic, signal, valuesNow, render) {
     const keep = ({ text }) => parts.push(new Blob([text]));
     const result = await run("Exporting", "records/export-all", { ...request(), format: extension }, keep);
     if (!result) return;
-    save(`${topic}.${extension}`, new Blob(parts));
+    save(`${topic ?? "matches"}.${extension}`, new Blob(parts));
     toast(`Exported ${format.count(result.matches, "record")}`);
   }
 
@@ -97,7 +97,7 @@ export function matchActions(topic, signal, valuesNow, render) {
       h("button", { onclick: askForPath }, "Count by"),
       h("button", { onclick: () => exportAll("jsonl"), title: "All matches, as JSON Lines" }, "Export"),
       h("button", { onclick: () => exportAll("csv"), title: "All matches, with the Columns" }, "Export CSV"),
-      changeButton("Copy to", askForTopic),
+      topic && changeButton("Copy to", askForTopic),
     ],
     view: () => scans.view() && h("div.stack.outcome", { "data-key": "outcome" }, scans.view(), outcome?.()),
     clear() {

@@ -11,11 +11,13 @@ import { changeButton, copy, dialog, field, toast } from "./widgets.js";
 const PREVIEW_LENGTH = 240;
 
 /** `columns` are paths in JSON values, which take the place of the whole value. */
-export const recordHeadings = (columns) =>
+export const recordHeadings = (columns, hasTopics) =>
   h(
     "div.record-headings",
-    { "data-key": "headings" },
-    ["Partition @ offset", `Time (${format.ZONE})`, "Key"].map((title) => h("span", title)),
+    { "data-key": "headings", class: hasTopics && "with-topic" },
+    [`${hasTopics ? "Topic/partition" : "Partition"} @ offset`, `Time (${format.ZONE})`, "Key"].map((title) =>
+      h("span", title),
+    ),
     h(
       "span.columns",
       (columns.length > 0 ? columns : ["Value"]).map((title) => h("span", title)),
@@ -23,9 +25,10 @@ export const recordHeadings = (columns) =>
     h("span", "Size"),
   );
 
-/** The row keeps its state in `record`, and calls `render` when that changes. */
+/** The row keeps its state in `record`, and calls `render` when that changes. It names the record's own `topic`. */
 export function recordRow(topic, record, columns, render) {
   const { partition, offset, topic_id, decodings } = record;
+  const place = `${record.topic ? `${record.topic}/` : ""}${partition} @ ${offset}`;
   const ontoggle = (event) => {
     record.isOpen = event.target.open;
     render();
@@ -64,10 +67,10 @@ export function recordRow(topic, record, columns, render) {
   const omittedHeaders = record.header_count - record.headers.length;
   return h(
     "details.record",
-    { "data-key": `${partition}@${offset}`, ontoggle },
+    { "data-key": place, class: record.topic && "with-topic", ontoggle },
     h(
       "summary",
-      h("span.muted", `${partition} @ ${offset}`),
+      h("span.muted", place),
       h("time.muted", format.time(record.timestamp)),
       h("code.key", preview(record.key)),
       h(
@@ -134,7 +137,7 @@ function cells(payload, columns) {
   return payload.cells;
 }
 
-function preview(payload) {
+export function preview(payload) {
   if (!payload) return h("i.muted", "null");
   if (payload.size === 0) return h("i.muted", "empty");
   return payload.text?.slice(0, PREVIEW_LENGTH) ?? `0x${payload.hex.slice(0, PREVIEW_LENGTH)}`;

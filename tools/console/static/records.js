@@ -3,6 +3,7 @@
 import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
+import { fileLoader } from "./load_file.js";
 import { matchActions } from "./matches.js";
 import { recordHeadings, recordRow } from "./record.js";
 import { ALL_FIELDS, columnsOf, decodingsOf, inUtc, isFiltered, searchForm } from "./search_form.js";
@@ -25,6 +26,7 @@ export function recordsTab({ show, signal, query }, topic) {
   /** What the form for a new record held the last time. */
   let lastSent = {};
   const actions = matchActions(topic, signal, () => search.values, render);
+  const loader = fileLoader(topic, signal, render, () => signal.aborted || startSearch(search.values));
 
   startSearch(query);
   poll(signal, 1000, async () => {
@@ -121,6 +123,7 @@ export function recordsTab({ show, signal, query }, topic) {
       h("button.phone", { onclick: toggleForm, "aria-expanded": String(showsForm) }, "Filters"),
       checkbox("Follow", { onchange: (event) => (following = event.target.checked) }),
       actions.buttons(),
+      loader.button(),
       changeButton("Send record", sendRecord, "primary"),
     ];
     const newestFirst = isNewestFirst(values);
@@ -146,6 +149,7 @@ export function recordsTab({ show, signal, query }, topic) {
           isSecondary: !showsForm,
         }),
         actions.view(),
+        loader.view(),
         search.fromMs != null && h("p.muted", { "data-key": "from" }, `From ${format.moment(search.fromMs)}`),
         error && notice("bad", error),
         warnings.length > 0 && notice("warn", ...warnings),

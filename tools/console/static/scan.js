@@ -1,14 +1,20 @@
-// Scans that take many requests: counts, exports, tables and replays.
+// Scans that take many requests: counts, exports, tables, replays and files.
 
 import { post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { notice } from "./widgets.js";
 
-/** Run a scan, and pass each step to `onStep`. Return the last step, or null if `signal` stopped the scan. */
-export async function runScan(path, body, signal, onStep = () => {}) {
+/**
+ * Run a scan, and pass each step to `onStep`. `next` returns further arguments for the next step. Return the last step,
+ * or null if `signal` stopped the scan.
+ */
+export async function runScan(path, body, signal, onStep = () => {}, next = () => {}) {
   let step = await post(path, body);
-  for (; !step.is_done && !signal?.aborted; step = await post("scan/advance", { scan: step.scan })) onStep(step);
+  while (!step.is_done && !signal?.aborted) {
+    onStep(step);
+    step = await post("scan/advance", { ...(await next()), scan: step.scan });
+  }
   onStep(step);
   if (step.is_done) return step;
   await post("scan/stop", { scan: step.scan });
@@ -25,7 +31,7 @@ export function scanRunner(pageSignal, render) {
     },
 
     /** Return the last step, or null if the scan was stopped or has failed. */
-    async run(label, path, body, onStep) {
+    async run(label, path, body, onStep, next) {
       current.controller.abort();
       const scan = { label, controller: new AbortController(), isRunning: true };
       current = scan;
@@ -36,7 +42,7 @@ export function scanRunner(pageSignal, render) {
         changed(scan);
       };
       const signal = AbortSignal.any([pageSignal, scan.controller.signal]);
-      const result = await runScan(path, body, signal, show).catch((error) => {
+      const result = await runScan(path, body, signal, show, next).catch((error) => {
         scan.error = error.message;
         return null;
       });

@@ -1,4 +1,4 @@
-// The filters of a topic's tabs. The address holds them, so a search can be shared.
+// The filters of a topic's tabs and of the search page. The address holds them, so a search can be shared.
 
 import { h } from "./dom.js";
 import * as format from "./format.js";
@@ -7,10 +7,10 @@ import { checkbox, field, select, valuesOf } from "./widgets.js";
 const DECODINGS = Object.entries({ "": "automatic", text: "text", long: "long", hex: "hex", schema: "schema" });
 const FILTERS = ["exact_key", "key", "header", "text", "field", "where"];
 const INPUTS = {
+  topics: ["Topics", { placeholder: "orders, payments", required: true }],
   from: [
     "From",
     {
-      placeholder: "newest",
       list: "positions",
       title: `newest, beginning, an offset, 10m, or 2026-03-01 12:00 (${format.ZONE})`,
     },
@@ -28,7 +28,7 @@ const INPUTS = {
 const SELECTS = { key_as: "Keys as", value_as: "Values as" };
 const FLAGS = { ignore_case: "Ignore case", uncommitted: "Uncommitted too" };
 
-export const ALL_FIELDS = Object.keys({ ...INPUTS, ...SELECTS, ...FLAGS });
+export const ALL_FIELDS = Object.keys({ ...INPUTS, ...SELECTS, ...FLAGS }).filter((name) => name !== "topics");
 
 export const isFiltered = (values) => FILTERS.some((name) => values[name]);
 
@@ -41,9 +41,11 @@ export const inUtc = (values) =>
     ]),
   );
 
+/** Without a `topic`, return the address of the search page. */
 export function tabAddress(topic, tab, values) {
   const query = new URLSearchParams(inUtc(values));
-  return `#/topics/${encodeURIComponent(topic)}/${tab}${query.size ? `?${query}` : ""}`;
+  const path = topic ? `topics/${encodeURIComponent(topic)}/${tab}` : "search";
+  return `#/${path}${query.size ? `?${query}` : ""}`;
 }
 
 export const columnsOf = ({ columns = "" }) =>
@@ -64,13 +66,22 @@ export function searchForm({ topic, tab, names, values, onsearch, isSecondary })
   };
   const shown = (labels) => Object.entries(labels).filter(([name]) => names.includes(name));
   const onchange = (event) => event.target.form.requestSubmit();
-  const positions = ["newest", "beginning", "10m", "1h", `${format.day(new Date())} 00:00`];
+  const positions = [...(topic ? ["newest"] : []), "beginning", "10m", "1h", `${format.day(new Date())} 00:00`];
+  const input = (name, attributes) => {
+    const placeholder = name === "from" ? positions[0] : null;
+    return h("input", {
+      name,
+      value: values[name],
+      placeholder,
+      autocomplete: "off",
+      spellcheck: "false",
+      ...attributes,
+    });
+  };
   return h(
     "form.fields",
     { onsubmit, "data-key": "form", class: isSecondary && "secondary" },
-    shown(INPUTS).map(([name, [label, attributes]]) =>
-      field(label, h("input", { name, value: values[name], autocomplete: "off", spellcheck: "false", ...attributes })),
-    ),
+    shown(INPUTS).map(([name, [label, attributes]]) => field(label, input(name, attributes))),
     h(
       "datalist",
       { id: "positions" },

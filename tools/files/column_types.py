@@ -6,7 +6,6 @@ A cell that does not fit stays a string, so that the encoder names the field and
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from cli.records.documents import parse_cell
 from client.schemas.avro.parser import Parser
 from client.schemas.avro.types import NO_DEFAULT
 from client.schemas.format import parse
@@ -14,6 +13,7 @@ from client.schemas.json_schema.constraints import Constraint, Loader
 from client.schemas.json_text import read_json
 from client.schemas.records.avro_scalars import logical_type
 from client.schemas.registry import SchemaText
+from tools.files.documents import parse_cell
 
 _AVRO_TEXTS: Final = ("string", "bytes", "fixed", "enum")
 _PROTOBUF_TEXTS: Final = ("google.protobuf.StringValue", "google.protobuf.BytesValue")

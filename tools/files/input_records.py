@@ -5,7 +5,7 @@ import json
 from collections.abc import Collection
 from typing import Any, Final, NamedTuple
 
-from cli.records.documents import Document, Number, dump
+from tools.files.documents import Document, Number, dump
 from tools.reports.record_filter import field_at
 
 _FIELDS: Final = frozenset(

@@ -1,0 +1,90 @@
+"""A file gives the same records wherever its pieces end, and a check sends nothing."""
+
+import asyncio
+import base64
+
+import pytest
+
+from cluster.errors import ErrorCode, KafkaError
+from cluster.wire.messages.produce import PRODUCE
+from tests.unit.client.producer.test_producer import refusal
+from tests.unit.tools.console.scanning import console
+from tools.http.arguments import BadRequest
+
+RECORDS = [(b"7", '{"id":7,"city":"Köln"}'.encode()), (b"8", b'{"id":8,"city":"a\\nb"}')]
+CSV = 'id;city\r\n7;Köln\r\n8;"a\nb"'
+
+
+def run(path, data, size=2**19, prepare=lambda fake: None, topic="t", **arguments):
+    """Return the last step or the error's text, and the topic's records."""
+    pieces = [
+        {"piece": base64.b64encode(data[start : start + size]).decode(), "is_last": start + size >= len(data)}
+        for start in range(0, len(data) or 1, size)
+    ]
+
+    async def main():
+        async with console(**{"max.request.size": "1000"}) as (fake, scan):
+            log = fake.add_topic("t").logs[0]
+            prepare(fake)
+            try:
+                return (await scan(path, pieces, topic=topic, **arguments))[-1], log.records()
+            except (BadRequest, KafkaError) as error:
+                return str(error), log.records()
+
+    return asyncio.run(main())
+
+
+@pytest.mark.parametrize("size", [1, 7, 1000])
+@pytest.mark.parametrize(
+    ("data", "arguments", "records"),
+    [
+        (CSV.encode("utf-8-sig"), {"name": "a.CSV", "key_field": "id", "json_column": "id"}, RECORDS),
+        (CSV.encode("utf-16"), {"format": "csv", "key_field": "id", "json_column": "id"}, RECORDS),
+        (b"\n".join(value for _, value in RECORDS), {"name": "a.jsonl", "key_field": "id"}, RECORDS),
+        (b'{"data": [1, "x"]}', {"name": "a.json", "array": "data"}, [(None, b"1"), (None, b'"x"')]),
+        (b'{"key": "k", "value": null}', {"format": "json"}, [(b"k", None)]),
+        (b"\xff\x00\r\n\nlast", {"name": "a.txt"}, [(None, b"\xff\x00"), (None, b""), (None, b"last")]),
+        (b"", {"name": "a.csv"}, []),
+    ],
+)
+def test_a_file_is_loaded_from_pieces_of_any_size(data, arguments, records, size):
+    result, written = run("file/load", data, size, **arguments)
+    assert (written, result["sent"]) == (records, len(records))
+
+
+def test_a_check_shows_the_format_and_the_first_record_and_sends_nothing():
+    result, written = run("file/check", CSV.encode(), name="a.csv", key_field="city")
+    assert (written, result["format"], result["records"], result["first"]["key"]["text"]) == ([], "csv", 2, "Köln")
+
+
+@pytest.mark.parametrize(
+    ("data", "arguments", "message"),
+    [
+        (b"id,city\n7,Bonn\n8\n", {"name": "a.csv"}, "line 3: the header has 2 columns"),
+        (b"id\nK\xf6ln\n", {"name": "a.csv"}, "utf-16-le (the options are those of blumfeld produce)"),
+        (b'{"id": 7}\n{"di": 8}', {"name": "a.json", "key_field": "id"}, "line 2: there is no field id"),
+        (b'{"data": [' + b"1," * 4000, {"name": "a.json"}, "such as --array data"),
+        (b"a\n" + b"b" * 1001 + b"\n", {}, "line 2: the record is larger than max.request.size=1000"),
+        (b"a\n" + b"b" * 9000, {}, "line 2: the record is larger"),
+        (b"a", {"key_field": "id"}, "a key field needs the format json-values or csv"),
+        (b"a", {"encode": True}, "no schema registry is known"),
+        (b"a", {"topic": "missing"}, "missing"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_a_check_names_what_is_wrong(data, arguments, message):
+    assert message in run("file/check", data, 2000, **arguments)[0]
+
+
+def test_a_load_that_fails_says_how_many_records_it_has_written():
+    message, written = run("file/load", b"1\n2\nx\n", 4, format="json-values")
+    assert message.startswith("after writing 2 records: line 3: invalid JSON")
+    assert written == [(None, b"1"), (None, b"2")]
+
+
+def test_a_refused_record_ends_the_load():
+    def refuse(fake):
+        fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+
+    message, written = run("file/load", b"1\n2\n", 2, refuse)
+    assert ("TOPIC_AUTHORIZATION_FAILED" in message, written) == (True, [])

@@ -1,0 +1,182 @@
+"""The API for loading a file into a topic. The page sends the file in pieces, one for each step of a scan."""
+
+import asyncio
+import base64
+import codecs
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any, Final
+
+from client.config import producer_config
+from client.producer.producer import Producer
+from client.schemas.records.as_json import json_encoder
+from client.wording import count
+from cluster.errors import KafkaError
+from tools.console.record_views import bytes_view
+from tools.console.records import partition_count, producer_settings
+from tools.console.scans import Steps
+from tools.console.session import Session
+from tools.files.column_types import ColumnTypes
+from tools.files.documents import BadLine, CsvSplitter, Document, JsonSplitter
+from tools.files.formats import ESCAPED_SIZE_FACTOR, FORMATS, FORMATS_OF, format_of
+from tools.files.input_records import InputRecord, exported_record, value_record
+from tools.files.text import LineSplitter, Utf8Converter
+from tools.http.arguments import Arguments, BadRequest
+from tools.search.columns import split_paths
+
+#: The options that only some formats take, as the page calls them.
+_OPTIONS: Final = {"key_field": "a key field", "array": "an array's path", "json_column": "a JSON column"}
+#: Each row of CSV repeats the header's names, so a piece can yield far more bytes than it has.
+_BATCH_BYTES_MAX: Final = 2**20
+_BATCH_RECORDS_MAX: Final = 1000
+_SHOWN_BYTES_MAX: Final = 300
+
+
+class _FileReader:
+    """Turns the pieces of a file into records. The constructor may call the registry, and raises ValueError."""
+
+    def __init__(self, session: Session, arguments: Arguments, size_bytes_max: int) -> None:
+        given, topic = [name for name in _OPTIONS if arguments.has(name)], arguments.text("topic")
+        self.format = arguments.choice("format", FORMATS, format_of(arguments.text("name", ""), given))
+        for name in given:
+            if self.format not in FORMATS_OF[name]:
+                raise ValueError(f"{_OPTIONS[name]} needs the format {' or '.join(FORMATS_OF[name])}")
+        self.warnings: list[str] = []
+        #: The first record, before any schema encoded it.
+        self.first: InputRecord | None = None
+        self._encoders = {
+            field: json_encoder(session.registry.open(), f"{topic}-{field}", warn=self.warnings.append)
+            for field, flag in (("key", "encode_key"), ("value", "encode"))
+            if arguments.flag(flag)
+        }
+        self._size_bytes_max = size_bytes_max
+        self._converter, self._decoder = Utf8Converter(), codecs.getincrementaldecoder("utf-8")("surrogateescape")
+        self._lines, self._line = LineSplitter(), 1
+        self._splitter: CsvSplitter | JsonSplitter = JsonSplitter(arguments.text("array", "") or None)
+        if self.format == "csv":
+            types = _column_types(session, f"{topic}-value").apply if "value" in self._encoders else None
+            self._splitter = CsvSplitter(json_columns=split_paths(arguments.text("json_column", "")), set_types=types)
+        self._to_record: Callable[[Document], InputRecord] = (
+            partial(exported_record, keeps_partition=False, encoded=self._encoders)
+            if self.format == "json"
+            else partial(value_record, key_field=arguments.text("key_field", "") or None, encoded=self._encoders)
+        )
+
+    def batches(self, piece: bytes, *, is_last: bool) -> Iterator[list[InputRecord]]:
+        """Raises BadLine."""
+        batch: list[InputRecord] = []
+        batch_bytes = 0
+        read = self._line_records if self.format == "lines" else self._document_records
+        try:
+            for record in read(self._converter.feed(piece, is_last=is_last), is_last):
+                self.first = self.first or record
+                key, value = (
+                    self._encode("key", record.key, record.line),
+                    self._encode("value", record.value, record.line),
+                )
+                parts = (key, value, *(data for _, data in record.headers))
+                if (size_bytes := sum(map(len, filter(None, parts)))) > self._size_bytes_max:
+                    raise BadLine(record.line, f"the record is larger than max.request.size={self._size_bytes_max}")
+                batch.append(record._replace(key=key, value=value))
+                batch_bytes += size_bytes
+                if len(batch) == _BATCH_RECORDS_MAX or batch_bytes >= _BATCH_BYTES_MAX:
+                    yield batch
+                    batch, batch_bytes = [], 0
+        except (ValueError, RecursionError) as error:
+            raise BadLine(max(self._line, self._splitter.line), str(error)) from None
+        if batch:
+            yield batch
+
+    def _line_records(self, data: bytes, is_last: bool) -> Iterator[InputRecord]:
+        for line in self._lines.feed(data, is_last=is_last):
+            if line.strip() or "value" not in self._encoders:
+                yield InputRecord(self._line, None, line)
+            self._line += 1
+        if len(self._lines.rest) > self._size_bytes_max:
+            raise ValueError(f"the record is larger than max.request.size={self._size_bytes_max}")
+
+    def _document_records(self, data: bytes, is_last: bool) -> Iterator[InputRecord]:
+        yield from map(self._to_record, self._splitter.feed(self._decoder.decode(data, is_last), is_last=is_last))
+        if len(self._splitter.rest) > ESCAPED_SIZE_FACTOR * self._size_bytes_max:
+            limit = f"max.request.size={self._size_bytes_max}"
+            raise ValueError(f"the record is malformed, or larger than {limit}{self._splitter.advice()}")
+
+    def _encode(self, field: str, data: bytes | None, line: int) -> bytes | None:
+        try:
+            return data if data is None or field not in self._encoders else self._encoders[field](data)
+        except ValueError as error:
+            raise BadLine(line, f"the {field} cannot be encoded: {error}") from None
+
+
+def _column_types(session: Session, subject: str) -> ColumnTypes:
+    registry = session.registry.open()
+    schema = registry.version(subject).schema
+    return ColumnTypes(schema, registry.imports(schema, subject))
+
+
+async def check(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Start a scan that reads a file as `load` does, but sends nothing. Its result has the `format` and the `first`."""
+    return await session.scans.start(_steps(session, arguments, sends=False))
+
+
+async def load(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Start a scan that sends the records of a file. Each further step takes a `piece` in Base64, and `is_last`."""
+    return await session.scans.start(_steps(session, arguments, sends=True))
+
+
+async def _steps(session: Session, arguments: Arguments, *, sends: bool) -> Steps:
+    topic, settings = arguments.text("topic"), producer_settings(session)
+    await partition_count(session, topic)
+    try:
+        reader = await asyncio.to_thread(_FileReader, session, arguments, producer_config(settings).max_request_size)
+    except ValueError as error:
+        raise BadRequest(str(error)) from None
+    records, is_last = 0, False
+    async with Producer(settings) as producer:
+
+        def progress() -> dict[str, Any]:
+            return {"progress": f"read {count(records, 'record')}", "sent": producer.counters.acknowledged}
+
+        while not is_last:
+            step = yield progress()
+            assert step is not None, "each step but the first has a request"
+            is_last = step.flag("is_last")
+            batches = reader.batches(_piece_of(step), is_last=is_last)
+            try:
+                while batch := await asyncio.to_thread(next, batches, None):
+                    records += len(batch)
+                    if sends:
+                        await _send(producer, topic, batch)
+            except (BadLine, KafkaError) as error:
+                await producer.flush()
+                raise BadRequest(_describe(session, error, producer.counters.acknowledged)) from None
+    first = reader.first
+    shown = first and {field: bytes_view(getattr(first, field), _SHOWN_BYTES_MAX) for field in ("key", "value")}
+    result = {"is_done": True, "format": reader.format, "records": records, "first": shown}
+    yield progress() | result | {"notes": reader.warnings}
+
+
+def _piece_of(arguments: Arguments) -> bytes:
+    try:
+        return base64.b64decode(arguments.text("piece", ""), validate=True)
+    except ValueError:
+        raise BadRequest("piece is not Base64") from None
+
+
+async def _send(producer: Producer, topic: str, batch: list[InputRecord]) -> None:
+    """Return when all are acknowledged. Raises BadLine and KafkaError."""
+    for line, key, value, headers, timestamp_ms, _ in batch:
+        try:
+            await producer.send(topic, value, key=key, headers=headers, timestamp_ms=timestamp_ms)
+        except ValueError as error:
+            raise BadLine(line, str(error)) from None
+    await producer.flush()
+    if producer.counters.first_error is not None:
+        raise producer.counters.first_error
+
+
+def _describe(session: Session, error: BadLine | KafkaError, acknowledged: int) -> str:
+    text = session.format_error(error) if isinstance(error, KafkaError) else str(error)
+    if isinstance(error, BadLine) and " --" in text.partition(" -> ")[2]:
+        text += " (the options are those of blumfeld produce)"
+    return f"after writing {count(acknowledged, 'record')}: {text}" if acknowledged else text

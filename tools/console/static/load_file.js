@@ -1,0 +1,91 @@
+// Loads a file into a topic. The whole file is checked first, so a bad line sends nothing.
+
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import { preview } from "./record.js";
+import { scanRunner } from "./scan.js";
+import { changeButton, checkbox, dialog, field, select } from "./widgets.js";
+
+const PIECE_BYTES = 512 * 1024;
+const FORMATS = {
+  "": "by the extension",
+  lines: "lines: a record for each line",
+  "json-values": "json-values: JSON Lines or an array",
+  csv: "csv: a JSON object for each row",
+  json: "json: the records of Export or kcat -J",
+};
+
+/** `onLoaded` is called when records may have been written. */
+export function fileLoader(topic, signal, render, onLoaded) {
+  const scans = scanRunner(signal, render);
+  /** The checked file, as a function that renders it. */
+  let checked = null;
+  let last = {};
+
+  function run(label, path, { file, ...options }) {
+    checked = null;
+    return scans.run(label, path, { ...options, topic, name: file.name }, null, piecesOf(file));
+  }
+
+  async function check(values) {
+    const result = await run("Checking", "file/check", values);
+    if (!result) return;
+    async function load() {
+      await run("Loading", "file/load", values);
+      onLoaded();
+    }
+    const { records, first } = result;
+    checked = () => [
+      first &&
+        h("p", "The first key is ", h("code", preview(first.key)), ", its value ", h("code", preview(first.value))),
+      h(
+        "div.tools",
+        `${values.file.name}, read as ${result.format}, has ${format.count(records, "record")} for ${topic}.`,
+        records > 0 && changeButton("Load now", load, "primary"),
+      ),
+    ];
+    render();
+  }
+
+  function askForFile() {
+    const input = (name, placeholder) => h("input", { name, placeholder, value: last[name], autocomplete: "off" });
+    const encode = (name, part) =>
+      checkbox(`Encode with the schema of ${topic}-${part}`, { name, checked: last[name] });
+    const fields = [
+      field("File", h("input", { name: "file", type: "file", required: true })),
+      field("Format", select("format", Object.entries(FORMATS), last.format)),
+      h(
+        "div.fields",
+        field("Key field", input("key_field", "none")),
+        field("JSON columns of CSV", input("json_column", "cents, paid")),
+        field("Array inside JSON", input("array", "hits.hits")),
+      ),
+      h("div.tools", encode("encode", "value"), encode("encode_key", "key")),
+    ];
+    dialog(`Load a file into ${topic}`, "Check", fields, (values) => {
+      last = values;
+      check(values);
+    });
+  }
+
+  return {
+    button: () => !scans.isRunning && changeButton("Load file", askForFile),
+    view: () => scans.view() && h("div.stack.outcome", { "data-key": "file" }, scans.view(), checked?.()),
+  };
+}
+
+/** Return a function that reads the arguments of the next step. */
+function piecesOf(file) {
+  let end = 0;
+  return async () => {
+    const piece = file.slice(end, end + PIECE_BYTES);
+    end += PIECE_BYTES;
+    const url = await new Promise((resolve, reject) => {
+      const reader = new FileReader();
+      reader.onload = () => resolve(reader.result);
+      reader.onerror = () => reject(new Error(`${file.name} has changed, or cannot be read -> choose it again`));
+      reader.readAsDataURL(piece);
+    });
+    return { piece: url.split(",")[1], is_last: end >= file.size };
+  };
+}

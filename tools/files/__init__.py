@@ -1,0 +1,1 @@
+"""Turns lines, JSON and CSV into records, for `produce` and the console."""
