@@ -372,6 +372,7 @@ class BrokerServer:
             clock=clock,
             settings=self._configs.agreed,
             image=lambda: replicas.image,
+            controllers=self._controllers.all,
             on_settings=lambda: apply_image(replicas.image),
         )
         self._replicas = replicas = ReplicaManager(

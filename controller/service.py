@@ -339,6 +339,7 @@ class ControllerService:
                 joining=self._is_joining(),
                 observers=(*(self._voter_status(state) for state in states if not state.is_voter), *brokers),
                 controllers=known_controllers(quorum),
+                wall_ms=self._clock.wall_ms(),
             )
         )
 

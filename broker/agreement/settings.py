@@ -11,6 +11,7 @@ from cluster.config.differences import AGREED_KEYS, agreed_values_of, normal_tex
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.releases import V0_8
 
 _OTHER_NAMES: Final = {"log.retention.ms": " (a file may have it as log.retention.minutes or log.retention.hours)"}
 
@@ -37,6 +38,13 @@ class AgreedSettings:
     def knows_another_file(self, image: MetadataImage) -> bool:
         """Return whether `values` rests on a second file. A broker before 0.8.0 sends no values."""
         return any(file for broker_id, file in self._other_files.items() if broker_id in image.brokers)
+
+    def awaits_another_file(self, image: MetadataImage) -> bool:
+        """Return whether other brokers would send their files, and none has responded since this broker's start."""
+        return not self._other_files and any(
+            each.broker_id != self._broker_id and each.feature_level_max >= V0_8.level
+            for each in image.brokers.values()
+        )
 
     def values(self, image: MetadataImage) -> Mapping[str, str]:
         """Return the value that holds for each agreed key. The result is the same object until a value changes."""

@@ -1,7 +1,8 @@
 """Reads the clock, the settings and the metadata offset of every other broker, and serves this broker's own.
 
 A witness is a broker on another machine that has responded in the last seconds. Replicated records are removed only
-while there is a witness, and by two clocks and two files. A broker of 0.7.0 sends only its clock.
+while there is a witness, and by two clocks and two files. A broker of 0.7.0 sends only its clock. Until one of the
+other brokers has responded, the clocks of the controllers are read as well, for the timestamps of new records.
 
 Differs from Kafka, where each replica applies retention, compacts and expires producers by its own clock and file.
 """
@@ -9,7 +10,7 @@ Differs from Kafka, where each replica applies retention, compacts and expires p
 import asyncio
 import logging
 import struct
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from google.protobuf.message import DecodeError
@@ -17,6 +18,8 @@ from google.protobuf.message import DecodeError
 from broker.agreement.clock import SKEW_MS_MAX, AgreedClock
 from broker.agreement.settings import AgreedSettings
 from broker.log.retention import AgreedTime
+from cluster.ids import Endpoint
+from cluster.metadata.controller_status import request_status
 from cluster.metadata.image import BrokerImage, MetadataImage, PartitionImage
 from cluster.metadata.releases import V0_7, V0_8
 from cluster.rpc.replication_pb2 import BrokerView
@@ -56,6 +59,7 @@ class Witnesses:
         clock: AgreedClock,
         settings: AgreedSettings,
         image: Callable[[], MetadataImage],
+        controllers: Callable[[], Mapping[int, Endpoint]],
         on_settings: Callable[[], None],
     ) -> None:
         self._broker_id = broker_id
@@ -63,8 +67,11 @@ class Witnesses:
         self._clock = clock
         self._settings = settings
         self._image = image
+        self._controllers = controllers
         self._on_settings = on_settings
         self._readings: dict[int, _Reading] = {}
+        #: Like `_Reading.origin_ms`, for the controllers of other nodes.
+        self._controller_origins: dict[int, int] = {}
         #: The brokers of the last round. None until a round has ended.
         self._asked: object = None
         #: For each unfenced broker that has not responded in the last round, since when that is so.
@@ -154,7 +161,7 @@ class Witnesses:
             brokers = self._image().brokers
             if self._broker_id in brokers:
                 began_ms = self._clock.now_ms()
-                await asyncio.gather(*map(self._ask, self._askable()))
+                await asyncio.gather(*map(self._ask, self._askable()), self._ask_controllers_while_alone())
                 self._asked = brokers
                 self._on_round()
                 self._find_unreachable(began_ms)
@@ -185,12 +192,39 @@ class Witnesses:
         (wall_ms,) = _WALL_TIME.unpack(await self._net.call(broker.node_endpoint, READ_CLOCK, b"", TIMEOUT_MS))
         return BrokerView(broker_id=broker.broker_id, wall_ms=wall_ms)
 
+    async def _ask_controllers_while_alone(self) -> None:
+        if self._askable() and not self._readings:
+            others = [address for node_id, address in self._controllers().items() if node_id != self._broker_id]
+            await asyncio.gather(*map(self._ask_controller, others))
+        else:
+            self._controller_origins.clear()
+
+    async def _ask_controller(self, address: Endpoint) -> None:
+        began_ms = self._clock.now_ms()
+        try:
+            status = await request_status(self._net, address, TIMEOUT_MS)
+        except (Unavailable, ValueError):
+            return
+        now_ms = self._clock.now_ms()
+        if status.wall_ms is not None and now_ms - began_ms <= 2 * TIMEOUT_MS:
+            self._controller_origins[status.node_id] = status.wall_ms - now_ms
+            # The round may go on until its timeout, and this broker may lead before that.
+            self._agree_on_clock()
+
+    def _agree_on_clock(self) -> None:
+        recent = self._origins(self._recent())
+        if len(recent) > 1:
+            self._clock.set_origins(recent)
+        elif self._readings:
+            # The clock of a broker that is down goes on by this broker's monotonic time, and still decides a tie.
+            self._clock.set_origins(self._origins(self._readings))
+        else:
+            self._clock.set_origins(list(self._controller_origins.values()))
+
     def _on_round(self) -> None:
         brokers = self._image().brokers
         self._readings = {broker_id: each for broker_id, each in self._readings.items() if broker_id in brokers}
-        # The clock of a broker that is down goes on by this broker's monotonic time, and still decides a tie.
-        recent = self._origins(self._recent())
-        self._clock.set_origins(recent if len(recent) > 1 else self._origins(self._readings))
+        self._agree_on_clock()
         if (time := self._agreed_time()) is not None and time.has_witness:
             self._witnessed_ms = self._clock.now_ms()
         logged, self._differences = self._differences, list(self.differences())

@@ -35,6 +35,7 @@ from broker.metadata.producer_ids import ProducerIds
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.peers import Peers
 from broker.requests.registry import ApiTable
+from cluster.config.differences import NO_COORDINATOR_LIMITS
 from cluster.config.node import NodeConfig
 from cluster.config.properties import BrokerProperties
 from cluster.metadata.commands import NewTopic
@@ -172,6 +173,8 @@ class BrokerCoordinators:
         """Apply `image`. The replicas must have applied it already."""
         log_config, context = self._topic_configs.log_config(image, CONSUMER_OFFSETS), self._group_context
         agreed, properties = self._topic_configs.agreed.values(image), self._properties
+        if self._topic_configs.agreed.awaits_another_file(image):
+            agreed = {**agreed, **NO_COORDINATOR_LIMITS}
         context.config = replace(_group_config(properties, agreed), batch_bytes_max=log_config.max_message_bytes)
         self._transaction_context.config = _transaction_config(properties, agreed)
         self._groups.on_image(image)

@@ -77,13 +77,16 @@ class TopicConfigs:
     def overrides(self, image: MetadataImage, topic: str) -> Mapping[str, str]:
         """Return the values that take precedence over the broker's defaults."""
         own = image.topic_config(topic)
-        return (
-            {_FLUSH_MESSAGES: "1", **own} if topic in INTERNAL_TOPICS and self.flushes_internal_topics(image) else own
-        )
+        return {**self.internal_defaults(image), **own} if topic in INTERNAL_TOPICS else own
 
-    def flushes_internal_topics(self, image: MetadataImage) -> bool:
+    def internal_defaults(self, image: MetadataImage) -> dict[str, str]:
+        """Return the defaults of the coordinators' topics that differ from those of other topics now."""
         self._follow(image)
-        return self._has_flushed_topic
+        defaults = {_FLUSH_MESSAGES: "1"} if self._has_flushed_topic else {}
+        if self.agreed.awaits_another_file(image):
+            # For the same reason as `NO_COORDINATOR_LIMITS`.
+            defaults["max.message.bytes"] = str(BATCH_BYTES_MAX)
+        return defaults
 
     def default_text(self, image: MetadataImage, name: str) -> str:
         """Return the value for a topic that does not set the key."""
@@ -149,6 +152,8 @@ class TopicConfigs:
             max_decompressed_message_bytes=values.integer("max.decompressed.message.bytes"),
             flush_ms=values.integer("flush.ms"),
             cleanup_policy=frozenset(CleanupPolicy(policy) for policy in values.list("cleanup.policy")),
+            # Differs from Kafka: such records are accepted while one broker's default lacks "compact" by mistake.
+            keeps_keyless="cleanup.policy" not in image.topic_config(topic),
             compression_type=_CODECS.get(codec),
             compression_level=values.integer(_LEVELS[codec]) if codec in _LEVELS else None,
             message_timestamp_type=_TIMESTAMPS[values.string("message.timestamp.type")],

@@ -11,6 +11,7 @@ from typing import Final
 
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
+from cluster.config.values import INT_MAX
 
 #: Returns the value that holds, given the valid values of several brokers. The first value is this broker's own.
 Rule = Callable[[Sequence[str]], str]
@@ -61,6 +62,15 @@ AGREED_KEYS: Final[Mapping[str, Rule]] = {
     "group.min.session.timeout.ms": _smallest,
     "group.max.session.timeout.ms": _largest,
     "group.max.size": _largest,
+}
+
+#: What a coordinator uses until its broker has read another broker's file, because that file may accept anything.
+NO_COORDINATOR_LIMITS: Final[Mapping[str, str]] = {
+    "transaction.max.timeout.ms": str(INT_MAX),
+    "offset.metadata.max.bytes": str(INT_MAX),
+    "group.min.session.timeout.ms": "1",
+    "group.max.session.timeout.ms": str(INT_MAX),
+    "group.max.size": str(INT_MAX),
 }
 
 #: The other keys, as patterns for `fnmatch`, by the reason why each node may use its own value. A key that is accepted

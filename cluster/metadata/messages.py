@@ -163,6 +163,8 @@ class StatusResponse:
     observers: tuple[VoterStatus, ...] = ()
     #: The controllers that this node knows, sorted by id.
     controllers: tuple[ControllerAddress, ...] = ()
+    #: This node's wall clock. None before 0.8.0.
+    wall_ms: int | None = None
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

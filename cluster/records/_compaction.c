@@ -177,9 +177,9 @@ static PyObject *keep_latest(PyObject *module, PyObject *arguments)
     Py_buffer slots, bytes;
     unsigned long long low, high;
     long long record_count, base_offset, end_offset, kept_count = 0, timestamp_delta_max = INT64_MIN;
-    int keeps_tombstones;
-    if (!PyArg_ParseTuple(arguments, "w*(KK)y*LLLp", &slots, &low, &high, &bytes, &record_count, &base_offset,
-                          &end_offset, &keeps_tombstones))
+    int keeps_tombstones, keeps_keyless;
+    if (!PyArg_ParseTuple(arguments, "w*(KK)y*LLLpp", &slots, &low, &high, &bytes, &record_count, &base_offset,
+                          &end_offset, &keeps_tombstones, &keeps_keyless))
         return NULL;
     Reader payload = reader_of(&bytes);
     Record record;
@@ -194,7 +194,7 @@ static PyObject *keep_latest(PyObject *module, PyObject *arguments)
     } else {
         while (read_record(&payload, &record)) {
             int64_t offset = base_offset + record.offset_delta;
-            if (offset < end_offset) {
+            if (offset < end_offset && !(record.key == NULL && keeps_keyless)) {
                 if (record.key == NULL || !(record.has_value || keeps_tombstones))
                     continue;
                 Slot *slot = find(table_in(&slots), digest_of((Digest){low, high}, record.key, record.key_size));
@@ -204,7 +204,7 @@ static PyObject *keep_latest(PyObject *module, PyObject *arguments)
             memcpy(kept + size, record.bytes.at, (size_t)(record.bytes.end - record.bytes.at));
             size += record.bytes.end - record.bytes.at;
             kept_count++;
-            has_tombstones |= !record.has_value;
+            has_tombstones |= record.key != NULL && !record.has_value;
             if (record.timestamp_delta > timestamp_delta_max)
                 timestamp_delta_max = record.timestamp_delta;
         }

@@ -17,6 +17,7 @@ def keep_latest(
     base_offset: int,
     end_offset: int,
     keeps_tombstones: bool,
+    keeps_keyless: bool,
     /,
 ) -> tuple[bytes, int, bool, int] | None: ...
 def move_keys(source: bytearray, target: bytearray, /) -> None: ...

@@ -1526,7 +1526,7 @@ class VoterStatus(_message.Message):
     def __init__(self, voter_id: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., heard_ms: _Optional[int] = ..., caught_up_ms: _Optional[int] = ..., has_other_history: bool = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("node_id", "active", "leader_id", "term", "applied_index", "metadata_offset", "cluster_id", "voters", "joining", "observers", "controllers")
+    __slots__ = ("node_id", "active", "leader_id", "term", "applied_index", "metadata_offset", "cluster_id", "voters", "joining", "observers", "controllers", "wall_ms")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ACTIVE_FIELD_NUMBER: _ClassVar[int]
     LEADER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1538,6 +1538,7 @@ class StatusResponse(_message.Message):
     JOINING_FIELD_NUMBER: _ClassVar[int]
     OBSERVERS_FIELD_NUMBER: _ClassVar[int]
     CONTROLLERS_FIELD_NUMBER: _ClassVar[int]
+    WALL_MS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     active: bool
     leader_id: int
@@ -1549,7 +1550,8 @@ class StatusResponse(_message.Message):
     joining: bool
     observers: _containers.RepeatedCompositeFieldContainer[VoterStatus]
     controllers: _containers.RepeatedCompositeFieldContainer[ControllerAddress]
-    def __init__(self, node_id: _Optional[int] = ..., active: bool = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., joining: bool = ..., observers: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., controllers: _Optional[_Iterable[_Union[ControllerAddress, _Mapping]]] = ...) -> None: ...
+    wall_ms: int
+    def __init__(self, node_id: _Optional[int] = ..., active: bool = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., joining: bool = ..., observers: _Optional[_Iterable[_Union[VoterStatus, _Mapping]]] = ..., controllers: _Optional[_Iterable[_Union[ControllerAddress, _Mapping]]] = ..., wall_ms: _Optional[int] = ...) -> None: ...
 
 class ControllerAddress(_message.Message):
     __slots__ = ("controller_id", "endpoint", "is_voter")

@@ -12,7 +12,7 @@ from client.consumer.consumer import Consumer
 from client.offsets import OffsetAndMetadata
 from client.producer.producer import Producer
 from client.share.consumer import ShareConsumer
-from cluster.config.differences import AGREED_KEYS
+from cluster.config.differences import AGREED_KEYS, NO_COORDINATOR_LIMITS
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.records.batch import parse_header
@@ -42,13 +42,14 @@ TOPICS = {
     DELETED: {"segment.bytes": "1024", "cleanup.policy": "compact", "min.compaction.lag.ms": "0"},
 }
 COORDINATORS = (TopicPartition("__consumer_offsets", 0), TopicPartition("__transaction_state", 0))
+COORDINATOR_KEYS = {*NO_COORDINATOR_LIMITS, "message.max.bytes"}
 WRONG, OTHERS = 1, (2, 3)
 CHECKS_S = 1.5
 
 
 class Lab(TieredCluster):
-    def __init__(self):
-        super().__init__(PROPERTIES)
+    def __init__(self, properties=None):
+        super().__init__(PROPERTIES | (properties or {}))
         self.written = []
 
     async def fill(self):
@@ -164,6 +165,71 @@ def test_one_wrong_value_does_no_harm(name, value, role, monkeypatch):
         assert "job" in [each.transactional_id for each in await lab.admin.list_transactions()]
 
     Lab().run(story)
+
+
+@pytest.mark.parametrize(("name", "value"), [each for each in WRONG_VALUES if each[0] in COORDINATOR_KEYS])
+def test_a_coordinator_that_starts_alone_refuses_nothing_by_its_own_file(name, value):
+    async def story(lab):
+        await lab.fill()
+        for node in OTHERS:
+            await lab.stop(node)
+        await lab.restart(WRONG, {name: value})
+        await lab.use_coordinators()
+        async with lab.client(Producer, transactional_id="job") as producer, producer.transaction():
+            pass
+        await lab.admin.alter_group_offsets("idle", {T0: OffsetAndMetadata(6, metadata="note")})
+        assert (await lab.admin.list_group_offsets("idle"))[T0].offset == 6
+
+    Lab({"min.insync.replicas": "1", "transaction.state.log.min.isr": "1"}).run(story)
+
+
+@pytest.mark.parametrize("wrong", [1, 2, 3])
+def test_a_leader_that_starts_alone_stamps_no_record_with_its_wrong_clock(wrong):
+    async def story(lab):
+        configs = {"retention_ms": 7 * DAY_MS, "message_timestamp_type": "LogAppendTime"}
+        await lab.create(remote_storage_enable=False, min_insync_replicas=1, **configs)
+        others = {1, 2, 3} - {wrong}
+        for node in others:
+            await lab.stop(node)
+        await lab.restart(wrong, {CLOCK: -8 * DAY_MS})
+        await lab.write(range(4))
+        for node in others:
+            lab.start(node)
+        await lab.restart(wrong, {})
+        await lab.in_sync()
+        await asyncio.sleep(2 * INTERVAL_MS / 1000)
+        assert await lab.read() == values(range(4))
+
+    Lab().run(story)
+
+
+@pytest.mark.parametrize("role", ["follows", "leads", "is alone"])
+def test_a_record_without_a_key_that_a_wrong_policy_has_let_in_is_kept(role):
+    async def story(lab):
+        await lab.create(remote_storage_enable=False, min_insync_replicas=1, min_compaction_lag_ms=0)
+        await lab.make_leader(2)
+        for node in OTHERS if role == "is alone" else ():
+            await lab.stop(node)
+        await lab.restart(WRONG, {"log.cleanup.policy": "delete"})
+        if role == "leads":
+            await lab.in_sync()
+            await lab.make_leader(WRONG)
+        await asyncio.sleep((INTERVAL_MS + TIMEOUT_MS) / 1000)
+        async with lab.client(Producer) as producer:
+            await producer.send(T0.topic, b"no key")
+        for node in OTHERS if role == "is alone" else ():
+            lab.start(node)
+        await lab.restart(WRONG, {})
+        await lab.in_sync()
+        await lab.write(range(30))
+        await lab.until(lambda: all(lab.replica(node).log.clean_end_offset > 1 for node in (WRONG, *OTHERS)))
+        assert [lab.stored(node, T0)[0] for node in (WRONG, *OTHERS)] == [b"no key"] * 3
+
+        await lab.alter(cleanup_policy="compact")
+        await lab.write(range(30))
+        await lab.until(lambda: b"no key" not in lab.stored(WRONG, T0))
+
+    Lab({"log.cleanup.policy": "compact"}).run(story)
 
 
 def test_a_new_leader_whose_clock_is_ahead_keeps_a_retry_delay():

@@ -143,6 +143,7 @@ class CompactionPass:
             producers=log.producers.entries,
             time=self._time,
             delete_retention_ms=log.config.delete_retention_ms,
+            keeps_keyless=log.config.keeps_keyless,
             # A log that is being fetched anew must keep the purge of its leader.
             purge_limit=self._purge_limit if log.log_end_offset >= log.purge.offset else 0,
             stable_offset=self._dirty.end_offset,

@@ -70,7 +70,7 @@ class OffsetMap:
         self._latest.update(found)
 
     def keep_latest(
-        self, header: BatchHeader, payload: Buffer, *, keeps_tombstones: bool
+        self, header: BatchHeader, payload: Buffer, *, keeps_tombstones: bool, keeps_keyless: bool = False
     ) -> Generator[None, None, KeptRecords | None]:
         """Return the records of a batch that stay, or None if its records cannot be decoded."""
         kept, view = [], memoryview(payload)
@@ -79,18 +79,19 @@ class OffsetMap:
                 if not number % STEP_RECORDS:
                     yield
                 offset = header.base_offset + record.offset_delta
-                if offset >= self.end_offset or (
-                    record.key is not None
-                    and (record.has_value or keeps_tombstones)
-                    and self._latest.get(_digest(record.key), -1) <= offset
-                ):
+                if record.key is None:
+                    stays = keeps_keyless
+                else:
+                    is_latest = self._latest.get(_digest(record.key), -1) <= offset
+                    stays = is_latest and (record.has_value or keeps_tombstones)
+                if stays or offset >= self.end_offset:
                     kept.append(record)
         except KafkaError:
             return None
         return KeptRecords(
             b"".join([view[record.start : record.end] for record in kept]),
             len(kept),
-            any(not record.has_value for record in kept),
+            any(record.key is not None and not record.has_value for record in kept),
             max((record.timestamp_delta for record in kept), default=0),
         )
 
@@ -118,11 +119,13 @@ class CompiledOffsetMap(OffsetMap):
         )
 
     def keep_latest(
-        self, header: BatchHeader, payload: Buffer, *, keeps_tombstones: bool
+        self, header: BatchHeader, payload: Buffer, *, keeps_tombstones: bool, keeps_keyless: bool = False
     ) -> Generator[None, None, KeptRecords | None]:
         yield from ()
         count, base_offset = header.record_count, header.base_offset
-        kept = keep_latest(self._table, _SECRET, payload, count, base_offset, self.end_offset, keeps_tombstones)
+        kept = keep_latest(
+            self._table, _SECRET, payload, count, base_offset, self.end_offset, keeps_tombstones, keeps_keyless
+        )
         return None if kept is None else KeptRecords(*kept)
 
 

@@ -52,10 +52,12 @@ class Rewriter:
         producers: Mapping[int, ProducerEntry],
         time: AgreedTime,
         delete_retention_ms: int,
+        keeps_keyless: bool,
         purge_limit: int,
         stable_offset: int,
     ) -> None:
         self._stable_offset = stable_offset
+        self._keeps_keyless = keeps_keyless
         self._latest = latest
         self._transactions = transactions
         self._producers = producers
@@ -135,7 +137,9 @@ class Rewriter:
             payload = records_payload(data, header)
         except KafkaError:
             return data
-        kept = yield from self._latest.keep_latest(header, payload, keeps_tombstones=keeps_tombstones)
+        kept = yield from self._latest.keep_latest(
+            header, payload, keeps_tombstones=keeps_tombstones, keeps_keyless=self._keeps_keyless
+        )
         if kept is None:
             # A batch can have a valid checksum and undecodable records. Keep it unchanged.
             return data

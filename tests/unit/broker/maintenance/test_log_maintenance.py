@@ -126,6 +126,7 @@ class House:
                 clock=AgreedClock(clock),
                 settings=configs.agreed,
                 image=lambda: self.replicas.image,
+                controllers=dict,
                 on_settings=lambda: None,
             ),
             reserve=DiskReserve(self.disk, 0),

@@ -28,15 +28,16 @@ def batches(draw):
 
 
 @settings(max_examples=300)
-@given(st.lists(batches(), max_size=8), st.integers(0, 20), st.integers(0, 90), st.booleans())
-def test_both_maps_keep_the_same_records(log, start_offset, end_offset, keeps_tombstones):
+@given(st.lists(batches(), max_size=8), st.integers(0, 20), st.integers(0, 90), st.booleans(), st.booleans())
+def test_both_maps_keep_the_same_records(log, start_offset, end_offset, keeps_tombstones, keeps_keyless):
     log = [(header._replace(base_offset=10 * number), payload) for number, (header, payload) in enumerate(log)]
     outcomes = []
     for latest in (OffsetMap(100), CompiledOffsetMap(100)):
         for header, payload in log:
             result_of(latest.put_batch(header, payload, start_offset))
         latest.end_offset = end_offset
-        kept = [result_of(latest.keep_latest(*each, keeps_tombstones=keeps_tombstones)) for each in log]
+        rules = {"keeps_tombstones": keeps_tombstones, "keeps_keyless": keeps_keyless}
+        kept = [result_of(latest.keep_latest(*each, **rules)) for each in log]
         outcomes.append((len(latest), kept))
     assert outcomes[0] == outcomes[1]
 
