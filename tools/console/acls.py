@@ -18,7 +18,7 @@ from cluster.security.acls import (
     Permission,
 )
 from cluster.security.hosts import address_of
-from tools.console.rights import needing
+from tools.console.rights import needing, needing_blumfeld
 from tools.console.session import Session
 from tools.http.arguments import Arguments, BadRequest
 from tools.reports import access
@@ -76,14 +76,14 @@ async def check(session: Session, arguments: Arguments) -> dict[str, Any]:
     if (host := arguments.text("host", "").strip()) and address_of(host) is None:
         raise BadRequest(f"the client's address must be one IP address, not {host!r}")
     wanted = accesses(_rules(arguments), arguments.text("user"), host)
-    with needing("Describe", "check an access"):
+    with needing("Describe", "check an access"), needing_blumfeld():
         checks = await (await session.reachable_admin()).check_access(wanted)
     return {"checks": list(map(_check_view, checks))}
 
 
 async def denials(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return the recent denials of all brokers in service, and the errors of the brokers that have not told theirs."""
-    with needing("Describe", "list denials"):
+    with needing("Describe", "list denials"), needing_blumfeld():
         by_broker = await (await session.reachable_admin()).list_denials()
         errors = {node: each for node, each in by_broker.items() if isinstance(each, KafkaError)}
         if errors and len(errors) == len(by_broker):

@@ -3,7 +3,6 @@
 from typing import Any
 
 from client.admin.admin import AlterOperation, ConfigChange, ConfigResource, ResourceType
-from cluster.config.keys import BROKER_KEYS
 from cluster.errors import KafkaError
 from tools.console.rights import needing
 from tools.console.session import Session
@@ -22,6 +21,7 @@ async def settings(session: Session, arguments: Arguments) -> dict[str, Any]:
     with needing("DescribeConfigs", "read the brokers' settings"):
         if isinstance(entries := (await admin.describe_configs([resource]))[resource], KafkaError):
             raise entries
+    meanings = await session.meanings_admin.meanings(resource)
     return {
         "brokers": brokers,
         "broker": broker,
@@ -32,7 +32,7 @@ async def settings(session: Session, arguments: Arguments) -> dict[str, Any]:
                 "source": entry.source.name,
                 "is_read_only": entry.is_read_only,
                 "is_sensitive": entry.is_sensitive,
-                "doc": BROKER_KEYS[entry.name].doc if entry.name in BROKER_KEYS else None,
+                "doc": meanings.get(entry.name),
             }
             for entry in entries
         ],

@@ -21,3 +21,15 @@ def needing(operation: str, purpose: str) -> Iterator[None]:
             advice = "set authorizer.class.name on all nodes, or try a new cluster: blumfeld up --secure"
             raise ClientError(error.code, message, advice=advice) from None
         raise
+
+
+@contextmanager
+def needing_blumfeld() -> Iterator[None]:
+    """Explain why a cluster does not answer the block's access checks."""
+    try:
+        yield
+    except KafkaError as error:
+        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+            raise
+        message = "Apache Kafka, and Blumfeld before 0.8.0, neither check an access nor list denials"
+        raise ClientError(error.code, message, advice="search the entries under ACLs for the user") from None

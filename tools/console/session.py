@@ -17,6 +17,7 @@ from tools.console.scans import Scans
 from tools.monitor.monitor import Monitor
 from tools.registry_target import RegistryTarget
 from tools.reports.errors import describe_error
+from tools.reports.setting_meanings import MeaningsAdmin
 from tools.search.decoding import RecordDecoding
 from tools.test_support.topics import TopicAdmin
 
@@ -60,6 +61,10 @@ class Session:
     @property
     def topic_admin(self) -> TopicAdmin:
         return TopicAdmin(cluster=self._cluster)
+
+    @property
+    def meanings_admin(self) -> MeaningsAdmin:
+        return MeaningsAdmin(cluster=self._cluster)
 
     @property
     def user_name(self) -> str | None:

@@ -15,7 +15,6 @@ from client.admin.admin import (
 from client.admin.health import PartitionState
 from client.admin.topic_defaults import with_safe_min_isr
 from client.offsets import EARLIEST, MAX_TIMESTAMP
-from cluster.config.keys import TOPIC_KEYS
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from tools.console.overview import UNKNOWN, partition_page
@@ -131,6 +130,7 @@ async def describe_topic(session: Session, arguments: Arguments) -> dict[str, An
     mirror = (await describe_mirrors(session.admin, [view])).get(view.topic.name)
     snapshot = (await session.current_monitor()).snapshot
     tiers = topic_tiers(view.topic, view.own_configs, view.brokers, snapshot.health.log_dirs if snapshot else {})
+    meanings = await session.meanings_admin.meanings(ConfigResource(ResourceType.TOPIC, view.topic.name))
     return {
         "tiers": None if tiers is None else tiers.summary,
         "partitions": len(view.topic.partitions),
@@ -142,7 +142,7 @@ async def describe_topic(session: Session, arguments: Arguments) -> dict[str, An
                 "name": entry.name,
                 "value": entry.value,
                 "overridden": entry.source is ConfigSource.TOPIC,
-                "doc": TOPIC_KEYS[entry.name].doc if entry.name in TOPIC_KEYS else None,
+                "doc": meanings.get(entry.name),
             }
             for entry in view.configs
         ],

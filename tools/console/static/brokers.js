@@ -58,7 +58,8 @@ export function brokersPage({ show, guard, signal }, broker = "") {
         configs: { [entry.name]: reset ? null : value },
       });
       toast(`Saved ${entry.name}${scopeInUse && !scope && !reset ? `, but broker ${own} keeps its own value` : ""}`);
-      refresh();
+      // Apache Kafka applies a value a moment after its response.
+      setTimeout(refresh, 500);
     });
   }
 }

@@ -9,6 +9,14 @@ const UNIT_HINTS = {
   bytes: ", in bytes or with a unit: 500MB, 10GiB",
 };
 
+const MEANING_LENGTH_MAX = 300;
+
+/** Of a long description, only the first sentence is shown at first. */
+function meaning(text) {
+  const end = text.length > MEANING_LENGTH_MAX ? text.indexOf(". ") + 1 : 0;
+  return end ? h("details.muted", h("summary", text.slice(0, end)), text.slice(end)) : h("span.muted", text);
+}
+
 /** `originOf` says where an entry was set, or nothing for a default. Entries that were set come first. */
 export function settingsCard(title, entries, { filter, onchange, edit, originOf }) {
   const shown = entries
@@ -20,7 +28,7 @@ export function settingsCard(title, entries, { filter, onchange, edit, originOf 
     entry.is_sensitive
       ? h("span.muted", "hidden")
       : [h("code.setting", entry.value ?? "–"), " ", h("span.muted", format.inLargerUnit(entry.name, entry.value))],
-    h("span.muted", entry.doc),
+    meaning(entry.doc ?? ""),
     entry.is_read_only
       ? h("span.muted", "needs a restart")
       : h("button.changes", { "aria-label": `Edit ${entry.name}`, onclick: () => edit(entry) }, "Edit"),

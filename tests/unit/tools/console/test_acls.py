@@ -35,7 +35,7 @@ def test_a_broker_that_does_not_respond_is_named_beside_the_denials_of_the_other
 
 
 def test_brokers_that_keep_no_denials_are_an_error_and_not_an_empty_list():
-    with pytest.raises(KafkaError, match="only Blumfeld"):
+    with pytest.raises(KafkaError, match=r"Apache Kafka.* -> search the entries"):
         denials({1: failure(ErrorCode.UNSUPPORTED_VERSION, "access checks", "only Blumfeld")})
 
 
