@@ -132,7 +132,7 @@ class Observer:
         #: The replicas whose files were harmed, by node. Only they may be found damaged.
         self.rotted: set[tuple[int, TopicPartition]] = set()
         #: For each replica of a topic that removes records, the highest log start offset that it has had.
-        self._highest_starts: dict[tuple[int, Uuid, int], int] = {}
+        self._highest_starts: dict[tuple[int, Uuid, TopicPartition], int] = {}
         #: Topics that lose committed records by design. Their replicas are not observed.
         self.lossy_topics: set[str] = set()
         #: Called with the previous and the new image.
