@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any, Final
 
 from client.config import producer_config
+from client.network.client import Cluster
 from client.producer.producer import Producer
 from client.schemas.records.as_json import json_encoder
 from client.wording import count
@@ -126,13 +127,15 @@ async def load(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def _steps(session: Session, arguments: Arguments, *, sends: bool) -> Steps:
     topic, settings = arguments.text("topic"), producer_settings(session)
+    config = producer_config(settings)
     await partition_count(session, topic)
     try:
-        reader = await asyncio.to_thread(_FileReader, session, arguments, producer_config(settings).max_request_size)
+        reader = await asyncio.to_thread(_FileReader, session, arguments, config.max_request_size)
     except ValueError as error:
         raise BadRequest(str(error)) from None
     records, is_last = 0, False
-    async with Producer(settings) as producer:
+    # A topic that is deleted meanwhile is not created again.
+    async with Producer(settings, cluster=Cluster(config, auto_create=False)) as producer:
 
         def progress() -> dict[str, Any]:
             return {"progress": f"read {count(records, 'record')}", "sent": producer.counters.acknowledged}
@@ -179,4 +182,4 @@ def _describe(session: Session, error: BadLine | KafkaError, acknowledged: int) 
     text = session.format_error(error) if isinstance(error, KafkaError) else str(error)
     if isinstance(error, BadLine) and " --" in text.partition(" -> ")[2]:
         text += " (the options are those of blumfeld produce)"
-    return f"after writing {count(acknowledged, 'record')}: {text}" if acknowledged else text
+    return f"after {count(acknowledged, 'acknowledged record')}: {text}" if acknowledged else text

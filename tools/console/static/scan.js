@@ -59,7 +59,7 @@ export function scanRunner(pageSignal, render) {
     /** The progress with a Stop button, or else the outcome with its error or its notes. */
     view() {
       const { label, step, error, isRunning, controller } = current;
-      const state = isRunning ? `${label}…` : step?.is_done ? "Done:" : "Stopped:";
+      const state = isRunning ? `${label}…` : step?.is_done ? "Done:" : error ? "Last progress:" : "Stopped:";
       const sent = step?.sent > 0 && `sent ${format.count(step.sent, "record")};`;
       return (
         label &&

@@ -78,7 +78,7 @@ def test_a_check_names_what_is_wrong(data, arguments, message):
 
 def test_a_load_that_fails_says_how_many_records_it_has_written():
     message, written = run("file/load", b"1\n2\nx\n", 4, format="json-values")
-    assert message.startswith("after writing 2 records: line 3: invalid JSON")
+    assert message.startswith("after 2 acknowledged records: line 3: invalid JSON")
     assert written == [(None, b"1"), (None, b"2")]
 
 
