@@ -248,9 +248,9 @@ def test_the_offsets_of_a_group_with_an_awkward_name_are_previewed_and_moved(lab
     page.get_by_role("link", name=name).click()
     expect(stat(page, "Lag")).to_have_text("0")
     button(page, "Move offsets").click()
-    button(page, "Move").click()
+    button(page, "Preview").click()
     expect(page.get_by_role("dialog").get_by_role("row", name="0 1 0")).to_be_visible()
-    page.get_by_label("Only show the new offsets").uncheck()
+    assert console.get("group", name=name)["total_lag"] == 0
     button(page, "Move").click()
     expect(stat(page, "Lag")).to_have_text("1")
     button(page, "Delete group").click()

@@ -59,6 +59,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "topic/create"): topics.create,
     ("POST", "topic/configure"): topics.configure,
     ("POST", "topic/grow"): topics.grow,
+    ("POST", "topic/reassign"): topics.reassign,
     ("POST", "topic/empty"): topics.empty,
     ("POST", "topic/delete"): topics.delete,
     ("GET", "record/value"): records.long_value,

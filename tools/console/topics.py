@@ -15,6 +15,7 @@ from client.admin.admin import (
 from client.admin.health import PartitionState
 from client.admin.topic_defaults import with_safe_min_isr
 from client.offsets import EARLIEST, MAX_TIMESTAMP
+from client.wording import count, join_ids
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from tools.console.overview import UNKNOWN, partition_page
@@ -185,6 +186,27 @@ async def grow(session: Session, arguments: Arguments) -> dict[str, Any]:
     name, total = arguments.text("name"), arguments.number("partitions", low=1, high=INT32_MAX)
     await _partitions_of_user_topic(session, name)
     await session.admin.create_partitions(name, total)
+    session.monitor.hurry()
+    return {}
+
+
+async def reassign(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Move one partition to `brokers`, such as `2, 3, 4`. These must be in service, and as many as its replicas."""
+    name, admin = arguments.text("name"), session.admin
+    if isinstance(topic := (await admin.describe_topics([name]))[name], KafkaError):
+        raise topic
+    key = TopicPartition(name, arguments.number("partition", high=len(topic.partitions) - 1))
+    in_service = {str(each.node_id): each.node_id for each in (await admin.describe_cluster()).brokers}
+    brokers = list(dict.fromkeys(arguments.text("brokers").replace(",", " ").split()))
+    if not in_service.keys() >= set(brokers):
+        raise BadRequest(f"the brokers in service are {join_ids(sorted(in_service.values()))} -> choose among those")
+    if await admin.list_partition_reassignments([key]):
+        raise BadRequest("the partition is moving -> wait, or cancel the move with blumfeld topic reassign")
+    if len(brokers) != (replicas := len(topic.partitions[key.partition].replicas)):
+        advice = "name as many brokers, or change their number with blumfeld topic reassign"
+        raise BadRequest(f"the partition has {count(replicas, 'replica')} -> {advice}")
+    if error := (await admin.alter_partition_reassignments({key: [in_service[each] for each in brokers]}))[key]:
+        raise error
     session.monitor.hurry()
     return {}
 

@@ -7,7 +7,6 @@ import { tabAddress } from "./search_form.js";
 import {
   card,
   changeButton,
-  checkbox,
   confirmByName,
   dialog,
   empty,
@@ -251,21 +250,22 @@ export function groupPage({ show, guard, signal }, name) {
         `To: beginning, end, an offset, -100, 10m, or 2026-03-01 12:00 (${format.ZONE})`,
         h("input", { name: "to", value: "beginning", required: true }),
       ),
-      checkbox("Only show the new offsets", { name: "dry_run", checked: true }),
     ];
-    dialog(`Move the offsets of ${name}`, "Move", fields, async (values) => {
-      const { moves, to_ms: toMs } = await post("group/seek", { ...values, name, to: format.withZone(values.to) });
-      if (values.dry_run)
-        return h(
-          "div.stack",
-          toMs != null && h("p", `To the first record from ${format.moment(toMs)} on:`),
-          table(
-            ["Partition", "#From", "#To"],
-            moves.map((move) => [move.partition, move.partition, format.number(move.from), format.number(move.to)]),
-          ),
-        );
-      toast(`Moved the offsets of ${format.count(moves.length, "partition")}`);
-      refresh();
+    dialog(`Move the offsets of ${name}`, "Preview", fields, async (values) => {
+      const body = { ...values, name, to: format.withZone(values.to) };
+      const { moves, to_ms: toMs } = await post("group/seek", { ...body, dry_run: true });
+      const preview = [
+        toMs != null && h("p", `To the first record from ${format.moment(toMs)} on:`),
+        table(
+          ["Partition", "#From", "#To"],
+          moves.map((move) => [move.partition, move.partition, format.number(move.from), format.number(move.to)]),
+        ),
+      ];
+      dialog(`Move the offsets of ${name} in ${values.topic}`, "Move", preview, async () => {
+        const moved = await post("group/seek", body);
+        toast(`Moved the offsets of ${format.count(moved.moves.length, "partition")}`);
+        refresh();
+      });
     });
   }
 }

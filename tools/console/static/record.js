@@ -56,7 +56,7 @@ export function recordRow(topic, record, columns, render) {
   function resend() {
     const fields = [
       h("p.muted", "The key, the value and the headers stay as they are. The record gets the current time."),
-      field("Topic", h("input", { name: "to", value: topic, required: true })),
+      field("Topic", h("input", { name: "to", value: record.origin ? "" : topic, required: true })),
     ];
     dialog(`Send ${topic}/${partition} @ ${offset} again`, "Send", fields, async ({ to }) => {
       const written = await post("record/resend", { topic, topic_id, partition, offset, to });

@@ -266,7 +266,7 @@ function partitionsTab({ show, guard, signal }, name) {
       show(
         card(
           "Partitions",
-          replicaLegend(),
+          [replicaLegend(), changeButton("Move a partition", () => movePartition(name))],
           view?.total
             ? [
                 h(
@@ -282,6 +282,21 @@ function partitionsTab({ show, guard, signal }, name) {
       );
     }),
   );
+}
+
+function movePartition(name) {
+  const fields = [
+    h("p.muted", "The partition stays in use. A replica leaves only when the new ones have caught up."),
+    field("Partition", h("input", { name: "partition", type: "number", min: 0, required: true })),
+    field(
+      "Brokers, the preferred leader first",
+      h("input", { name: "brokers", placeholder: "2, 3, 4", required: true }),
+    ),
+  ];
+  dialog(`Move a partition of ${name}`, "Move", fields, async (values) => {
+    await post("topic/reassign", { ...values, name });
+    toast(`Started to move ${name}/${values.partition}`);
+  });
 }
 
 function tiersCard({ summary, store_problems, rows }) {
