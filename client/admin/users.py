@@ -50,7 +50,8 @@ class UserAdmin(AdminCalls):
     ) -> dict[str, tuple[ScramCredentialInfo, ...] | KafkaError]:
         """Return the SCRAM mechanisms configured for each of `users` (default: all users with a credential)."""
         deadline = self._cluster.deadline(timeout_ms)
-        names = None if users is None else [UserName(name=name) for name in dict.fromkeys(users)]
+        # Both null and an empty list mean all users, but Apache Kafka sends no response when it denies null.
+        names = [] if users is None else [UserName(name=name) for name in dict.fromkeys(users)]
         request = DescribeUserScramCredentialsRequest(users=names)
 
         async def attempt() -> dict[str, tuple[ScramCredentialInfo, ...] | KafkaError]:
@@ -68,8 +69,7 @@ class UserAdmin(AdminCalls):
                 for item in response.results
             }
 
-        # The protocol treats an empty list as "all users", so do not send one.
-        return await self._cluster.retrying(attempt, deadline) if names != [] else {}
+        return await self._cluster.retrying(attempt, deadline) if names or users is None else {}
 
     async def alter_user_scram_credentials(
         self,

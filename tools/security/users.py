@@ -11,8 +11,6 @@ from cluster.security.principals import user
 
 async def list_users(admin: Admin) -> dict[str, tuple[ScramCredentialInfo, ...]]:
     """Return each user's credentials, in the order of the names. Raises KafkaError."""
-    # Apache Kafka sends no response when it denies a request for all users. It does when the request names one.
-    await credentials_of(admin, "anyone")
     found = await admin.describe_user_scram_credentials()
     return {name: infos for name in sorted(found) if not isinstance(infos := found[name], KafkaError)}
 

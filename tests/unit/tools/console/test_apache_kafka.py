@@ -37,4 +37,4 @@ def test_a_login_that_may_not_list_users_is_told_so_without_the_request_that_get
                 await list_users(admin)
             return fake.requests_of(scram.DESCRIBE_USER_SCRAM_CREDENTIALS)
 
-    assert [request.users is None for request in asyncio.run(main())] == [False]
+    assert [request.users for request in asyncio.run(main())] == [[]]
