@@ -253,6 +253,15 @@ def test_the_offsets_of_a_group_with_an_awkward_name_are_previewed_and_moved(lab
     assert console.get("group", name=name)["total_lag"] == 0
     button(page, "Move").click()
     expect(stat(page, "Lag")).to_have_text("1")
+    button(page, "Move offsets").click()
+    page.get_by_label("To: beginning").fill("end")
+    button(page, "Preview").click()
+    expect(page.get_by_role("dialog").get_by_role("row", name="0 0 1")).to_be_visible()
+    for value in "bc":
+        console.post("records/send", topic="bills", value=value)
+    button(page, "Move").click()
+    expect(page.get_by_role("dialog")).to_have_count(0)
+    assert console.get("group", name=name)["total_lag"] == 2, "the offsets are those of the preview"
     button(page, "Delete group").click()
     page.get_by_label("Type the name").fill(name)
     button(page, "Delete").click()

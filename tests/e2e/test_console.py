@@ -168,6 +168,10 @@ def test_the_offsets_of_a_group_move_only_while_it_has_no_members(lab):
     wait_for(lambda: [each["lag"] for each in console.get("groups")["groups"]] == [7] or None, "the group's lag")
     console.post("topic/empty", name="bills")
     assert "includes 7 offsets of bills/0 that the log deleted" in console.get("group", name="a/b <i>")["in_words"][-1]
+    previewed = {"name": "a/b <i>", "topic": "bills", "to": "end"}
+    assert console.post("group/seek", **previewed, offsets={"0": 5})["moves"] == [{"partition": 0, "from": 3, "to": 10}]
+    for offsets in {"0": 11}, {"1": 0}:
+        assert "since the preview" in console.post("group/seek", 400, **previewed, offsets=offsets)["error"]
     assert "own state" in console.post("topic/delete", 400, name="__consumer_offsets")["error"]
 
 

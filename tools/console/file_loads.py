@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import codecs
+from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Final
@@ -43,6 +44,9 @@ class _FileReader:
             if self.format not in FORMATS_OF[name]:
                 raise ValueError(f"{_OPTIONS[name]} needs the format {' or '.join(FORMATS_OF[name])}")
         self.warnings: list[str] = []
+        #: For each doubt about lines, the first such line and their number.
+        self._first_doubted: dict[str, int] = {}
+        self._doubted: Counter[str] = Counter()
         #: The first record, before any schema encoded it.
         self.first: InputRecord | None = None
         self._encoders = {
@@ -88,9 +92,18 @@ class _FileReader:
         if batch:
             yield batch
 
+    def notes(self) -> list[str]:
+        return self.warnings + [
+            f"{doubt}: {count(self._doubted[doubt], 'line')}, from line {line:,} on"
+            for doubt, line in self._first_doubted.items()
+        ]
+
     def _line_records(self, data: bytes, is_last: bool) -> Iterator[InputRecord]:
         for line in self._lines.feed(data, is_last=is_last):
             if line.strip() or "value" not in self._encoders:
+                if doubt := _doubt_about(line):
+                    self._first_doubted.setdefault(doubt, self._line)
+                    self._doubted[doubt] += 1
                 yield InputRecord(self._line, None, line)
             self._line += 1
         if len(self._lines.rest) > self._size_bytes_max:
@@ -107,6 +120,15 @@ class _FileReader:
             return data if data is None or field not in self._encoders else self._encoders[field](data)
         except ValueError as error:
             raise BadLine(line, f"the {field} cannot be encoded: {error}") from None
+
+
+def _doubt_about(line: bytes) -> str | None:
+    """Any bytes are a valid line, so a wrong file, such as a spreadsheet, causes no error."""
+    if not line.strip():
+        return "each blank line becomes a record"
+    if b"\0" in line or line.decode(errors="ignore").encode() != line:
+        return "bytes that are not UTF-8 text are sent as they are"
+    return "a carriage return alone does not end a record" if b"\r" in line else None
 
 
 def _column_types(session: Session, subject: str) -> ColumnTypes:
@@ -156,7 +178,7 @@ async def _steps(session: Session, arguments: Arguments, *, sends: bool) -> Step
     first = reader.first
     shown = first and {field: bytes_view(getattr(first, field), _SHOWN_BYTES_MAX) for field in ("key", "value")}
     result = {"is_done": True, "format": reader.format, "records": records, "first": shown}
-    yield progress() | result | {"notes": reader.warnings}
+    yield progress() | result | {"notes": reader.notes()}
 
 
 def _piece_of(arguments: Arguments) -> bytes:
@@ -182,4 +204,6 @@ def _describe(session: Session, error: BadLine | KafkaError, acknowledged: int) 
     text = session.format_error(error) if isinstance(error, KafkaError) else str(error)
     if isinstance(error, BadLine) and " --" in text.partition(" -> ")[2]:
         text += " (the options are those of blumfeld produce)"
-    return f"after {count(acknowledged, 'acknowledged record')}: {text}" if acknowledged else text
+    # The other partitions accept their records while one fails.
+    which = ", not necessarily the first of the file" if isinstance(error, KafkaError) else ""
+    return f"after {count(acknowledged, 'acknowledged record')}{which}: {text}" if acknowledged else text

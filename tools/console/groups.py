@@ -21,6 +21,7 @@ from tools.offset_search import offsets_at
 from tools.positions import Position, PositionError, Since, parse_position
 from tools.reports.groups import LagView, format_partitions, group_json, is_partial, lag_json, share_group_json, totals
 from tools.reports.time_lag import oldest_unread_ages
+from tools.search.scan import Offsets
 
 #: Lists show at most this many groups or transactions, as each needs requests of its own.
 _LISTED_MAX: Final = 100
@@ -94,7 +95,10 @@ async def _group_config(admin: Admin, name: str) -> dict[str, str | None] | None
 
 
 async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Move a group's offsets in one topic, or in one `partition` of it. With `dry_run`, only return the new offsets."""
+    """Move a group's offsets in one topic, or in one `partition` of it. With `dry_run`, only return the new offsets.
+
+    The `offsets` of such a preview take precedence over `to`, whose meaning changes with time and with new records.
+    """
     admin, name, topic = session.admin, arguments.text("name"), arguments.text("topic")
     position = position_of(arguments, "to")
     async with Consumer(session.config_for(CONSUMER_KEYS), allow_auto_create_topics=False) as consumer:
@@ -102,7 +106,10 @@ async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
         if arguments.has("partition"):
             numbers = [arguments.number("partition", high=len(numbers) - 1)]
         ends = await consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
-        offsets = await offsets_at(consumer, position, ends)
+        if previewed := arguments.offsets("offsets"):
+            offsets = await _within_logs(consumer, {TopicPartition(topic, n): at for n, at in previewed.items()}, ends)
+        else:
+            offsets = await offsets_at(consumer, position, ends)
     group = (await admin.describe_groups([name]))[name]
     share = not isinstance(group, KafkaError) and group.type == "share"
     committed = await group_offsets(admin, name, share=share)
@@ -118,6 +125,14 @@ async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
         for key, offset in sorted(offsets.items())
     ]
     return {"moves": moves, "to_ms": position.timestamp_ms if isinstance(position, Since) else None}
+
+
+async def _within_logs(consumer: Consumer, previewed: Offsets, ends: Offsets) -> dict[TopicPartition, int]:
+    """An offset that has been deleted since the preview becomes the first one that exists."""
+    if any(offset > ends.get(key, -1) for key, offset in previewed.items()):
+        raise BadRequest("the topic has changed since the preview -> cancel, and preview again")
+    beginnings = await consumer.beginning_offsets(list(previewed))
+    return {key: max(offset, beginnings[key]) for key, offset in previewed.items()}
 
 
 async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:

@@ -63,7 +63,7 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         offline = [number for number in numbers if metadata.partitions[number].leader_id == NO_LEADER]
         keys = [TopicPartition(topic, number) for number in numbers if number not in offline]
         if not keys:
-            raise BadRequest(_describe_offline(topic, offline))
+            raise BadRequest(describe_offline(topic, offline))
         unconfirmed = {key: silent for key, silent in unconfirmed.items() if key.partition in numbers}
         beginnings, ends = await consumer.beginning_offsets(keys), await consumer.end_offsets(keys)
         high_watermarks = await uncommitted.end_offsets(keys)
@@ -74,7 +74,7 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         # An end that has moved meanwhile would look like an open transaction, so the stable ends are read last.
         has_gap = any(high_watermarks[key] > end for key, end in ends.items())
         stable = await consumer.end_offsets(keys) if has_gap else ends
-    warnings = [_describe_offline(topic, offline)] if offline else []
+    warnings = [describe_offline(topic, offline)] if offline else []
     warnings += [describe_unconfirmed(unconfirmed)] if unconfirmed else []
     warnings += await _waits_for_store(session, page)
     warnings += wanted.undecoded_notes()
@@ -135,7 +135,7 @@ def _by_number(offsets: Offsets) -> dict[int, int]:
     return {key.partition: offset for key, offset in offsets.items()}
 
 
-def _describe_offline(topic: str, numbers: list[int]) -> str:
+def describe_offline(topic: str, numbers: list[int]) -> str:
     named, others = join_ids(numbers[:_OFFLINE_NAMED_MAX]), len(numbers) - _OFFLINE_NAMED_MAX
     partitions = f"partition{'s' * (len(numbers) > 1)} {named}{f' and {others:,} more' if others > 0 else ''}"
     return f"the records of {topic} in {partitions} cannot be read, because there is no leader"

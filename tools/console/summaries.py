@@ -15,11 +15,12 @@ from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
 from client.network.client import Cluster
 from client.network.current_leaders import confirm_leaders, describe_unconfirmed
+from client.network.metadata import NO_LEADER
 from cluster.diagnostics.printable import one_line
 from cluster.ids import TopicPartition, format_uuid
 from tools.console.decoding import decodings_of
 from tools.console.record_views import record_view
-from tools.console.records import consumer_settings
+from tools.console.records import consumer_settings, describe_offline
 from tools.console.scans import Steps, StepTimer
 from tools.console.search_arguments import selection_of, start_of, topics_of, until_of
 from tools.console.session import Session
@@ -66,22 +67,28 @@ class _Search:
 
 
 @asynccontextmanager
-async def _search(session: Session, arguments: Arguments, *, uncommitted: bool) -> AsyncIterator[_Search]:
-    """Unlike the list of records, a summary fails if a partition cannot be read."""
+async def _search(
+    session: Session, arguments: Arguments, *, uncommitted: bool, skips_offline: bool = False
+) -> AsyncIterator[_Search]:
+    """Fails if a partition cannot be read. With `skips_offline`, a note names those without a leader instead."""
     topics, config = topics_of(arguments), consumer_settings(session, uncommitted=uncommitted)
     cluster = Cluster(consumer_config(config))
     async with Consumer(config, cluster=cluster) as consumer:
         keys: list[TopicPartition] = []
-        topic_ids = {}
+        topic_ids, notes = {}, []
         for topic in topics:
             metadata = await consumer.partitions_for(topic)
             numbers = list(metadata.partitions)
             if arguments.has("partition"):
                 numbers = [arguments.number("partition", high=len(numbers) - 1)]
-            keys += [TopicPartition(topic, number) for number in numbers]
+            offline = [each for each in numbers if skips_offline and metadata.partitions[each].leader_id == NO_LEADER]
+            notes += [describe_offline(topic, offline)] if offline else []
+            keys += [TopicPartition(topic, number) for number in numbers if number not in offline]
             topic_ids[topic] = format_uuid(metadata.topic_id)
+        if not keys:
+            raise BadRequest("; ".join(notes))
         unconfirmed = {key: silent for key, silent in (await confirm_leaders(cluster, topics)).items() if key in keys}
-        notes = [describe_unconfirmed(unconfirmed)] if unconfirmed else []
+        notes += [describe_unconfirmed(unconfirmed)] if unconfirmed else []
         starts, ends = await bounds(consumer, keys, start_of(arguments), until_of(arguments))
         if not uncommitted:
             notes += await open_transaction_notes(Admin(cluster=cluster), consumer, ends)
@@ -121,7 +128,7 @@ async def find(session: Session, arguments: Arguments) -> dict[str, Any]:
         return {"topics": [(topic, totals[topic]) for topic in search.topic_ids], "records": records}
 
     async def steps() -> Steps:
-        async with _search(session, arguments, uncommitted=arguments.flag("uncommitted")) as search:
+        async with _search(session, arguments, uncommitted=arguments.flag("uncommitted"), skips_offline=True) as search:
             async for _, matches in search.batches():
                 await asyncio.to_thread(add, matches, search.topic_ids)
                 if search.timer.is_due:

@@ -14,6 +14,7 @@ from client.admin.admin import (
 )
 from client.admin.health import PartitionState
 from client.admin.topic_defaults import with_safe_min_isr
+from client.network.metadata import NO_LEADER
 from client.offsets import EARLIEST, MAX_TIMESTAMP
 from client.wording import count, join_ids
 from cluster.errors import KafkaError
@@ -202,6 +203,8 @@ async def reassign(session: Session, arguments: Arguments) -> dict[str, Any]:
         raise BadRequest(f"the brokers in service are {join_ids(sorted(in_service.values()))} -> choose among those")
     if await admin.list_partition_reassignments([key]):
         raise BadRequest("the partition is moving -> wait, or cancel the move with blumfeld topic reassign")
+    if topic.partitions[key.partition].leader_id == NO_LEADER:
+        raise BadRequest("the partition has no leader from which to copy its records -> start its brokers first")
     if len(brokers) != (replicas := len(topic.partitions[key.partition].replicas)):
         advice = "name as many brokers, or change their number with blumfeld topic reassign"
         raise BadRequest(f"the partition has {count(replicas, 'replica')} -> {advice}")

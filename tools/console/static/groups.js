@@ -262,7 +262,8 @@ export function groupPage({ show, guard, signal }, name) {
         ),
       ];
       dialog(`Move the offsets of ${name} in ${values.topic}`, "Move", preview, async () => {
-        const moved = await post("group/seek", body);
+        const offsets = Object.fromEntries(moves.map((move) => [move.partition, move.to]));
+        const moved = await post("group/seek", { ...body, offsets });
         toast(`Moved the offsets of ${format.count(moved.moves.length, "partition")}`);
         refresh();
       });

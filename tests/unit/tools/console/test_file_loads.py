@@ -7,6 +7,7 @@ import pytest
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.produce import PRODUCE
+from tests.unit.client.fake_cluster import answer_produce
 from tests.unit.client.producer.test_producer import refusal
 from tests.unit.tools.console.scanning import console
 from tools.http.arguments import BadRequest
@@ -74,6 +75,28 @@ def test_a_check_shows_the_format_and_the_first_record_and_sends_nothing():
 )
 def test_a_check_names_what_is_wrong(data, arguments, message):
     assert message in run("file/check", data, 2000, **arguments)[0]
+
+
+@pytest.mark.parametrize(
+    ("data", "notes"),
+    [
+        ("1\r\nKöln\r\n".encode(), []),
+        (b"1\n\n \r\n", ["each blank line becomes a record: 2 lines, from line 2 on"]),
+        (b"1\nK\xf6ln\n", ["bytes that are not UTF-8 text are sent as they are: 1 line, from line 2 on"]),
+        (b"PK\x03\x04\x14\x00", ["bytes that are not UTF-8 text are sent as they are: 1 line, from line 1 on"]),
+        (b"1\r2\r", ["a carriage return alone does not end a record: 1 line, from line 1 on"]),
+    ],
+)
+def test_a_check_warns_of_lines_that_are_probably_not_meant_as_records(data, notes):
+    assert run("file/check", data, 3, name="a.jsonl")[0]["notes"] == notes
+
+
+def test_a_load_that_a_broker_refuses_does_not_pass_for_the_start_of_the_file():
+    def refuse(fake):
+        fake.script(PRODUCE, answer_produce, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+
+    message, _ = run("file/load", b"1\n2\n", 2, refuse)
+    assert message.startswith("after 1 acknowledged record, not necessarily the first of the file: TOPIC_AUTH")
 
 
 def test_a_load_that_fails_says_how_many_records_it_has_written():

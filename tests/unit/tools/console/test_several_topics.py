@@ -44,3 +44,19 @@ def test_a_wrong_list_of_topics_is_refused(topics, message):
                 await scan("records/find", topics=topics)
 
     asyncio.run(main())
+
+
+def test_a_partition_without_a_leader_is_named_and_left_out():
+    async def main():
+        async with console() as (fake, scan):
+            for log in *fake.add_topic("orders").logs, *(bills := fake.add_topic("bills", 2)).logs:
+                log.append(build_batch([NewRecord(timestamp=1, key=b"7", value=b"")]))
+            bills.logs[1].leader = -1
+            fake.add_topic("mails", leader=-1)
+            with pytest.raises(BadRequest, match="mails in partition 0 cannot be read"):
+                await scan("records/find", topics="mails")
+            return await scan("records/find", topics="orders, bills")
+
+    found = asyncio.run(main())[-1]
+    assert found["topics"] == [("orders", 1), ("bills", 1)]
+    assert found["notes"] == ["the records of bills in partition 1 cannot be read, because there is no leader"]

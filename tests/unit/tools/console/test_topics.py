@@ -34,6 +34,9 @@ def test_a_partition_moves_only_to_as_many_brokers_in_service():
                 with pytest.raises(BadRequest, match=refusal):
                     await move(brokers)
             await move("3, 1")
+            fake.topics["orders"].logs[1].leader = -1
+            with pytest.raises(BadRequest, match="has no leader"):
+                await move("3, 1")
             return fake.requests_of(ALTER_PARTITION_REASSIGNMENTS)
 
     [request] = asyncio.run(main())
