@@ -431,7 +431,9 @@ class Sender:
             )
             response = await connection.call(request)
             if response.error_code != ErrorCode.NONE:
-                raise failure(response.error_code, "producer id")
+                is_denied = response.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+                detail = "an idempotent producer needs the permission WRITE on a topic" if is_denied else None
+                raise failure(response.error_code, "producer id", detail)
             return ProducerId(response.producer_id, response.producer_epoch)
 
         deadline = self._cluster.deadline(self._config.delivery_timeout_ms)

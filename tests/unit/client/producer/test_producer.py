@@ -26,7 +26,7 @@ from cluster.wire.messages.produce import (
     ProduceResponse,
     TopicProduceResponse,
 )
-from cluster.wire.messages.transactions import INIT_PRODUCER_ID
+from cluster.wire.messages.transactions import INIT_PRODUCER_ID, InitProducerIdResponse
 from cluster.wire.schema import Api
 from tests.fakes.clocks import FastForwardClock
 from tests.unit.client.fake_cluster import Answer, FakeBroker, FakeCluster, FakeLog, InjectedFault, answer_produce
@@ -358,6 +358,17 @@ def test_init_producer_id_is_retried_until_it_succeeds() -> None:
         fake.script(INIT_PRODUCER_ID, InjectedFault.CLOSE, InjectedFault.CLOSE_AFTER)
         await producer.send_and_wait("orders", b"v")
         assert parse_header(fake.topics["orders"].logs[0].batches[0]).producer_id == 1002
+
+    run(scenario)
+
+
+def test_a_denied_producer_id_names_the_missing_permission() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        fake.add_topic("orders")
+        denied = InitProducerIdResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+        fake.script(INIT_PRODUCER_ID, lambda broker, request: denied)
+        with pytest.raises(ClientError, match="WRITE on a topic"):
+            await producer.send_and_wait("orders", b"v")
 
     run(scenario)
 
