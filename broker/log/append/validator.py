@@ -79,7 +79,8 @@ def check_batches(
     remaining_bytes = DECOMPRESSED_SIZE_MAX
     for position, header in batches:
         _check_offset_and_size(header, config, is_from_client)
-        if size > config.segment_bytes:
+        # Differs from Kafka: a coordinator's batch gets a segment of its own, as a refusal would stop the whole shard.
+        if size > config.segment_bytes and is_from_client:
             reason = f"{size} bytes exceed segment.bytes={config.segment_bytes}"
             raise KafkaError(ErrorCode.RECORD_LIST_TOO_LARGE, reason)
         _check_header(header, config, is_from_client)
@@ -117,7 +118,8 @@ def _reject_malformed(buffer: Buffer, intact_size: int, config: LogConfig, origi
 def _check_offset_and_size(header: BatchHeader, config: LogConfig, is_from_client: bool) -> None:
     if header.base_offset != 0 and is_from_client:
         raise KafkaError(ErrorCode.INVALID_RECORD, f"the base offset is {header.base_offset}, must be 0")
-    if header.size > config.max_message_bytes:
+    # Differs from Kafka, where a lowered limit can refuse a marker, and so keep a transaction from ending.
+    if header.size > config.max_message_bytes and (is_from_client or not header.is_control):
         raise KafkaError(
             ErrorCode.MESSAGE_TOO_LARGE,
             f"the batch has {header.size} bytes; at most {config.max_message_bytes} are allowed",

@@ -189,6 +189,18 @@ def test_a_batch_larger_than_a_segment_is_refused(broker: Broker) -> None:
     assert caught.value.code is ErrorCode.RECORD_LIST_TOO_LARGE
 
 
+def test_a_coordinators_batch_that_is_larger_than_a_segment_gets_its_own(broker: Broker) -> None:
+    for value in (b"x", b"x" * 700, b"x"):
+        broker.log.append_as_leader(plain(value), 0, NOW, origin=AppendOrigin.COORDINATOR)
+    assert [segment.base_offset for segment in broker.log.segments] == [0, 1, 2]
+
+
+def test_no_size_limit_keeps_a_transaction_from_ending(tmp_path: Path) -> None:
+    log = Broker(tmp_path, LogConfig(max_message_bytes=0, segment_bytes=14)).log
+    log.append_as_leader(marker(7, ControlType.ABORT), 0, NOW, origin=AppendOrigin.COORDINATOR)
+    assert log.log_end_offset == 1
+
+
 def test_rolling_an_empty_log_does_nothing(broker: Broker) -> None:
     broker.log.roll()
     assert len(broker.log.segments) == 1
