@@ -211,7 +211,7 @@ OTHER_SETTINGS = {
 
 def test_every_log_config_field_is_covered():
     later = {"retention_ms", "retention_bytes", "flush_ms", "file_delete_delay_ms", "producer_id_expiration_ms"}
-    of_cleaner = {"delete_retention_ms", "min_compaction_lag_ms", "min_cleanable_dirty_ratio"}
+    of_cleaner = {"delete_retention_ms", "min_compaction_lag_ms", "min_cleanable_dirty_ratio", "keeps_keyless"}
     of_tiering = {"remote_storage_enable", "remote_copy_disable", "local_retention_ms", "local_retention_bytes"}
     of_tiering |= {"remote_copy_lag_ms", "remote_copy_lag_bytes"}
     covered = {*LOG_SETTINGS, *later, *of_cleaner, *of_tiering}
