@@ -34,6 +34,8 @@ class StoredBatch(NamedTuple):
     data: bytes
     path: str
     position: int
+    #: The file that had `path` when the batch was read.
+    file: object
 
 
 class Mirror:
@@ -85,7 +87,7 @@ class Mirror:
                 data = fresh[at : at + header.size]
                 if not checksum_matches(data, header):
                     raise Violation(f"S2: {self.where} holds a damaged batch at offset {header.base_offset}")
-                self._add(StoredBatch(header, data, path, self._position))
+                self._add(StoredBatch(header, data, path, self._position, self.medium.find(path)))
                 at += header.size
                 self._position += header.size
         if self.end != log.log_end_offset:
@@ -99,10 +101,15 @@ class Mirror:
         """Return whether the batch at this index would survive a power cut, assuming that the earlier ones do."""
         batch, before = self.batches[place], self.batches[max(place - 1, 0)]
         # Leftover bytes after the end of a segment would hide the following segments from recovery.
-        is_reached = before.path == batch.path or self.medium.durably_ends_at(
-            before.path, before.position + len(before.data)
-        )
+        is_reached = before.path == batch.path or self.medium.durably_ends_at(before.path, self._segment_size(before))
         return is_reached and self.medium.durable(batch.path, batch.position, len(batch.data)) == batch.data
+
+    def _segment_size(self, last: StoredBatch) -> int:
+        """Return the size of the segment that ends with `last`. A repair may have written the segment anew."""
+        file = self.medium.find(last.path)
+        if isinstance(file, Inode) and file is not last.file:
+            return len(file.content)
+        return last.position + len(last.data)
 
     def is_given_up(self, place: int) -> bool:
         """Return whether the batch at this index exists only in the page cache, after a failed sync."""
