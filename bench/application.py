@@ -1,4 +1,4 @@
-"""Runs the clients of application.go and sustained.go, and reads their results."""
+"""Runs the clients of application.go, whole.go and sustained.go, and reads their results."""
 
 import json
 import subprocess

@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 import sustained
+import whole
 from workloads import LATENCIES, ORDINARY, OTHERS, SHARE_GROUPS, START, WITH_TLS, Workload
 
 
@@ -49,7 +50,7 @@ MAIN = tuple(dict.fromkeys(each.workload for each in PUBLISHED))
 
 #: The workloads that share one cluster of Apache Kafka, in the order in which they run.
 PLAINTEXT: list[Workload] = sorted(
-    (*ORDINARY, *LATENCIES, *OTHERS, *sustained.WORKLOADS, *SHARE_GROUPS),
+    (*ORDINARY, *whole.WORKLOADS, *LATENCIES, *OTHERS, *sustained.WORKLOADS, *SHARE_GROUPS),
     key=lambda each: MAIN.index(each.name) if each.name in MAIN else len(MAIN),
 )
 ALL = (START, *PLAINTEXT, *WITH_TLS)

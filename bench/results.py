@@ -12,6 +12,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "records_s": "records/s",
         "mb_s": "MB/s",
         "transactions_s": "transactions/s",
+        "operations_s": "operations/s",
         "cold_mb_s": "MB/s from the cold log",
     },
     "Latency": {
@@ -23,6 +24,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "read_p99.9_ms": "ms read, p99.9",
         "committed_p50_ms": "ms committed, p50",
         "committed_p99_ms": "ms committed, p99",
+        "operation_p50_ms": "ms an operation, p50",
         "quiet_p50_ms": "ms in the quiet topic, p50",
         "quiet_p99_ms": "ms in the quiet topic, p99",
         "quiet_longest_ms": "ms in the quiet topic, longest",
@@ -44,13 +46,14 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
 UNITS = {figure: unit for section in SECTIONS.values() for figure, unit in section.items()}
 #: The figure for the fraction of the nodes' CPU time spent in Java's JIT compiler. A warm cluster is below the limit.
 COMPILING, COMPILING_MAX = "compiling_share", 0.05
+#: The figure for the nodes' CPU time for one record or operation, in microseconds.
+COST = "nodes_cpu_us_record"
 #: The figure for how long the workload had been repeated before a run.
 WARM_UP_S = "warm_up_s"
 #: A ratio can differ by this factor in another run, so a smaller difference counts as none.
 NOISE = 1.25
 _RATES = SECTIONS["Throughput"]
 _COUNTS = ("fenced", "leader_changes")
-_COST = "nodes_cpu_us_record"
 
 Figures = Mapping[str, float]
 
@@ -145,7 +148,7 @@ def rows(results: Results, section: str) -> Iterator[Row]:
     ours, theirs = results.clusters
     for workload in results.workloads():
         for figure in SECTIONS[section]:
-            costs = [results.values(workload, each, _COST) if figure in _RATES else [] for each in results.clusters]
+            costs = [results.values(workload, each, COST) if figure in _RATES else [] for each in results.clusters]
             values = [results.values(workload, each, figure) for each in (ours, theirs)]
             if any(values):
                 is_warmed_up = bool(results.values(workload, theirs, WARM_UP_S))
@@ -157,7 +160,7 @@ def all_rows(results: Results) -> list[Row]:
 
 
 def heads(results: Results) -> tuple[str, ...]:
-    return (*results.clusters, "ratio", "CPU us/record", "CPU ratio")
+    return (*results.clusters, "ratio", "CPU us for one", "CPU ratio")
 
 
 def table(results: Results) -> str:

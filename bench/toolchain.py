@@ -35,6 +35,7 @@ _CONFIGURE = ("./configure", "--disable-ssl", "--disable-gssapi", "--disable-cur
 _TIMEOUT_S = 900
 
 APPLICATION = TOOLS / "application"
+WHOLE = TOOLS / "whole"
 WORKERS = TOOLS / "workers"
 SUSTAINED = TOOLS / "sustained"
 PERFORMANCE = TOOLS / "rdkafka_performance"
@@ -71,7 +72,8 @@ def provide(
     library = _library()
     source = Path(__file__).with_name("pace.c")
     example = _LIBRDKAFKA / "examples" / "rdkafka_performance.c"
-    wanted = [_go_program(program) for program in (APPLICATION, WORKERS, SUSTAINED)]
+    wanted = [_go_program(program, "common") for program in (APPLICATION, WHOLE)]
+    wanted += [_go_program(program) for program in (WORKERS, SUSTAINED)]
     if with_librdkafka:
         wanted += [
             _Tool("librdkafka's source", ("npm", "cc"), example.exists, _fetch_librdkafka),
@@ -122,15 +124,15 @@ def _is_fresh(path: Path, *made_of: Path) -> bool:
     return path.exists() and all(part.exists() and part.stat().st_mtime <= path.stat().st_mtime for part in made_of)
 
 
-def _go_program(path: Path) -> _Tool:
-    source = Path(__file__).with_name(f"{path.name}.go")
+def _go_program(path: Path, *other_files: str) -> _Tool:
+    sources = [Path(__file__).with_name(f"{name}.go") for name in (path.name, *other_files)]
 
     def build() -> None:
-        _run(["go", "build", "-o", str(path), str(source)], _GO_MODULE)
+        _run(["go", "build", "-o", str(path), *map(str, sources)], _GO_MODULE)
         # Go does not rewrite an unchanged binary, so update its timestamp.
         path.touch()
 
-    return _Tool(path.name, ("go",), lambda: _is_fresh(path, source, _GO_MODULE / "go.mod"), build)
+    return _Tool(path.name, ("go",), lambda: _is_fresh(path, *sources, _GO_MODULE / "go.mod"), build)
 
 
 def _program(path: Path, source: Path, library: Path) -> _Tool:

@@ -28,7 +28,7 @@ from clusters import Cluster, Reachable
 from confluent_kafka.admin import AdminClient
 from load import Records, Settings
 from readers import readers
-from results import COMPILING, Figures
+from results import COMPILING, COST, Figures
 from silence import Trickle
 
 BATCHED: Settings = {"linger.ms": 5, "batch.size": 1_000_000}
@@ -416,9 +416,14 @@ class CpuUsage:
             COMPILING: self.compiling_share(),
             "nodes_cpu_s_gb": nodes_s / records.megabytes * 1e3,
             "clients_cpu_s_gb": clients_s / records.megabytes * 1e3,
-            "nodes_cpu_us_record": nodes_s / records.count * 1e6,
+            COST: nodes_s / records.count * 1e6,
             "clients_cpu_us_record": clients_s / records.count * 1e6,
         }
+
+    def per_operation(self, count: int) -> dict[str, float]:
+        """Return the nodes' CPU time in microseconds per operation."""
+        nodes_s, _ = self._nodes_and_compiling_s()
+        return {COMPILING: self.compiling_share(), COST: nodes_s / count * 1e6}
 
     def compiling_share(self) -> float:
         nodes_s, compiling_s = self._nodes_and_compiling_s()
