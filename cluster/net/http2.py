@@ -4,20 +4,20 @@ grpcio uses its own threads, so each message changes threads twice on each side,
 processing. Here a message is delivered in the callback that received it, and written by the call that sends it. The
 wire format is the same, so the peer may use grpcio.
 
-This module implements framing, flow control, keepalive and streams. Sources: RFC 9113 (HTTP/2), RFC 7541 (header
-compression, by `hpack`), gRPC over HTTP/2.
+This module implements framing, flow control, keepalive and streams. Sources: RFC 9113 (HTTP/2), gRPC over HTTP/2.
 """
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from struct import Struct
 from typing import Final, Protocol, cast
 from urllib.parse import unquote
 
-from hpack import Decoder, Encoder, HPACKError
+from hpack import HPACKError
 
 from cluster.net.failures import report_if_assertion
+from cluster.net.header_codec import HeaderCodec, HeaderList, Headers
 from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import ReceiveBuffer
 from cluster.seams import Buffer, FileRange, Payload, StreamBroken
@@ -68,8 +68,6 @@ _PREFIX_SIZE: Final = 5
 _SETTING: Final = Struct(">HI")
 _UINT32: Final = Struct(">I")
 
-Headers = Mapping[str, str]
-HeaderList = Iterable[tuple[str, str]]
 #: A message callback. The buffer is valid only during the call.
 OnMessage = Callable[[Buffer], None]
 
@@ -238,6 +236,13 @@ class Http2Stream:
         """Send the response headers."""
         self._connection.send_headers(self, headers)
 
+    def try_respond(self, headers: HeaderList, response: bytes, trailers: HeaderList) -> bool:
+        """Like `begin`, `try_send` and `finish` in one write. Otherwise send nothing and return False."""
+        is_sent = self.reason is None and self._connection.try_respond(self, headers, response, trailers)
+        if is_sent:
+            self.end("this side ended it")
+        return is_sent
+
     def finish(self, headers: HeaderList) -> None:
         """End the call by sending `headers` as its trailers."""
         if self.reason is None:
@@ -330,8 +335,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         self._last_id = 0
         #: An incomplete header block that awaits CONTINUATION frames: stream id, flags, bytes.
         self._headers: tuple[int, int, bytearray] | None = None
-        self._decoder = Decoder(max_header_list_size=_HEADERS_SIZE_MAX)
-        self._encoder = Encoder()
+        self._codec = HeaderCodec(_HEADERS_SIZE_MAX)
         #: The peer's limits: connection window, initial stream window and maximum frame size.
         self._window = _DEFAULT_WINDOW
         self._stream_window = _DEFAULT_WINDOW
@@ -424,17 +428,42 @@ class Http2Connection(asyncio.BufferedProtocol):
 
     def open(self, headers: HeaderList) -> Http2Stream:
         """Open a stream as the client. Raises StreamBroken if the connection has ended."""
+        stream = self._new_stream()
+        self.send_headers(stream, headers)
+        return stream
+
+    def try_call(self, headers: HeaderList, request: bytes) -> Http2Stream | None:
+        """Like `open`, `send_message` and `end_request` in one write. Returns None unless the request is small."""
+        if not self._fits_one_write(request, self._stream_window):
+            return None
+        stream = self._new_stream()
+        start = self._headers_frame(stream, headers, 0) + self._message_head(stream, len(request), _END_STREAM)
+        self._write(start + request)
+        return stream
+
+    def try_respond(self, stream: Http2Stream, headers: HeaderList, response: bytes, trailers: HeaderList) -> bool:
+        """Send a small response to a complete request in one write. Otherwise send nothing and return False."""
+        if not (stream.is_half_closed and self._fits_one_write(response, stream.window)):
+            return False
+        start = self._headers_frame(stream, headers, 0) + self._message_head(stream, len(response), 0)
+        self._write(start + response + self._headers_frame(stream, trailers, _END_STREAM))
+        self._streams.pop(stream.id, None)
+        return True
+
+    def _fits_one_write(self, message: bytes, stream_window: int) -> bool:
+        size_max = min(_COPIED_SIZE_MAX, MAX_MESSAGE_BYTES, self._window, stream_window, self._frame_size)
+        return not self.is_full and len(message) + _PREFIX_SIZE <= size_max
+
+    def _new_stream(self) -> Http2Stream:
         if self._is_lost or self._is_going_away:
             raise StreamBroken(self._end_reason)
         self._last_id = self._last_id + 2 if self._last_id else 1
         stream = self._streams[self._last_id] = Http2Stream(self, self._last_id, self._stream_window)
-        self.send_headers(stream, headers)
         return stream
 
     def send_headers(self, stream: Http2Stream, headers: HeaderList, *, is_last: bool = False) -> None:
         """Send a header block. `is_last` ends this side of the stream."""
-        block = self._encoder.encode(headers)
-        self._send_frame(_HEADERS, _END_HEADERS | (_END_STREAM if is_last else 0), stream.id, block)
+        self._write(self._headers_frame(stream, headers, _END_STREAM if is_last else 0))
         if is_last:
             self._streams.pop(stream.id, None)
 
@@ -455,13 +484,9 @@ class Http2Connection(asyncio.BufferedProtocol):
     def send_message(self, stream: Http2Stream, message: bytes) -> bool:
         """Send `message` in one frame. If it does not fit now, send nothing and return False."""
         size = len(message)
-        length = size + _PREFIX_SIZE
-        if self._transport is None or length > self.send_capacity(stream):
+        if self._transport is None or size + _PREFIX_SIZE > self.send_capacity(stream):
             return False
-        self._window -= length
-        stream.window -= length
-        self._has_sent = True
-        head = _MESSAGE.pack(length << 8, 0, stream.id, 0, size)
+        head = self._message_head(stream, size, 0)
         if size <= _COPIED_SIZE_MAX:
             self._transport.write(head + message)
         else:
@@ -473,11 +498,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         assert self._transport is not None, "a stream has a connection until it ends"
         if self._payload_writer is None:
             self._payload_writer = PayloadWriter(self._transport)
-        length = size + _PREFIX_SIZE
-        self._window -= length
-        stream.window -= length
-        self._has_sent = True
-        self._backlog.append(_MESSAGE.pack(length << 8, 0, stream.id, 0, size))
+        self._backlog.append(self._message_head(stream, size, 0))
         self._backlog += pieces
         self._write_backlog()
 
@@ -541,6 +562,19 @@ class Http2Connection(asyncio.BufferedProtocol):
         self._timer = self._loop.call_later(KEEPALIVE_S, self._keep_alive)
 
     # Frames.
+
+    def _headers_frame(self, stream: Http2Stream, headers: HeaderList, flags: int) -> bytes:
+        """Frames must be written in the order in which they were made, because header compression has state."""
+        block = self._codec.encode(headers)
+        return _FRAME.pack(len(block) << 8 | _HEADERS, _END_HEADERS | flags, stream.id) + block
+
+    def _message_head(self, stream: Http2Stream, size: int, flags: int) -> bytes:
+        """Return what precedes a message of `size` bytes in one frame, and count that frame as sent."""
+        length = size + _PREFIX_SIZE
+        self._window -= length
+        stream.window -= length
+        self._has_sent = True
+        return _MESSAGE.pack(length << 8, flags, stream.id, 0, size)
 
     def _write(self, data: Buffer) -> None:
         self._has_sent = True
@@ -636,7 +670,7 @@ class Http2Connection(asyncio.BufferedProtocol):
                 raise ProtocolError("the header block is too large")
             self._headers = (stream_id, flags, block)
             return
-        headers = dict(cast("Iterable[tuple[str, str]]", self._decoder.decode(bytes(block))))
+        headers = self._codec.decode(bytes(block))
         stream = self._streams.get(stream_id)
         if stream is None and self._server is not None and stream_id > self._last_id:
             self._last_id = stream_id
@@ -662,7 +696,7 @@ class Http2Connection(asyncio.BufferedProtocol):
             elif name == _MAX_FRAME_SIZE:
                 self._frame_size = value
             elif name == _HEADER_TABLE_SIZE:
-                self._encoder.header_table_size = value
+                self._codec.set_peer_table_size(value)
         self._send_frame(_SETTINGS, _ACK, 0, b"")
         self._wake_senders()
 

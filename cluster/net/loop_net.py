@@ -18,7 +18,8 @@ from cluster.ids import Endpoint
 from cluster.net.dialer import Dialer
 from cluster.net.failures import report_failure
 from cluster.net.grpc_net import PEER_KEY, GrpcNet
-from cluster.net.http2 import MAX_MESSAGE_BYTES, HeaderList, Headers, Http2Connection, Http2Stream
+from cluster.net.header_codec import HeaderList, Headers
+from cluster.net.http2 import MAX_MESSAGE_BYTES, Http2Connection, Http2Stream
 from cluster.net.node_security import (
     KEY_HEADER,
     LOGIN_METHOD,
@@ -127,10 +128,13 @@ class LoopNet:
 
     async def _call(self, peer: Endpoint, method: str, request: bytes, credentials: Credentials) -> bytes:
         connection = await self._dialer.shared(peer, credentials.tls, partial(self._log_in, peer, credentials))
-        stream = connection.open(self._request_headers(peer, method, credentials))
+        headers = self._request_headers(peer, method, credentials)
+        sent = connection.try_call(headers, request)
+        stream = sent or connection.open(headers)
         try:
-            await stream.send(request)
-            connection.end_request(stream)
+            if sent is None:
+                await stream.send(request)
+                connection.end_request(stream)
             return await stream.recv()
         except BaseException:
             stream.abort()
@@ -305,6 +309,9 @@ class LoopNet:
         pending_headers: HeaderList = _RESPONSE_HEADERS
         try:
             response = await handler(peer, await stream.recv())
+            stream.on_end = None
+            if stream.try_respond(pending_headers, response, _OK_TRAILERS):
+                return
             stream.begin(pending_headers)
             pending_headers = ()
             await stream.send(response)

@@ -13,7 +13,8 @@ from hypothesis import strategies as st
 from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint
 from cluster.net import http2
-from cluster.net.http2 import Headers, Http2Connection, Http2Stream
+from cluster.net.header_codec import Headers
+from cluster.net.http2 import Http2Connection, Http2Stream
 from cluster.net.loop_net import LoopNet
 from cluster.seams import StreamBroken, Unavailable
 
@@ -26,9 +27,11 @@ class Wire(asyncio.Transport):
     def __init__(self) -> None:
         super().__init__()
         self.written = bytearray()
+        self.writes = 0
         self.is_closed = False
 
     def write(self, data) -> None:
+        self.writes += 1
         if not self.is_closed:
             self.written += data
 
@@ -124,6 +127,30 @@ def test_garbage_input_at_most_closes_the_connection(noise, at, is_preceded) -> 
         honest = bytes(pair.from_client.written)
         at_most = min(at, len(honest))
         receive(pair.server, honest[:at_most] + noise + honest[at_most:])
+
+    run(scenario)
+
+
+def test_each_side_of_a_small_call_is_one_write_within_the_window() -> None:
+    async def scenario() -> None:
+        pair = Pair()
+        pair.carry()
+        writes = pair.from_client.writes, pair.from_server.writes
+        stream = pair.client.try_call(REQUEST, b"question")
+        pair.carry()
+        served = pair.listener.streams[-1]
+        assert await served.recv() == b"question"
+        response = ((":status", "200"),), b"answer", (("grpc-status", "0"),)
+        window, served.window = served.window, 5
+        assert not served.try_respond(*response)
+        served.window = window
+        assert served.try_respond(*response)
+        pair.carry()
+        assert await stream.recv() == b"answer"
+        assert (pair.from_client.writes - 1, pair.from_server.writes - 1) == writes
+        assert not pair.client.has_streams
+        assert not pair.server.has_streams
+        assert pair.client.try_call(REQUEST, bytes(100_000)) is None
 
     run(scenario)
 
