@@ -122,7 +122,7 @@ class VerificationQueue:
     def _verify(self, key: _Key, queue: _Queue) -> None:
         params = queue.batches[0].params
         partition = queue.partition
-        partition.log.producers.begin_verification(key.producer_id)
+        partition.log.producers.begin_verification(key.producer_id, params.producer.producer_epoch)
         self._txn_verifier.verify(
             params.producer,
             TopicPartition(partition.topic, partition.partition),
@@ -132,7 +132,8 @@ class VerificationQueue:
 
     def _on_result(self, key: _Key, queue: _Queue, code: ErrorCode) -> None:
         params = queue.batches[0].params
-        if code is ErrorCode.NONE and not queue.partition.log.producers.is_verification_valid(key.producer_id):
+        is_valid = queue.partition.log.producers.is_verification_valid(key.producer_id, params.producer.producer_epoch)
+        if code is ErrorCode.NONE and not is_valid:
             # A marker was written meanwhile, so the result may refer to the transaction that it ended. Verify again.
             self._verify(key, queue)
             return

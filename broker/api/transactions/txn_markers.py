@@ -41,6 +41,9 @@ log = logging.getLogger(__name__)
 _TIMEOUT_MS: Final = 30_000
 _FIRST_VERSION_WITH_TRANSACTION_VERSION: Final = 2
 
+#: A marker for one partition, with the result to fill in.
+_Item = tuple[WritableTxnMarker, WritableTxnMarkerPartitionResult]
+
 
 class TxnMarkersApi:
     def __init__(self, *, replicas: CoordinatorLogs, clock: Clock) -> None:
@@ -51,8 +54,8 @@ class TxnMarkersApi:
     def write_txn_markers(
         self, request: WriteTxnMarkersRequest, context: RequestContext
     ) -> HandlerResult[WriteTxnMarkersResponse]:
-        #: For each partition, its markers in request order, each with the result to fill in.
-        by_partition: dict[tuple[str, int], list[tuple[WritableTxnMarker, WritableTxnMarkerPartitionResult]]] = {}
+        #: The markers of each partition, in request order.
+        by_partition: dict[tuple[str, int], list[_Item]] = {}
         markers = []
         for marker in request.markers:
             topics = []
@@ -81,12 +84,12 @@ class TxnMarkersApi:
     def _write(
         self,
         partition: Partition,
-        items: Iterable[tuple[WritableTxnMarker, WritableTxnMarkerPartitionResult]],
+        items: Iterable[_Item],
         pending_markers: "_PendingMarkers",
         api_version: int,
     ) -> None:
         batches = bytearray()
-        written: dict[int, WritableTxnMarkerPartitionResult] = {}
+        written: dict[int, _Item] = {}
         for marker, result in items:
             # A producer's second marker is validated against the state after its first, so append the first now.
             if marker.producer_id in written or len(batches) > partition.log.config.segment_bytes // 2:
@@ -112,7 +115,7 @@ class TxnMarkersApi:
                 producer_epoch=marker.producer_epoch,
                 timestamp=self._clock.wall_ms(),
             )
-            written[marker.producer_id] = result
+            written[marker.producer_id] = (marker, result)
         if written:
             self._append(partition, batches, written.values(), pending_markers)
 
@@ -120,11 +123,22 @@ class TxnMarkersApi:
         self,
         partition: Partition,
         batches: bytearray,
-        results: Collection[WritableTxnMarkerPartitionResult],
+        items: Collection[_Item],
         pending_markers: "_PendingMarkers",
     ) -> None:
+        producers, results = partition.log.producers, [result for _, result in items]
+        # A marker of version 2 ends a transaction of the epoch before its own. The verification of the next transaction
+        # has usually been waiting for this marker, and need not be repeated.
+        unaffected = [
+            marker
+            for marker, _ in items
+            if marker.transaction_version >= VERSION_2
+            and producers.is_verification_valid(marker.producer_id, marker.producer_epoch)
+        ]
         try:
             info = self._replicas.append_as_coordinator(partition, batches, self._clock.wall_ms())
+            for marker in unaffected:
+                producers.begin_verification(marker.producer_id, marker.producer_epoch)
             pending_markers.wait_for(partition, info.last_offset + 1, self._clock.now_ms() + _TIMEOUT_MS, results)
         except KafkaError as error:
             _set_error(results, error.code)

@@ -85,8 +85,8 @@ class ProducerStates:
         self._open: dict[int, int] = {}
         #: Ended transactions whose marker may still be above the high watermark, by first offset.
         self._unreplicated: dict[int, CompletedTxn] = {}
-        #: Producers whose transaction is being verified with the coordinator. This is not derived from the log.
-        self._verifying: set[int] = set()
+        #: The epoch of each producer whose transaction is being verified. This is not derived from the log.
+        self._verifying: dict[int, int] = {}
         for first_offset, producer_id in sorted(
             (entry.txn_first_offset, producer_id)
             for producer_id, entry in self.entries.items()
@@ -230,17 +230,17 @@ class ProducerStates:
 
     # --- Verification with the transaction coordinator (KIP-890)
 
-    def begin_verification(self, producer_id: int) -> None:
+    def begin_verification(self, producer_id: int, producer_epoch: int) -> None:
         """Record that a verification request is being sent."""
-        self._verifying.add(producer_id)
+        self._verifying[producer_id] = producer_epoch
 
-    def is_verification_valid(self, producer_id: int) -> bool:
+    def is_verification_valid(self, producer_id: int, producer_epoch: int) -> bool:
         """Return whether the verification is still valid. A marker invalidates it, as it may end the transaction."""
-        return producer_id in self._verifying
+        return self._verifying.get(producer_id) == producer_epoch
 
     def end_verification(self, producer_id: int) -> None:
         """Record that the verification has finished."""
-        self._verifying.discard(producer_id)
+        self._verifying.pop(producer_id, None)
 
     # --- After the append, and on replay
 
@@ -261,7 +261,7 @@ class ProducerStates:
 
     def end_transaction(self, header: BatchHeader, marker: EndTxnMarker, offset: int) -> CompletedTxn | None:
         """Apply a marker that is in the log at `offset`. Return the transaction that it ended, if one was open."""
-        self._verifying.discard(header.producer_id)
+        self._verifying.pop(header.producer_id, None)
         entry = self._entry_for(header.producer_id, header.producer_epoch)
         entry.coordinator_epoch = marker.coordinator_epoch
         entry.last_timestamp = header.latest_timestamp

@@ -187,12 +187,12 @@ def test_a_transaction_is_open_only_in_its_own_epoch() -> None:
 def test_a_marker_invalidates_a_pending_verification() -> None:
     """KIP-890: the coordinator's response may refer to the transaction that has just ended."""
     log = Log()
-    log.states.begin_verification(7)
+    log.states.begin_verification(7, 0)
     log.append(header(0, pid=8, transactional=True))
     log.end_transaction(ControlType.ABORT, pid=8)
-    assert log.states.is_verification_valid(7)
+    assert log.states.is_verification_valid(7, 0)
     log.end_transaction(ControlType.ABORT, pid=7)
-    assert not log.states.is_verification_valid(7)
+    assert not log.states.is_verification_valid(7, 0)
 
 
 def test_a_marker_without_an_open_transaction_ends_none_and_still_fences() -> None:

@@ -16,6 +16,7 @@ from cluster.wire.messages.produce import (
     ProduceRequest,
     TopicProduceData,
 )
+from cluster.wire.messages.transactions import WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest
 from tests.unit.broker.api.rig import WALL_MS, Awaited, Broker, batch, cluster_image, partition_image, topic_id
 from tests.unit.broker.log.logs import read_values
 
@@ -144,6 +145,26 @@ def test_a_verification_is_invalidated_by_a_marker_written_meanwhile(broker: Bro
     broker.txn_verifier.answer(ErrorCode.TRANSACTION_ABORTABLE)
     assert codes(waiting) == [ErrorCode.TRANSACTION_ABORTABLE]
     assert not broker.replicas.partition("t", 0).log.producers.is_in_transaction(5, 0)
+
+
+@pytest.mark.parametrize("produce_version", [11, 12])
+@pytest.mark.parametrize(
+    ("marker_epoch", "transaction_version", "is_valid"), [(1, 2, True), (1, 1, False), (1, 0, False), (2, 2, False)]
+)
+def test_only_the_marker_of_the_epoch_before_leaves_a_verification_valid(
+    broker: Broker, produce_version: int, marker_epoch: int, transaction_version: int, is_valid: bool
+) -> None:
+    waiting = broker.ask_later(request(0, epoch=1), produce_version)
+    marker = WritableTxnMarker(
+        producer_id=5,
+        producer_epoch=marker_epoch,
+        topics=[WritableTxnMarkerTopic(name="t", partition_indexes=[0])],
+        transaction_version=transaction_version,
+    )
+    broker.ask(WriteTxnMarkersRequest(markers=[marker]), 2)
+    broker.txn_verifier.answer()
+    assert bool(waiting.responses) == is_valid
+    assert broker.replicas.partition("t", 0).log.producers.is_in_transaction(5, 1) == is_valid
 
 
 def test_each_queued_producer_epoch_is_verified_separately(broker: Broker) -> None:
