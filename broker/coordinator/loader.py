@@ -15,7 +15,7 @@ from broker.coordinator.shard import Shard
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.batch import HEADER_SIZE, BatchHeader, iterate_batches
 from cluster.records.compression import CompressionType
-from cluster.records.record import ControlType, decode_records, parse_end_txn_marker, records_payload
+from cluster.records.record import ControlType, decode_records, read_end_txn_marker, records_payload
 from cluster.records.varint import decode_varint
 from cluster.seams import Buffer
 
@@ -126,7 +126,7 @@ def _ended_transaction(batches: bytes, position: int, header: BatchHeader) -> tu
 
     Returns None for other control batches. Raises KafkaError if the batch is damaged.
     """
-    marker = parse_end_txn_marker(decode_records(batches, header, position))
+    marker = read_end_txn_marker(batches, header, position)
     return None if marker is None else (_producer_of(header), marker.control_type is ControlType.COMMIT)
 
 

@@ -11,7 +11,7 @@ from broker.log.partition_log import PartitionLog
 from broker.log.producers.state import NO_TXN, ProducerEntry, ProducerStates
 from broker.log.storage.steps import Batch, Step, read_batches
 from cluster.records.batch import stamp
-from cluster.records.record import ControlType, EndTxnMarker, build_end_txn_marker, decode_records, parse_end_txn_marker
+from cluster.records.record import ControlType, EndTxnMarker, build_end_txn_marker, read_end_txn_marker
 
 
 class LostMarkers:
@@ -49,7 +49,7 @@ class LostMarkers:
                 if not isinstance(item, Batch):
                     yield None if isinstance(item, Damage) else item
                 elif item.header.is_control and item.header.base_offset >= offset:
-                    marker = parse_end_txn_marker(decode_records(item.data, item.header))
+                    marker = read_end_txn_marker(item.data, item.header)
                     if marker is not None and item.header.producer_id in self._open:
                         self._next_markers.setdefault(item.header.producer_id, marker.control_type)
                 if len(self._next_markers) == len(self._open):

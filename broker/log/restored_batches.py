@@ -12,7 +12,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
 from cluster.records.batch import BatchHeader
 from cluster.records.compression import CompressionType
-from cluster.records.record import decode_records, iterate_shapes, parse_end_txn_marker, records_payload
+from cluster.records.record import iterate_shapes, read_end_txn_marker, records_payload
 from cluster.records.survey import survey_records
 
 #: Higher offsets would leave later appends too little room.
@@ -58,7 +58,7 @@ def _check_records(batches: bytearray, header: BatchHeader, position: int) -> No
     if header.is_control:
         if header.record_count > 1:
             raise KafkaError(ErrorCode.INVALID_RECORD, "a control batch must have exactly one control record")
-        parse_end_txn_marker(decode_records(batches, header, position))
+        read_end_txn_marker(batches, header, position)
     payload = records_payload(batches, header, position)
     if header.record_count == header.last_offset_delta + 1:
         # This check is fast, but refuses overlong varints, which releases before 0.4.0 have stored.

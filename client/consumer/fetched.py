@@ -21,7 +21,7 @@ from cluster.records.batch import (
     checksum_matches,
     parse_header,
 )
-from cluster.records.record import ControlType, decode_records, parse_end_txn_marker
+from cluster.records.record import ControlType, read_end_txn_marker
 from cluster.wire.messages.fetch import AbortedTransaction
 
 #: Byte offset of the length field in a batch header.
@@ -131,9 +131,7 @@ class FetchedBatches:
             while self._aborted and self._aborted[0].first_offset <= header.last_offset:
                 self._aborted_producers.add(self._aborted.popleft().producer_id)
         if header.is_control:
-            marker = (
-                parse_end_txn_marker(decode_records(self._data, header, start)) if self._aborted_producers else None
-            )
+            marker = read_end_txn_marker(self._data, header, start) if self._aborted_producers else None
             if marker is not None and marker.control_type is ControlType.ABORT:
                 self._aborted_producers.discard(header.producer_id)
             return []

@@ -77,6 +77,12 @@ class EndTxnMarker(NamedTuple):
 _CONTROL_KEY: Final = Struct(">hh")  # version, type
 _END_TXN_VALUE: Final = Struct(">hi")  # version, coordinator epoch
 _CONTROL_VERSION: Final = 0
+#: The record of a marker as brokers write it. The three byte strings around its type and coordinator epoch are fixed:
+#: its length, attributes, deltas, key length and version; its value's length and version; its header count.
+_MARKER: Final = Struct(">7sh3si1s")
+_MARKER_FRAME: Final = (b"\x20\0\0\0\x08\0\0", b"\x0c\0\0", b"\0")
+_CONTROL_TYPES: Final = tuple(ControlType)
+_NO_CRC: Final = 0
 _NULL: Final = encode_varint(-1)
 _NO_HEADERS: Final = encode_varint(0)
 
@@ -267,24 +273,12 @@ class BatchBuilder:
     def build(self, base_offset: int = 0, leader_epoch: int = batch.NO_LEADER_EPOCH) -> bytearray:
         """Return the finished batch with its checksum. At least one record must have been appended."""
         assert self.record_count > 0, "a batch has at least one record"
-        return assemble(
-            BatchHeader(
-                base_offset=base_offset,
-                batch_length=0,
-                leader_epoch=leader_epoch,
-                magic=batch.MAGIC,
-                crc=0,
-                attributes=self._attributes,
-                last_offset_delta=self.record_count - 1,
-                base_timestamp=self._base_timestamp,
-                max_timestamp=self._max_timestamp,
-                producer_id=self._producer[0],
-                producer_epoch=self._producer[1],
-                base_sequence=self._producer[2],
-                record_count=self.record_count,
-            ),
-            compress(self._compression, self._payload),
-        )
+        payload, count = compress(self._compression, self._payload), self.record_count
+        header = batch.HEADER.pack(
+            base_offset, batch.BATCH_LENGTH_MIN + len(payload), leader_epoch, batch.MAGIC, _NO_CRC, self._attributes,
+            count - 1, self._base_timestamp, self._max_timestamp, *self._producer, count,
+        )  # fmt: skip
+        return _sealed(header, payload)
 
 
 def append_in_python(
@@ -347,7 +341,11 @@ def build_empty_batch(base_offset: int, next_offset: int, leader_epoch: int) -> 
 def assemble(header: BatchHeader, payload: Buffer) -> bytearray:
     """Build a batch from `header` and an already compressed `payload`, computing its length and checksum."""
     sized = header._replace(batch_length=batch.BATCH_LENGTH_MIN + len(payload))
-    out = bytearray(batch.HEADER.pack(*sized))
+    return _sealed(batch.HEADER.pack(*sized), payload)
+
+
+def _sealed(header: bytes, payload: Buffer) -> bytearray:
+    out = bytearray(header)
     out += payload
     batch.seal(out, 0, len(out))
     return out
@@ -419,6 +417,18 @@ def build_end_txn_marker(
         )
     )
     return builder.build(leader_epoch=leader_epoch)
+
+
+def read_end_txn_marker(buffer: Buffer, header: BatchHeader, position: int = 0) -> EndTxnMarker | None:
+    """Decode the control batch at `position`, with the results and errors of `parse_end_txn_marker`.
+
+    Every replica reads every marker, so the usual form is read without decoding a record.
+    """
+    if header.size == batch.HEADER_SIZE + _MARKER.size and header.record_count == 1 and not header.compression:
+        start, kind, middle, coordinator_epoch, end = _MARKER.unpack_from(buffer, position + batch.HEADER_SIZE)
+        if (start, middle, end) == _MARKER_FRAME and 0 <= kind < len(_CONTROL_TYPES):
+            return EndTxnMarker(_CONTROL_TYPES[kind], coordinator_epoch)
+    return parse_end_txn_marker(decode_records(buffer, header, position))
 
 
 def parse_end_txn_marker(records: Sequence[Record]) -> EndTxnMarker | None:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from broker.log.storage.steps import Batch
 from cluster.records import batch
-from cluster.records.record import ControlType, assemble, decode_records, parse_end_txn_marker, trim_batch
+from cluster.records.record import ControlType, assemble, read_end_txn_marker, trim_batch
 from node.salvage.stray_log import StrayLog, Unavailable
 
 
@@ -62,7 +62,7 @@ class CommittedBatches:
         header, producer_id = item.header, item.header.producer_id
         if not header.is_control:
             self._open[producer_id] = header.base_offset, self._open.get(producer_id, (0, 0))[1] + header.record_count
-        elif producer_id in self._open and (marker := parse_end_txn_marker(decode_records(item.data, header))):
+        elif producer_id in self._open and (marker := read_end_txn_marker(item.data, header)):
             self._end(producer_id, marker.control_type is ControlType.COMMIT)
 
     def _end(self, producer_id: int, is_committed: bool | None) -> None:

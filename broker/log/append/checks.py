@@ -8,7 +8,7 @@ from broker.log.producers.state import SEQUENCE_MASK, ProducerBatch, ProducerSta
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records import batch
 from cluster.records.batch import Batches
-from cluster.records.record import decode_records, parse_end_txn_marker
+from cluster.records.record import read_end_txn_marker
 
 
 def check_producer(
@@ -30,7 +30,7 @@ def check_producer(
         return None
     for position, header in checked:
         if header.is_control:
-            marker = parse_end_txn_marker(decode_records(buffer, header, position))
+            marker = read_end_txn_marker(buffer, header, position)
             if marker is not None:
                 producers.check_marker(header.producer_id, header.producer_epoch, marker.coordinator_epoch)
         elif header.producer_id >= 0:

@@ -17,7 +17,7 @@ from broker.log.retention import AgreedTime
 from broker.log.storage.txn_index import AbortedTxn
 from cluster.errors import KafkaError
 from cluster.records.batch import BatchHeader
-from cluster.records.record import decode_records, parse_end_txn_marker, records_payload
+from cluster.records.record import read_end_txn_marker, records_payload
 from cluster.seams import Buffer
 
 _NO_HORIZON: Final = -1
@@ -114,7 +114,7 @@ class Rewriter:
             return None
         try:
             payload = records_payload(data, header)
-            marker = parse_end_txn_marker(decode_records(data, header))
+            marker = read_end_txn_marker(data, header)
         except KafkaError:
             return data
         if marker is None:  # a control record that ends no transaction

@@ -14,7 +14,7 @@ from broker.log.storage.segments import SegmentList
 from broker.log.storage.steps import Batch, Step, read_batches
 from broker.log.storage.txn_index import AbortedTxn
 from cluster.records.batch import BatchHeader
-from cluster.records.record import decode_records, parse_end_txn_marker
+from cluster.records.record import read_end_txn_marker
 from cluster.seams import Buffer, Disk
 from cluster.storage import read_optional_file, replace_file
 
@@ -72,7 +72,7 @@ def apply_batch(
     if not header.is_control:
         states.update(header, base_offset)
         return None
-    marker = parse_end_txn_marker(decode_records(data, header, position)) if header.producer_id >= 0 else None
+    marker = read_end_txn_marker(data, header, position) if header.producer_id >= 0 else None
     completed = None if marker is None else states.end_transaction(header, marker, base_offset)
     if completed is None or not completed.aborted:
         return None

@@ -1,6 +1,7 @@
 """Tests for record encoding: round trips, compatibility with another library, and malformed payloads."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 import pytest
 from hypothesis import example, given
@@ -21,6 +22,7 @@ from cluster.records.record import (
     decode_records,
     iterate_shapes,
     parse_end_txn_marker,
+    read_end_txn_marker,
     records_payload,
 )
 from cluster.records.varint import decode_varint, encode_varint
@@ -149,6 +151,24 @@ def test_a_marker_is_one_control_record(control_type: ControlType) -> None:
     assert header.is_transactional
     assert (header.producer_id, header.producer_epoch, header.base_sequence) == (9, 2, -1)
     assert parse_end_txn_marker(decode_records(data, header)) == EndTxnMarker(control_type, 12)
+
+
+@pytest.mark.parametrize("control_type", list(ControlType))
+def test_a_marker_with_any_changed_byte_is_read_as_its_decoded_record_is(control_type: ControlType) -> None:
+    def outcome(read):
+        try:
+            return read()
+        except KafkaError as error:
+            return error.code
+
+    intact = build_end_txn_marker(EndTxnMarker(control_type, 12), producer_id=9, producer_epoch=2, timestamp=77)
+    for position in (batch.FLAGS_AT, *range(batch.HEADER_SIZE - 1, len(intact))):
+        for value in range(256):
+            data = bytearray(3) + intact
+            data[3 + position] = value
+            arguments = (data, batch.parse_header(data, 3), 3)
+            expected = outcome(lambda arguments=arguments: parse_end_txn_marker(decode_records(*arguments)))
+            assert outcome(partial(read_end_txn_marker, *arguments)) == expected, (position, value)
 
 
 def test_other_control_records_are_not_transaction_markers() -> None:
