@@ -206,8 +206,8 @@ bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready) ## compare with Apac
 	@$(MEASURE) bench/compare.py $(if $(QUICK),--quick) $(if $(PICK),--pick $(PICK)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(DURATION),--duration $(DURATION)) $(if $(WARM_UP),--warm-up $(WARM_UP)) $(if $(ONLY),--only $(ONLY)) $(if $(ADD),--add) $(if $(PAGE),--page)
 
-bench-counts: $(VENV)/development $(MEASURED)/ready ## system calls for each record, beside nodes without logic (needs perf and root); COMPILED=1
-	@$(MEASURE) bench/counts.py
+bench-counts: $(VENV)/development $(MEASURED)/ready ## system calls for each operation, beside nodes without logic (needs perf and root); PICK=whole COMPILED=1
+	@$(MEASURE) bench/counts.py $(if $(PICK),--pick $(PICK))
 
 bench-smoke: $(VENV)/development $(MEASURED)/ready ## a quick throughput measurement; COMPILED=1
 	@$(MEASURE) bench/smoke.py

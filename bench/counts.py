@@ -1,6 +1,7 @@
-"""Counts what all three nodes do for an acknowledged record, in Blumfeld and in the floor (floor.py).
+"""Counts what all three nodes do for one record or operation, in Blumfeld and in the floor (floor.py).
 
     make bench-counts
+    make bench-counts PICK=whole-j      the workloads with these name prefixes
 
 Needs perf and root. Counts drift less than times do, so use them to judge a change to the path of a request.
 """
@@ -17,11 +18,15 @@ import clusters
 import floor
 import toolchain
 import usage
+import whole
 from application import Done
+from floor_apis import OUTPUT, TOPIC
 from results import Figures, number
+from whole import Operations, Whole
 from workloads import ORDINARY, Application
 
-_WORKLOADS = ("app-1-caller", "app-50-callers", "app-100-partitions")
+_WRITES = ("app-1-caller", "app-50-callers", "app-100-partitions")
+_WORKLOADS = (*(each for each in ORDINARY if each.name in _WRITES), *whole.WORKLOADS)
 _RUN_S = 2.5
 _ROUNDS = 3
 #: perf's event -> its column. Most virtual machines cannot count instructions.
@@ -30,11 +35,11 @@ _EVENTS = {
     "context-switches": "context switches",
     "instructions": "instructions",
 }
-_COLUMNS = (*_EVENTS.values(), "CPU us", "records/s")
+_COLUMNS = (*_EVENTS.values(), "CPU us", "per second")
 
 
-def count(pids: Sequence[int], work: Callable[[], Done]) -> Figures:
-    """Return the events of the processes for each record of `work`."""
+def count(pids: Sequence[int], work: Callable[[], Done | Operations]) -> Figures:
+    """Return the events of the processes for each record or operation of `work`."""
     # perf counts for as long as its command runs. `cat` shows that it has started, and ends with its input.
     command = ["perf", "stat", "-x,", "-e", ",".join(_EVENTS), "-p", ",".join(map(str, pids)), "cat"]
     pipe = subprocess.PIPE
@@ -48,16 +53,23 @@ def count(pids: Sequence[int], work: Callable[[], Done]) -> Figures:
         _, output = perf.communicate()
     for value, event in re.findall(r"^(\d+),,([^,]+),", output, re.MULTILINE):
         totals[_EVENTS[event]] = int(value)
-    return {"records/s": done.records / done.seconds} | {name: total / done.records for name, total in totals.items()}
+    units = done.records if isinstance(done, Done) else done.count
+    return {"per second": units / done.seconds} | {name: total / units for name, total in totals.items()}
 
 
-def of_blumfeld(workload: Application, cluster: clusters.Cluster) -> Figures:
+def of_blumfeld(workload: Application | Whole, cluster: clusters.Cluster) -> Figures:
     with workload.prepared(cluster, _RUN_S) as work:
         return count(clusters.pids(cluster), work)
 
 
-def of_floor(workload: Application) -> Figures:
-    with floor.running(workload.partitions) as nodes, workload.connected(nodes, floor.TOPIC, _RUN_S) as work:
+def of_floor(workload: Application | Whole) -> Figures:
+    if isinstance(workload, Application):
+        with floor.running(workload.partitions) as nodes, workload.connected(nodes, TOPIC, _RUN_S) as work:
+            return count(nodes.pids, work)
+    with (
+        floor.running(workload.partitions, is_readable=True, syncs="flush.messages" in workload.config) as nodes,
+        workload.connected(nodes, TOPIC, OUTPUT, _RUN_S) as work,
+    ):
         return count(nodes.pids, work)
 
 
@@ -66,7 +78,12 @@ def _print_row(workload: str, cluster: str, cells: Sequence[str]) -> None:
 
 
 def main() -> None:
-    argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter).parse_args()
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas")
+    beginnings = tuple(parser.parse_args().pick.split(","))
+    picked = [each for each in _WORKLOADS if each.name.startswith(beginnings)]
+    if not picked:
+        parser.error(f"--pick fits none of {', '.join(each.name for each in _WORKLOADS)}")
     if shutil.which("perf") is None:
         sys.exit("cannot count: install perf (Debian: linux-perf)")
     try:
@@ -75,7 +92,7 @@ def main() -> None:
         sys.exit(f"cannot count: {missing}")
     _print_row("", "", _COLUMNS)
     with clusters.blumfeld() as cluster:
-        for workload in (each for each in ORDINARY if each.name in _WORKLOADS):
+        for workload in picked:
             rounds = [(of_blumfeld(workload, cluster), of_floor(workload)) for _ in range(_ROUNDS)]
             for name, runs in zip((cluster.name, "floor"), zip(*rounds, strict=True), strict=True):
                 cells = [number(median(run[each] for run in runs)) if each in runs[0] else "-" for each in _COLUMNS]

@@ -1,12 +1,14 @@
-"""Decides which runs of a workload count: the first rounds in which the JIT compiler is nearly idle."""
+"""Decides which runs of a workload count: the first rounds in which the JIT compiler has done its work."""
 
 import time
 from collections.abc import Callable, Sequence
 from statistics import median
 
-from results import COMPILING, COMPILING_MAX, WARM_UP_S, Figures
+from results import COMPILING, COMPILING_MAX, COST, WARM_UP_S, Figures
 
 LIMIT_S = 600
+#: A run that needs less than this share of the least processor time so far shows that the compiler still gains.
+_FALLING = 0.95
 
 
 def warm_rounds(
@@ -24,8 +26,9 @@ def warm_rounds(
     """
     started_s = now_s()
     for name in clusters:
-        while warm_up(name)[COMPILING] >= COMPILING_MAX and now_s() - started_s < limit_s:
-            pass
+        earlier = [warm_up(name)]
+        while not _is_warm(earlier) and now_s() - started_s < limit_s:
+            earlier.append(warm_up(name))
     last: list[dict[str, Figures]] = []
     while True:
         elapsed_s = now_s() - started_s
@@ -34,3 +37,13 @@ def warm_rounds(
         is_warm = all(median(run[COMPILING] for run in each) < COMPILING_MAX for each in runs.values())
         if len(last) == rounds and (is_warm or last[0][clusters[0]][WARM_UP_S] >= limit_s):
             return runs
+
+
+def _is_warm(runs: Sequence[Figures]) -> bool:
+    """Return whether the compiler was nearly idle in the last run, and the time for an operation no longer falls."""
+    *earlier, last = runs
+    if last[COMPILING] >= COMPILING_MAX:
+        return False
+    if COST not in last or not any(run[COMPILING] for run in runs):
+        return True
+    return bool(earlier) and last[COST] >= _FALLING * min(run[COST] for run in earlier)

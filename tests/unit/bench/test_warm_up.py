@@ -1,7 +1,7 @@
-"""Which runs count depends on the compiler's share and on the time limit alone."""
+"""Which runs count depends on the compiler's work and on the time limit alone."""
 
 import pytest
-from results import COMPILING, WARM_UP_S
+from results import COMPILING, COST, WARM_UP_S
 from warm_up import warm_rounds
 
 
@@ -27,6 +27,18 @@ def test_the_first_three_rounds_count_that_are_warm_or_past_the_limit(percentage
     rounds = warm_rounds(["a"], lambda _: run("w"), lambda _: run("m"), 3, limit_s, lambda: 10 * len(made))["a"]
     assert "".join(made) == runs
     assert [each[WARM_UP_S] for each in rounds] == [10 * number for number in range(len(runs))][-3:]
+
+
+@pytest.mark.parametrize(("share", "costs", "count"), [(0, [9], 1), (0.01, [9, 9], 2), (0.01, [9, 8, 7, 6.9], 4)])
+def test_a_cluster_with_a_compiler_warms_up_until_its_processor_time_stops_falling(share, costs, count):
+    made = []
+
+    def warm_up(_name):
+        made.append({COMPILING: share, COST: costs[len(made)]})
+        return made[-1]
+
+    warm_rounds(["a"], warm_up, lambda _: {COMPILING: share}, 3, 600, lambda: 0)
+    assert len(made) == count
 
 
 def test_the_clusters_take_turns_and_the_same_rounds_count_for_both():
