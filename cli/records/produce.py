@@ -1,6 +1,5 @@
 """`blumfeld produce`: lines, JSON documents or CSV rows become records."""
 
-from functools import partial
 from typing import IO
 
 import click
@@ -144,7 +143,7 @@ def produce(
     """
     from cli.records import run_produce
     from tools.files.documents import CsvSplitter, JsonSplitter
-    from tools.files.input_records import exported_record, value_record
+    from tools.files.input_records import record_converter
 
     given = [name for name in FORMATS_OF if click.get_current_context().params[name]]
     if style is None and (style := format_of(str(getattr(source, "name", "")), given)) != "lines" and not quiet:
@@ -197,9 +196,7 @@ def produce(
             splitter=CsvSplitter(delimiter, skip_lines, set(json_column), set_types)
             if style == "csv"
             else JsonSplitter(array or None),
-            to_record=partial(exported_record, keeps_partition=keep_partitions, encoded=encoded)
-            if style == "json"
-            else partial(value_record, key_field=key_field, encoded=encoded),
+            to_record=record_converter(style, key_field=key_field, encoded=encoded, keeps_partition=keep_partitions),
             encoding=encoding,
         )
     record_input = run_produce.Input(source=source, documents=documents, records_per_second=rate)

@@ -23,7 +23,7 @@ from cluster.former_names import add_former_names
 from cluster.host.clock import SystemClock
 from tools.files.documents import BadLine, CsvSplitter, Document, JsonSplitter
 from tools.files.formats import ESCAPED_SIZE_FACTOR
-from tools.files.input_records import InputRecord
+from tools.files.input_records import InputRecord, read_records
 
 _PROGRESS_INTERVAL_MS: Final = 500
 _CHECK_INTERVAL_S: Final = 0.5
@@ -118,20 +118,11 @@ class DocumentFormat:
                 is_long = _SHORT_DOCUMENT_CHARS < unfinished <= chars_max - len(held)
                 if not held or (text is not None and is_long and len(held) < unfinished):
                     continue
-                yield map(self._record, splitter.feed(held, is_last=False))
+                yield read_records(splitter, self.to_record, held, size_bytes_max, is_last=False)
                 held = ""
-                if len(splitter.rest) > chars_max:
-                    limit = f"max.request.size={size_bytes_max}"
-                    raise ValueError(f"the record is malformed, or larger than {limit}{splitter.advice()}")
         except ValueError as error:
             raise BadLine(splitter.line, str(error)) from None
-        yield map(self._record, splitter.feed(held, is_last=True))
-
-    def _record(self, document: Document) -> InputRecord:
-        try:
-            return self.to_record(document)
-        except (ValueError, RecursionError) as error:
-            raise BadLine(document.line, str(error)) from None
+        yield read_records(splitter, self.to_record, held, size_bytes_max, is_last=True)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -406,6 +397,8 @@ async def _send_all(
             progress.report()
             if producer.counters.first_error is not None:
                 return
+        for warning in given_input.documents.splitter.warnings() if given_input.documents else ():
+            progress.warn(warning)
         await committer.end()
     except BadLine as error:
         raise CommandFailed(str(error)) from None

@@ -20,6 +20,11 @@ _UNFINISHED_NAME: Final = re.compile(r'"(?:[^"\\\n]|\\.)*+(?:\\|"[ \t\r\n]*+:?[ 
 _WRAPPED_ARRAY: Final = re.compile(r'\{[^\[\]]*?"([^"\\]{1,80})"\s*:\s*\[')
 _WRAPPER_CHARS_MAX: Final = 4096
 _DELIMITERS: Final = "\t;,|"
+#: How people and spreadsheets label a row of totals.
+_TOTAL: Final = re.compile(
+    r"((grand|sub)[ -]?)?total[es]?|total g[eé]n[eé]ral|totaal|sum(me|m?a)?|gesamt(summe|ergebnis)?|ergebnis|итого?|合[计計]",
+    re.IGNORECASE,
+)
 _HEADER_ADVICE: Final = "the first row must name the columns; see --skip-lines and --delimiter"
 
 
@@ -90,6 +95,10 @@ class JsonSplitter:
         if self._path or self._is_array or not (found := _WRAPPED_ARRAY.match(self.rest[:_WRAPPER_CHARS_MAX])):
             return ""
         return f" -> to send each element of an array in it, name the array's path, such as --array {found[1]}"
+
+    def warnings(self) -> list[str]:
+        """JSON has no document that is probably not meant as a record."""
+        return []
 
     def feed(self, text: str, *, is_last: bool) -> Iterator[Document]:
         """Raises BadLine."""
@@ -221,6 +230,9 @@ class CsvSplitter:
         self._names: list[str] = []
         #: Whether the header has a space after each delimiter. Such spaces are then not part of the cells.
         self._is_spaced = False
+        #: The number of rows below the header, and the line and the cells of the latest.
+        self._rows = 0
+        self._last_row: tuple[int, list[str]] = (0, [])
         # The caller limits `rest` instead.
         csv.field_size_limit(2**31 - 1)
 
@@ -251,6 +263,14 @@ class CsvSplitter:
         """Return the likely cure for an unfinished row that is too large, or nothing."""
         return " -> close its quotation mark" if '"' in self.rest else ""
 
+    def warnings(self) -> list[str]:
+        """After the last piece, name a row that is probably not meant as a record."""
+        line, cells = self._last_row
+        label = next(filter(None, map(str.strip, cells)), "")
+        if self._rows < 2 or not _TOTAL.fullmatch(label.rstrip(": ")):
+            return []
+        return [f"line {line:,} begins with {label[:40]!r}, and is a record too -> if the row holds totals, remove it"]
+
     def _precedes_header(self, line: str) -> bool:
         if named := _EXCEL_DELIMITER.fullmatch(line):
             self._delimiter = self._delimiter or named[1]
@@ -267,6 +287,7 @@ class CsvSplitter:
         width = len(self._names)
         if len(cells) < width or any(cells[width:]):
             raise BadLine(self.line, f"the header has {width} columns and this row {len(cells)} -> {_HEADER_ADVICE}")
+        self._rows, self._last_row = self._rows + 1, (self.line, cells)
         content: dict[str, Any] = dict(zip(self._names, cells, strict=False))
         for name in self._json_columns:
             try:

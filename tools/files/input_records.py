@@ -2,10 +2,12 @@
 
 import base64
 import json
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
 from typing import Any, Final, NamedTuple
 
-from tools.files.documents import Document, Number, dump
+from tools.files.documents import BadLine, CsvSplitter, Document, JsonSplitter, Number, dump
+from tools.files.formats import ESCAPED_SIZE_FACTOR
 from tools.reports.record_filter import field_at
 
 _FIELDS: Final = frozenset(
@@ -27,6 +29,34 @@ class InputRecord(NamedTuple):
     headers: tuple[tuple[str, bytes | None], ...] = ()
     timestamp_ms: int | None = None
     partition: int | None = None
+
+
+def read_records(
+    splitter: JsonSplitter | CsvSplitter,
+    to_record: Callable[[Document], InputRecord],
+    text: str,
+    size_bytes_max: int,
+    *,
+    is_last: bool,
+) -> Iterator[InputRecord]:
+    """Yield the records that the next piece of text completes, and limit the unfinished one. Raises BadLine."""
+    for document in splitter.feed(text, is_last=is_last):
+        try:
+            yield to_record(document)
+        except (ValueError, RecursionError) as error:
+            raise BadLine(document.line, str(error)) from None
+    if len(splitter.rest) > ESCAPED_SIZE_FACTOR * size_bytes_max:
+        limit = f"max.request.size={size_bytes_max}"
+        raise BadLine(splitter.line, f"the record is malformed, or larger than {limit}{splitter.advice()}")
+
+
+def record_converter(
+    format: str, *, key_field: str | None, encoded: Collection[str], keeps_partition: bool = False
+) -> Callable[[Document], InputRecord]:
+    """Return the function that turns a document of this format into a record, or raises ValueError."""
+    if format == "json":
+        return partial(exported_record, keeps_partition=keeps_partition, encoded=encoded)
+    return partial(value_record, key_field=key_field, encoded=encoded)
 
 
 def value_record(document: Document, *, key_field: str | None, encoded: Collection[str]) -> InputRecord:

@@ -265,3 +265,21 @@ def test_csv_takes_its_types_from_the_schema(schema):
     assert {"tip": None} | value == {"id": 7, "zip": "123", "paid": True, "tip": None, "tags": [1]}
     with pytest.raises(ValueError, match="id"):
         codec.encode_json(bad.text.encode())
+
+
+@pytest.mark.parametrize(
+    ("rows", "line"),
+    [
+        ("a,1\nb,2\nTotal,3\n,\n", 4),
+        ('"a\nb",1\n, Grand total: ', 4),
+        ("a,1\nSUMME,1", 3),
+        ("total,1\n", None),
+        ("a,1\ntotal,1\nb,2\n", None),
+        ("a,1\nTotal Recall,2\n", None),
+    ],
+)
+def test_a_last_row_of_totals_is_sent_with_a_warning(fake, run, rows, line):
+    fake.add_topic("t")
+    result = run("produce", "t", "--format", "csv", given="item,cents\n" + rows)
+    warnings = [each.partition(" begins with ")[0] for each in result.stderr.splitlines()[:-1]]
+    assert (result.exit_code, warnings) == (0, [f"line {line}"] if line else [])
