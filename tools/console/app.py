@@ -74,6 +74,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "file/check"): file_loads.check,
     ("POST", "file/load"): file_loads.load,
     ("POST", "scan/advance"): summaries.advance,
+    ("POST", "scan/interrupt"): summaries.interrupt,
     ("POST", "scan/stop"): summaries.stop,
     ("GET", "replay/value"): replays.value_text,
     ("POST", "replay/preview"): replays.preview,

@@ -4,8 +4,7 @@ import asyncio
 import base64
 import codecs
 from collections import Counter
-from collections.abc import Callable, Iterator
-from functools import partial
+from collections.abc import Coroutine, Iterator
 from typing import Any, Final
 
 from client.config import producer_config
@@ -19,9 +18,9 @@ from tools.console.records import partition_count, producer_settings
 from tools.console.scans import Steps
 from tools.console.session import Session
 from tools.files.column_types import ColumnTypes
-from tools.files.documents import BadLine, CsvSplitter, Document, JsonSplitter
-from tools.files.formats import ESCAPED_SIZE_FACTOR, FORMATS, FORMATS_OF, format_of
-from tools.files.input_records import InputRecord, exported_record, value_record
+from tools.files.documents import BadLine, CsvSplitter, JsonSplitter
+from tools.files.formats import FORMATS, FORMATS_OF, format_of
+from tools.files.input_records import InputRecord, read_records, record_converter
 from tools.files.text import LineSplitter, Utf8Converter
 from tools.http.arguments import Arguments, BadRequest
 from tools.search.columns import split_paths
@@ -32,6 +31,8 @@ _OPTIONS: Final = {"key_field": "a key field", "array": "an array's path", "json
 _BATCH_BYTES_MAX: Final = 2**20
 _BATCH_RECORDS_MAX: Final = 1000
 _SHOWN_BYTES_MAX: Final = 300
+#: How long an interrupted load waits for outstanding acknowledgements.
+_INTERRUPTED_FLUSH_MS: Final = 1000
 
 
 class _FileReader:
@@ -61,11 +62,8 @@ class _FileReader:
         if self.format == "csv":
             types = _column_types(session, f"{topic}-value").apply if "value" in self._encoders else None
             self._splitter = CsvSplitter(json_columns=split_paths(arguments.text("json_column", "")), set_types=types)
-        self._to_record: Callable[[Document], InputRecord] = (
-            partial(exported_record, keeps_partition=False, encoded=self._encoders)
-            if self.format == "json"
-            else partial(value_record, key_field=arguments.text("key_field", "") or None, encoded=self._encoders)
-        )
+        key_field = arguments.text("key_field", "") or None
+        self._to_record = record_converter(self.format, key_field=key_field, encoded=self._encoders)
 
     def batches(self, piece: bytes, *, is_last: bool) -> Iterator[list[InputRecord]]:
         """Raises BadLine."""
@@ -93,10 +91,11 @@ class _FileReader:
             yield batch
 
     def notes(self) -> list[str]:
-        return self.warnings + [
+        doubts = [
             f"{doubt}: {count(self._doubted[doubt], 'line')}, from line {line:,} on"
             for doubt, line in self._first_doubted.items()
         ]
+        return self.warnings + doubts + self._splitter.warnings()
 
     def _line_records(self, data: bytes, is_last: bool) -> Iterator[InputRecord]:
         for line in self._lines.feed(data, is_last=is_last):
@@ -110,10 +109,8 @@ class _FileReader:
             raise ValueError(f"the record is larger than max.request.size={self._size_bytes_max}")
 
     def _document_records(self, data: bytes, is_last: bool) -> Iterator[InputRecord]:
-        yield from map(self._to_record, self._splitter.feed(self._decoder.decode(data, is_last), is_last=is_last))
-        if len(self._splitter.rest) > ESCAPED_SIZE_FACTOR * self._size_bytes_max:
-            limit = f"max.request.size={self._size_bytes_max}"
-            raise ValueError(f"the record is malformed, or larger than {limit}{self._splitter.advice()}")
+        text = self._decoder.decode(data, is_last)
+        return read_records(self._splitter, self._to_record, text, self._size_bytes_max, is_last=is_last)
 
     def _encode(self, field: str, data: bytes | None, line: int) -> bytes | None:
         try:
@@ -139,15 +136,20 @@ def _column_types(session: Session, subject: str) -> ColumnTypes:
 
 async def check(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Start a scan that reads a file as `load` does, but sends nothing. Its result has the `format` and the `first`."""
-    return await session.scans.start(_steps(session, arguments, sends=False))
+    return await _start(session, arguments, sends=False)
 
 
 async def load(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Start a scan that sends the records of a file. Each further step takes a `piece` in Base64, and `is_last`."""
-    return await session.scans.start(_steps(session, arguments, sends=True))
+    return await _start(session, arguments, sends=True)
 
 
-async def _steps(session: Session, arguments: Arguments, *, sends: bool) -> Steps:
+async def _start(session: Session, arguments: Arguments, *, sends: bool) -> dict[str, Any]:
+    interrupted = asyncio.Event()
+    return await session.scans.start(_steps(session, arguments, interrupted, sends=sends), interrupted)
+
+
+async def _steps(session: Session, arguments: Arguments, interrupted: asyncio.Event, *, sends: bool) -> Steps:
     topic, settings = arguments.text("topic"), producer_settings(session)
     config = producer_config(settings)
     await partition_count(session, topic)
@@ -162,23 +164,53 @@ async def _steps(session: Session, arguments: Arguments, *, sends: bool) -> Step
         def progress() -> dict[str, Any]:
             return {"progress": f"read {count(records, 'record')}", "sent": producer.counters.acknowledged}
 
+        async def take(batches: Iterator[list[InputRecord]]) -> None:
+            nonlocal records
+            while batch := await asyncio.to_thread(next, batches, None):
+                records += len(batch)
+                if sends:
+                    await _send(producer, topic, batch)
+
         while not is_last:
             step = yield progress()
             assert step is not None, "each step but the first has a request"
             is_last = step.flag("is_last")
-            batches = reader.batches(_piece_of(step), is_last=is_last)
             try:
-                while batch := await asyncio.to_thread(next, batches, None):
-                    records += len(batch)
-                    if sends:
-                        await _send(producer, topic, batch)
+                is_taken = await _unless(interrupted, take(reader.batches(_piece_of(step), is_last=is_last)))
             except (BadLine, KafkaError) as error:
                 await producer.flush()
                 raise BadRequest(_describe(session, error, producer.counters.acknowledged)) from None
+            if not is_taken:
+                notes = await _abandon(session, producer)
+                yield progress() | {"notes": notes}
+                raise BadRequest("the scan was stopped -> start it again")
     first = reader.first
     shown = first and {field: bytes_view(getattr(first, field), _SHOWN_BYTES_MAX) for field in ("key", "value")}
     result = {"is_done": True, "format": reader.format, "records": records, "first": shown}
     yield progress() | result | {"notes": reader.notes()}
+
+
+async def _unless(interrupted: asyncio.Event, work: Coroutine[Any, Any, None]) -> bool:
+    """Run `work`, and return whether it has ended before the interrupt."""
+    working, waiting = asyncio.create_task(work), asyncio.create_task(interrupted.wait())
+    try:
+        done, _ = await asyncio.wait((working, waiting), return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        working.cancel()
+        waiting.cancel()
+    if working in done:
+        working.result()
+    return working in done
+
+
+async def _abandon(session: Session, producer: Producer) -> list[str]:
+    """Close the producer after a short wait, and return a note on the records that are not acknowledged."""
+    trouble = producer.trouble
+    await producer.close(timeout_ms=_INTERRUPTED_FLUSH_MS)
+    if not producer.counters.failed:
+        return []
+    cause = "" if trouble is None else f": {session.format_error(trouble)}"
+    return [f"the topic may also have {count(producer.counters.failed, 'record')} without an acknowledgement{cause}"]
 
 
 def _piece_of(arguments: Arguments) -> bytes:

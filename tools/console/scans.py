@@ -5,6 +5,7 @@ import secrets
 import time
 from collections.abc import AsyncGenerator
 from typing import Any, Final
+from weakref import WeakValueDictionary
 
 from tools.http.arguments import Arguments, BadRequest
 
@@ -39,12 +40,17 @@ class Scans:
         self._waiting: dict[str, tuple[Steps, asyncio.TimerHandle]] = {}
         self._running = 0
         self._closing: set[asyncio.Task[None]] = set()
+        #: An entry lasts as long as the steps that wait for its event.
+        self._interrupts: WeakValueDictionary[str, asyncio.Event] = WeakValueDictionary()
 
-    async def start(self, steps: Steps) -> dict[str, Any]:
-        """Return the first step. Unless that is the last, `scan` names the scan for `advance` and `stop`."""
+    async def start(self, steps: Steps, interrupted: asyncio.Event | None = None) -> dict[str, Any]:
+        """Return the first step. Unless that is the last, `scan` names the scan for the other methods."""
         if len(self._waiting) + self._running >= SCANS_MAX:
             raise BadRequest(f"{SCANS_MAX} scans are running -> stop one, or try again in {IDLE_S:.0f} s")
-        return await self._step(secrets.token_hex(16), steps, None)
+        name = secrets.token_hex(16)
+        if interrupted is not None:
+            self._interrupts[name] = interrupted
+        return await self._step(name, steps, None)
 
     async def advance(self, name: str, arguments: Arguments | None = None) -> dict[str, Any]:
         if name not in self._waiting:
@@ -52,6 +58,11 @@ class Scans:
         steps, timer = self._waiting.pop(name)
         timer.cancel()
         return await self._step(name, steps, arguments)
+
+    def interrupt(self, name: str) -> None:
+        """Ask the running or the next step to end early. A scan that was started without an event finishes its step."""
+        if (interrupted := self._interrupts.get(name)) is not None:
+            interrupted.set()
 
     def stop(self, name: str) -> None:
         if name in self._waiting:

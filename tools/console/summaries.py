@@ -99,6 +99,11 @@ async def advance(session: Session, arguments: Arguments) -> dict[str, Any]:
     return await session.scans.advance(arguments.text("scan"), arguments)
 
 
+async def interrupt(session: Session, arguments: Arguments) -> dict[str, Any]:
+    session.scans.interrupt(arguments.text("scan"))
+    return {}
+
+
 async def stop(session: Session, arguments: Arguments) -> dict[str, Any]:
     session.scans.stop(arguments.text("scan"))
     return {}

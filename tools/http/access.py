@@ -18,6 +18,7 @@ _READING_POSTS: Final = (
     "/api/replay/preview",
     # A read-only console starts no scan that writes.
     "/api/scan/advance",
+    "/api/scan/interrupt",
     "/api/scan/stop",
     "/api/subject/check",
 )

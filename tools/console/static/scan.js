@@ -11,9 +11,16 @@ import { notice } from "./widgets.js";
  */
 export async function runScan(path, body, signal, onStep = () => {}, next = () => {}) {
   let step = await post(path, body);
-  while (!step.is_done && !signal?.aborted) {
-    onStep(step);
-    step = await post("scan/advance", { ...(await next()), scan: step.scan });
+  // A step may wait long for a broker. If the interrupt fails, the step ends by its own timeout.
+  const interrupt = () => post("scan/interrupt", { scan: step.scan }).catch(() => {});
+  signal?.addEventListener("abort", interrupt);
+  try {
+    while (!step.is_done && !signal?.aborted) {
+      onStep(step);
+      step = await post("scan/advance", { ...(await next()), scan: step.scan });
+    }
+  } finally {
+    signal?.removeEventListener("abort", interrupt);
   }
   onStep(step);
   if (step.is_done) return step;

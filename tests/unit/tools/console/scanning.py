@@ -11,11 +11,19 @@ from tools.target import Target
 
 
 @asynccontextmanager
-async def console(**settings):
-    """Yield a fake cluster, and a function that returns all steps of a scan. `steps` has their further arguments."""
+async def fake_session(**settings):
+    """Yield a fake cluster, and the running session of its console."""
     async with FakeCluster(1) as fake:
         target = Target(bootstrap_servers=fake.bootstrap_servers, timeout_ms=60_000, settings=settings)
         session = Session(RegistryTarget(target=target))
+        async with session.running():
+            yield fake, session
+
+
+@asynccontextmanager
+async def console(**settings):
+    """Yield a fake cluster, and a function that returns all steps of a scan. `steps` has their further arguments."""
+    async with fake_session(**settings) as (fake, session):
 
         async def scan(route, steps=(), **arguments):
             results, further = [await ROUTES["POST", route](session, Arguments(arguments))], iter(steps)
@@ -24,5 +32,4 @@ async def console(**settings):
                 results.append(await ROUTES["POST", "scan/advance"](session, step))
             return results
 
-        async with session.running():
-            yield fake, scan
+        yield fake, scan

@@ -9,8 +9,10 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.produce import PRODUCE
 from tests.unit.client.fake_cluster import answer_produce
 from tests.unit.client.producer.test_producer import refusal
-from tests.unit.tools.console.scanning import console
-from tools.http.arguments import BadRequest
+from tests.unit.tools.console.scanning import console, fake_session
+from tools.console import file_loads
+from tools.console.app import ROUTES
+from tools.http.arguments import Arguments, BadRequest
 
 RECORDS = [(b"7", '{"id":7,"city":"Köln"}'.encode()), (b"8", b'{"id":8,"city":"a\\nb"}')]
 CSV = 'id;city\r\n7;Köln\r\n8;"a\nb"'
@@ -111,3 +113,39 @@ def test_a_refused_record_ends_the_load():
 
     message, written = run("file/load", b"1\n2\n", 2, refuse)
     assert ("TOPIC_AUTHORIZATION_FAILED" in message, written) == (True, [])
+
+
+def test_a_check_warns_of_a_row_of_totals():
+    [note] = run("file/check", b"item,cents\na,1\nb,2\nTotal,3\n", 5, name="a.csv")[0]["notes"]
+    assert note.startswith("line 4 begins with 'Total'")
+
+
+def test_an_interrupt_ends_a_step_that_waits_for_a_leader_and_counts_its_records(monkeypatch):
+    monkeypatch.setattr(file_loads, "_INTERRUPTED_FLUSH_MS", 10)
+
+    async def main():
+        async with fake_session() as (fake, session):
+
+            def post(route, **arguments):
+                return ROUTES["POST", route](session, Arguments(arguments))
+
+            def lose_leader(broker, request):
+                log.leader = -1
+                is_waiting.set()
+                return refusal(ErrorCode.NOT_LEADER_OR_FOLLOWER)(broker, request)
+
+            log, is_waiting = fake.add_topic("t").logs[0], asyncio.Event()
+            fake.script(PRODUCE, answer_produce, lose_leader)
+            scan, piece = (await post("file/load", topic="t"))["scan"], base64.b64encode(b"1\n2\n").decode()
+            await post("scan/advance", scan=scan, piece=piece)
+            step = asyncio.ensure_future(post("scan/advance", scan=scan, piece=piece, is_last=True))
+            await is_waiting.wait()
+            await post("scan/interrupt", scan=scan)
+            await step
+            with pytest.raises(BadRequest, match="was stopped"):
+                await post("scan/advance", scan=scan, piece=piece)
+            return step.result()
+
+    step = asyncio.run(main())
+    assert (step["is_done"], step["sent"]) == (False, 2)
+    assert step["notes"][0].startswith("the topic may also have 2 records without an acknowledgement")

@@ -8,6 +8,6 @@ def test_only_reads_and_searches_are_served():
     policy, headers = AccessPolicy(read_only=True), {"host": "127.0.0.1", "content-type": "application/json"}
     served = {(method, path) for method, path in ROUTES if policy.check(method, f"/api/{path}", headers) is None}
     searches = [f"records/{name}" for name in ("search", "export", "export-all", "count", "latest", "find")]
-    others = ["replay/preview", "scan/advance", "scan/stop", "subject/check"]
+    others = ["replay/preview", "scan/advance", "scan/interrupt", "scan/stop", "subject/check"]
     reading_posts = {("POST", path) for path in searches + others}
     assert served == {route for route in ROUTES if route[0] == "GET"} | reading_posts
