@@ -538,7 +538,7 @@ def test_a_compacted_topic_is_a_table_with_histories_and_its_use_is_listed(lab, 
     expect(page.get_by_role("row", name="604800000 7 days")).to_be_visible()
     expect(page.locator("tbody tr")).to_have_count(2)
     page.get_by_role("link", name="Topics", exact=True).first.click()
-    row = page.get_by_role("row", name=re.compile(r"^users 1 3 2 hours ago \S+ compacted mailer"))
+    row = page.get_by_role("row", name=re.compile(r"^users 1 3 5 2 hours ago \S+ compacted mailer"))
     row.get_by_role("link", name="mailer").click()
     page.get_by_role("row", name="users/0 2 5 3 2 hours").get_by_role("link", name="2", exact=True).click()
     expect(page.locator(".record").first).to_contain_text("0 @ 2")
@@ -565,6 +565,8 @@ def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, pag
         expect(page.get_by_text("in partition 1 cannot be read, because there is no leader")).to_be_visible()
         expect(page.locator(".record")).to_have_count(2)
         assert "no leader" in console.post("records/search", 400, topic="single", partition=1)["error"]
+        page.goto(f"{console.url}#/topics")
+        expect(page.get_by_role("row", name="single 3 1 unknown")).to_be_visible()
         page.goto(f"{console.url}#/groups/singles")
         expect(stat(page, "Lag")).to_have_text("at least 1")
         expect(page.get_by_text("The end offset of single/1 is unknown")).to_be_visible()

@@ -1,10 +1,13 @@
 """The API of the topic pages: list, describe, create, change and delete."""
 
+import asyncio
+from collections.abc import Sequence
 from dataclasses import asdict
-from itertools import chain, groupby, islice
+from itertools import groupby
 from typing import Any, Final
 
 from client.admin.admin import (
+    Admin,
     AlterOperation,
     ConfigChange,
     ConfigResource,
@@ -15,7 +18,7 @@ from client.admin.admin import (
 from client.admin.health import PartitionState
 from client.admin.topic_defaults import with_safe_min_isr
 from client.network.metadata import NO_LEADER
-from client.offsets import EARLIEST, MAX_TIMESTAMP
+from client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp
 from client.wording import count, join_ids
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -31,7 +34,7 @@ from tools.reports.topics import describe_topic_view
 _DECISIONS_SHOWN: Final = 50
 _RETENTION_KEYS: Final = ("cleanup.policy", "retention.ms", "retention.bytes")
 _OFFSETS_TIMEOUT_MS: Final = 1500
-#: `activity` looks at this many topics, and for the last write at this many partitions.
+#: `activity` looks at this many topics, and at the offsets of this many partitions.
 _ACTIVE_TOPICS_MAX: Final = 50
 _ACTIVE_PARTITIONS_MAX: Final = 2000
 
@@ -66,30 +69,52 @@ async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def activity(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Return the newest timestamp and the retention of the topics in `names`, which has commas between them."""
-    admin, names = await session.reachable_admin(), arguments.text("names").split(",")[:_ACTIVE_TOPICS_MAX]
+    """Return the size in records, the newest timestamp and the retention of the topics in `names`, a comma list.
+
+    `records_max` is an upper bound, as no request counts the offsets that compaction and transactions leave without a
+    record. If it is None, `uncounted` has the reason.
+    """
+    admin, names = await session.reachable_admin(), set(arguments.text("names").split(",")[:_ACTIVE_TOPICS_MAX])
     snapshot = session.monitor.snapshot
-    keys = {
-        topic.name: [TopicPartition(topic.name, number) for number in topic.partitions]
-        for topic in (snapshot.health.topics if snapshot else ())
-        if topic.name in names
-    }
-    wanted = dict.fromkeys(islice(chain(*sorted(keys.values(), key=len)), _ACTIVE_PARTITIONS_MAX), MAX_TIMESTAMP)
-    found = await admin.list_offsets(wanted, timeout_ms=_OFFSETS_TIMEOUT_MS)
+    listed = [topic for topic in (snapshot.health.topics if snapshot else ()) if topic.name in names]
+    keys: dict[str, list[TopicPartition]] = {}
+    uncounted, wanted = {}, list[TopicPartition]()
+    for topic in sorted(listed, key=lambda each: len(each.partitions)):
+        keys[topic.name] = [TopicPartition(topic.name, number) for number in topic.partitions]
+        if any(each.leader_id == NO_LEADER for each in topic.partitions.values()):
+            uncounted[topic.name] = "no leader"
+        elif len(wanted) + len(topic.partitions) > _ACTIVE_PARTITIONS_MAX:
+            uncounted[topic.name] = "too many partitions"
+        else:
+            wanted += keys[topic.name]
+    # The starts are read before the ends, so that the bound also holds while records come and go.
+    starts = await _offsets(admin, wanted, EARLIEST)
+    ends, newest = await asyncio.gather(*(_offsets(admin, list(starts), each) for each in (LATEST, MAX_TIMESTAMP)))
     resources = [ConfigResource(ResourceType.TOPIC, name) for name in keys]
     topics = []
     for resource, entries in (await admin.describe_configs(resources, names=_RETENTION_KEYS)).items():
-        results = [found.get(key) for key in keys[resource.name]]
-        times_ms = [each.timestamp for each in results if each is not None and not isinstance(each, KafkaError)]
+        own = keys[resource.name]
+        counts = [max(0, ends[key].offset - starts[key].offset) for key in own if key in ends]
+        times_ms = [newest[key].timestamp for key in own if key in newest]
         topics.append(
             {
                 "name": resource.name,
+                "records_max": sum(counts) if len(counts) == len(own) else None,
+                "uncounted": None if len(counts) == len(own) else uncounted.get(resource.name, "no offsets"),
                 # -1 stands for no record with a timestamp, and None for unknown.
-                "newest_ms": max(times_ms, default=-1) if len(times_ms) == len(results) else None,
+                "newest_ms": max(times_ms, default=-1) if len(times_ms) == len(own) else None,
                 "retention": {} if isinstance(entries, KafkaError) else {each.name: each.value for each in entries},
             }
         )
     return {"topics": topics}
+
+
+async def _offsets(
+    admin: Admin, keys: Sequence[TopicPartition], timestamp: int
+) -> dict[TopicPartition, OffsetAndTimestamp]:
+    """Look up offsets with a short timeout, and leave out the partitions that fail."""
+    found = await admin.list_offsets(dict.fromkeys(keys, timestamp), timeout_ms=_OFFSETS_TIMEOUT_MS)
+    return {key: each for key, each in found.items() if not isinstance(each, KafkaError)}
 
 
 async def partitions(session: Session, arguments: Arguments) -> dict[str, Any] | None:
@@ -99,9 +124,8 @@ async def partitions(session: Session, arguments: Arguments) -> dict[str, Any] |
         return None
     page = partition_page(snapshot, arguments, is_stale=monitor.error is not None)
     led = [TopicPartition(name, row.partition) for row in snapshot.partitions if row.topic == name and row.leader >= 0]
-    wanted = dict.fromkeys(led if monitor.error is None else (), EARLIEST)
-    found = await session.admin.list_offsets(wanted, timeout_ms=_OFFSETS_TIMEOUT_MS)
-    starts = {key: each.offset for key, each in found.items() if not isinstance(each, KafkaError)}
+    found = await _offsets(session.admin, led if monitor.error is None else (), EARLIEST)
+    starts = {key: each.offset for key, each in found.items()}
     for row in page["rows"]:
         row["log_start_offset"] = starts.get(TopicPartition(name, row["partition"]))
     ends = snapshot.high_watermarks

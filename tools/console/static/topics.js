@@ -43,6 +43,7 @@ const COLUMNS = [
   "Name",
   "~#Partitions",
   "~#Replicas",
+  "~#Records, at most",
   "~#Last write",
   "~#Records/s",
   "~Retention",
@@ -50,6 +51,14 @@ const COLUMNS = [
   "#Size of one replica",
   "State",
 ];
+const COUNT_LEGEND =
+  "Records are counted as end offsets minus start offsets. A topic that is compacted or has transactions holds fewer. The number is unknown while a partition has no leader.";
+/** Why a topic has no count -> the cell and its explanation. */
+const UNCOUNTED = {
+  "no leader": ["unknown", "A partition has no leader."],
+  "no offsets": ["unknown", "A leader did not report its offsets."],
+  "too many partitions": ["not counted", "The listed topics have too many partitions. See the topic's Partitions tab."],
+};
 const TABS = {
   records: recordsTab,
   latest: latestTab,
@@ -129,6 +138,7 @@ export function topicsPage({ show, guard, signal }) {
       [link("topics", topic.name), topic.name === SCHEMAS_TOPIC && [" ", pill("schema registry")]],
       format.number(topic.partitions),
       topic.replicas,
+      recordCount(activity.get(topic.name)),
       lastWrite(activity.get(topic.name)),
       format.number(rateOf(topic)),
       retention(activity.get(topic.name)),
@@ -161,9 +171,16 @@ export function topicsPage({ show, guard, signal }) {
           ? table(COLUMNS, rows, order)
           : empty("No topics", query.filter ? "Change the filter." : "The cluster has none yet."),
         pager({ page: query.page, page_size: PAGE_SIZE, total: matches.length }, (page) => render({ page })),
+        rows.length > 0 && h("p.legend.secondary", COUNT_LEGEND),
       ),
     );
   }
+}
+
+function recordCount({ records_max: recordsMax, uncounted } = {}) {
+  if (!uncounted) return format.number(recordsMax);
+  const [text, title] = UNCOUNTED[uncounted];
+  return h("span.muted", { title }, text);
 }
 
 function lastWrite({ newest_ms: newestMs } = {}) {
