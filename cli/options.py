@@ -7,7 +7,7 @@ import math
 import os
 import socket
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -209,11 +209,7 @@ def _resolve_target(
             directory = find_temporary_cluster(local[0], Path(tempfile.gettempdir()), os.getuid())
     click.get_current_context().meta[LOCAL_DIRECTORY_KEY] = directory
     if from_file is None:
-        from_file = {}
-        if directory is not None and (directory / CLIENT_FILE).exists():
-            from_file = read_client_file(directory / CLIENT_FILE)
-            if not any(key.startswith("ssl.truststore.") for key in settings):
-                from_file = with_live_authorities(from_file, directory)
+        from_file = {} if directory is None else read_local_client_file(directory, settings)
     other_settings = {key: value for key, value in settings.items() if key != "bootstrap.servers"}
     return Target(bootstrap_servers=servers, timeout_ms=timeout_ms, settings=other_settings, file_settings=from_file)
 
@@ -237,24 +233,31 @@ def _is_listening(server: str) -> bool:
         return False
 
 
-def read_client_file(path: Path) -> dict[str, str]:
-    """Read a client properties file, which may mix producer, consumer and admin settings.
+def read_local_client_file(directory: Path, overridden: Collection[str] = ()) -> dict[str, str]:
+    """Return the client settings of a local cluster. `overridden` are the keys of -X. Raises click.BadParameter."""
+    if not (directory / CLIENT_FILE).exists():
+        return {}
+    settings = read_client_file(directory / CLIENT_FILE)
+    has_trust_store = any(key.startswith("ssl.truststore.") for key in overridden)
+    return settings if has_trust_store else with_live_authorities(settings, directory)
+
+
+def read_client_file(path: Path, option: str = "--command-config", other_keys: Collection[str] = ()) -> dict[str, str]:
+    """Read a client properties file, which may mix producer, consumer and admin settings, and have `other_keys`.
 
     Raises click.BadParameter if the file is unreadable or has an unknown key.
     """
     try:
         values = parse_properties(path.read_bytes(), str(path))
     except OSError as error:
-        raise click.BadParameter(f"{path} cannot be read: {error.strerror}", param_hint="--command-config") from None
+        raise click.BadParameter(f"{path} cannot be read: {error.strerror}", param_hint=option) from None
     except ConfigError as error:
-        raise click.BadParameter(str(error), param_hint="--command-config") from None
-    known = {**PRODUCER_KEYS, **CONSUMER_KEYS}
+        raise click.BadParameter(str(error), param_hint=option) from None
+    known = dict.fromkeys([*PRODUCER_KEYS, *CONSUMER_KEYS, *other_keys])
     for name in values:
         if canonical_name(name) not in known:
             hint = did_you_mean(name, [*known, *ALIASES])
-            raise click.BadParameter(
-                f"{path}: {name} is not a setting of this client{hint}", param_hint="--command-config"
-            )
+            raise click.BadParameter(f"{path}: {name} is not a setting of this client{hint}", param_hint=option)
     return {canonical_name(name): value for name, value in values.items()}
 
 

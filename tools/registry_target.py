@@ -34,13 +34,15 @@ class RegistryTarget:
     authority_file: Path | None = None
     #: Whether the registry at `url` is the cluster's own, as that of a local cluster is.
     takes_cluster_login: bool = False
+    #: `user:password` for the registry, or empty for none. With None, the login is that of the environment.
+    login: str | None = field(default=None, repr=False)
 
     def address(self) -> str | None:
         return self.url or self._local_url()
 
     def has_login(self) -> bool:
         """Return whether a login has been given for the registry alone."""
-        return self.url is not None and ("@" in self.url or bool(os.environ.get(LOGIN_VARIABLE)))
+        return self.url is not None and ("@" in self.url or bool(self._own_login()))
 
     def open(self) -> "SchemaRegistry":
         """Return a client, which has not connected yet. Raises ConfigError, also if no registry is known."""
@@ -54,7 +56,7 @@ class RegistryTarget:
         # Only the cluster's own registry gets the cluster's password.
         if url.startswith("https:") and (self.takes_cluster_login or url == self._local_url()):
             username, password, tls = self._cluster_login()
-        if login := os.environ.get(LOGIN_VARIABLE):
+        if login := self._own_login():
             username, _, password = login.partition(":")
         if self.authority_file is not None:
             try:
@@ -62,6 +64,9 @@ class RegistryTarget:
             except OSError as error:
                 raise ConfigError(f"{self.authority_file} is not a readable PEM file: {error.strerror}") from None
         return SchemaRegistry(url, username=username, password=password, tls=tls, timeout_ms=self.target.timeout_ms)
+
+    def _own_login(self) -> str:
+        return os.environ.get(LOGIN_VARIABLE, "") if self.login is None else self.login
 
     def _local_url(self) -> str | None:
         if self.directory is None:

@@ -196,7 +196,9 @@ def produce(
             splitter=CsvSplitter(delimiter, skip_lines, set(json_column), set_types)
             if style == "csv"
             else JsonSplitter(array or None),
-            to_record=record_converter(style, key_field=key_field, encoded=encoded, keeps_partition=keep_partitions),
+            to_record=record_converter(
+                is_export=style == "json", key_field=key_field, encoded=encoded, keeps_partition=keep_partitions
+            ),
             encoding=encoding,
         )
     record_input = run_produce.Input(source=source, documents=documents, records_per_second=rate)

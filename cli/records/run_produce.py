@@ -398,7 +398,7 @@ async def _send_all(
             if producer.counters.first_error is not None:
                 return
         for warning in given_input.documents.splitter.warnings() if given_input.documents else ():
-            progress.warn(warning)
+            progress.warn(f"warning: {warning}")
         await committer.end()
     except BadLine as error:
         raise CommandFailed(str(error)) from None

@@ -40,7 +40,9 @@ def call_proxy(cluster: LocalCluster, path: str, fields: dict[str, Any] | None =
 
     if cluster.faults_url is None:
         raise ClusterError("this cluster has no fault proxy -> start it with --faults, or in Python with faults=True")
-    timeout_s = _RESPONSE_TIMEOUT_S + max(0, (fields or {}).get("timeout_ms", 0)) / 1000
+    timeout_s = _RESPONSE_TIMEOUT_S + (
+        max(0, fields.get("timeout_ms", 0)) / 1000 if fields and path == "fault/wait" else 0
+    )
     method, body = ("GET", None) if fields is None else ("POST", json.dumps(fields))
     try:
         with closing(HTTPConnection(HOST, int(cluster.faults_url.rpartition(":")[2]), timeout_s)) as connection:

@@ -17,6 +17,12 @@ class InvalidFault(ValueError):
     """The error for a fault that cannot be added or found. The message gives the cause and a fix."""
 
 
+def selectors_of(api: str) -> list[str]:
+    """Return the fields by which a fault can select the requests of an API."""
+    has_group = "group_id" in _APIS[api.lower()].request.rows
+    return ["topic"] * (api in TOPIC_FIELDS) + ["group"] * has_group + ["client"]
+
+
 @dataclass(slots=True)
 class Fault:
     """A rule that selects requests and delays, holds or refuses them, or loses their responses.
@@ -45,9 +51,9 @@ class Fault:
             similar = get_close_matches(self.api.lower(), _APIS, 1) or ["produce"]
             raise InvalidFault(f"there is no API {self.api} -> use Kafka's name, such as {_APIS[similar[0]].name}")
         self.api = api.name
-        if self.topic and self.api not in TOPIC_FIELDS:
+        if self.topic and "topic" not in selectors_of(api.name):
             raise InvalidFault(f"a topic selects only {', '.join(TOPIC_FIELDS)} -> omit the topic")
-        if self.group and "group_id" not in api.request.rows:
+        if self.group and "group" not in selectors_of(api.name):
             raise InvalidFault(f"a group does not select {self.api} -> select by client id")
         if (self.action == "delay") != (self.delay_ms > 0):
             raise InvalidFault("the action delay needs a delay in milliseconds, and no other action takes one")

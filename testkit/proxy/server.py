@@ -14,8 +14,10 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 from starlette.types import ASGIApp
 
+from cluster.wire.registry import APIS
+from testkit.proxy.refusals import ERRORS
 from testkit.proxy.relay import Proxy
-from testkit.proxy.rules import Fault, Faults, InvalidFault
+from testkit.proxy.rules import ACTIONS, Fault, Faults, InvalidFault, selectors_of
 from tools.http.access import AccessPolicy
 from tools.http.arguments import Arguments, BadRequest
 from tools.http.server import guard, read_json, server_config
@@ -26,6 +28,13 @@ _TEXTS: Final = ("topic", "group", "client", "error")
 
 async def _list(faults: Faults, _: Arguments) -> Any:
     return [asdict(each) for each in faults.by_id.values()]
+
+
+async def _choices(faults: Faults, _: Arguments) -> Any:
+    """The APIs that can be refused come first, as they are the ones that applications depend on most."""
+    names = dict.fromkeys([*ERRORS, *sorted(api.name for api in APIS.values())])
+    apis = {name: {"selectors": selectors_of(name), "errors": ERRORS.get(name, ())} for name in names}
+    return {"actions": ACTIONS, "apis": apis}
 
 
 async def _add(faults: Faults, given: Arguments) -> Any:
@@ -74,6 +83,7 @@ def create_app(faults: Faults) -> ASGIApp:
         Route(f"/api/{path}", partial(_respond, partial(handler, faults), fields), methods=[method])
         for method, path, handler, fields in (
             ("GET", "faults", _list, ()),
+            ("GET", "fault/choices", _choices, ()),
             ("POST", "fault/add", _add, ("action", "api", *_TEXTS, "count", "after", "delay_ms")),
             ("POST", "fault/wait", _wait, ("id", "count", "timeout_ms")),
             ("POST", "fault/clear", _clear, ("id",)),

@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import socket
 import time
 from pathlib import Path
 
@@ -565,10 +566,20 @@ def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, pag
         expect(page.get_by_text("in partition 1 cannot be read, because there is no leader")).to_be_visible()
         expect(page.locator(".record")).to_have_count(2)
         assert "no leader" in console.post("records/search", 400, topic="single", partition=1)["error"]
+        button(page, "Load file").click()
+        rows = "id\n" + "".join(f"{number}\n" for number in range(30))
+        file = {"name": "a.csv", "mimeType": "", "buffer": rows.encode()}
+        page.get_by_label("File", exact=True).set_input_files(file)
+        page.get_by_label("Key field").fill("id")
+        button(page, "Check").click()
+        button(page, "Load now").click()
+        wait_for(lambda: len(console.post("records/search", topic="single")["records"]) > 2 or None, "a loaded record")
+        button(page, "Stop").click()
+        expect(page.get_by_text(re.compile(r"may also have \d+ records without an acknowledgement"))).to_be_visible()
         page.goto(f"{console.url}#/topics")
         expect(page.get_by_role("row", name="single 3 1 unknown")).to_be_visible()
         page.goto(f"{console.url}#/groups/singles")
-        expect(stat(page, "Lag")).to_have_text("at least 1")
+        expect(stat(page, "Lag")).to_have_text(re.compile(r"^at least \d+$"))
         expect(page.get_by_text("The end offset of single/1 is unknown")).to_be_visible()
         expect(page.get_by_text("The lag leaves out single/2")).to_be_visible()
     finally:
@@ -625,6 +636,65 @@ def test_a_read_only_page_asks_for_the_token_offers_no_changes_and_reports_a_sto
         expect(page.locator("header")).to_contain_text("read-only")
         expect(button(page, "Create topic")).to_have_count(0)
     expect(page.get_by_role("alert")).to_contain_text("does not respond")
+
+
+def test_one_console_switches_between_clusters_and_one_of_them_has_faults(lab, page, tmp_path):
+    def switch_to(name):
+        page.locator(".clusters summary").click()
+        page.get_by_role("link", name=name, exact=True).click()
+        expect(page.locator(".clusters summary")).to_have_text(f"Cluster {name}")
+
+    def add_fault(action, api, **fields):
+        button(page, "Add fault").click()
+        page.locator("[name=action]").select_option(action)
+        page.locator("[name=api]").select_option(api)
+        for name, value in fields.items():
+            page.locator(f"[name={name}]").fill(value)
+        button(page, "Add").click()
+
+    faults_tab = page.get_by_role("link", name="Faults", exact=True)
+    with (
+        cluster_with_console(tmp_path, "-n", "1", "--faults", "--no-registry") as (cluster, own_console),
+        socket.create_server(("127.0.0.1", 0)) as silent,
+        standalone_console(
+            *("--name=main", f"--dir={lab[0].local.directory}", f"--cluster=trial={tmp_path}"),
+            *(f"--cluster=silent=127.0.0.1:{silent.getsockname()[1]}", f"--cluster=locked={tmp_path}"),
+            "--read-only-cluster=locked",
+        ) as console,
+    ):
+        cluster.create_topic("only-here", replicas=1)
+        page.goto(f"{console.url}#/topics")
+        switch_to("silent")
+        switch_to("locked")
+        expect(page.locator("header")).to_contain_text("read-only")
+        expect(page.get_by_role("row", name="only-here 1 1 0")).to_be_visible()
+        expect(faults_tab).to_have_count(0)
+        switch_to("trial")
+        faults_tab.click()
+        expect(page).to_have_title("Faults · trial · Blumfeld")
+
+        add_fault("delay", "Fetch", delay="soon", client=MARKUP)
+        expect(page.get_by_role("dialog")).to_contain_text(re.compile("Cluster trial.*'soon' is not a duration"))
+        page.get_by_label("Delay", exact=True).fill("2s")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("row", name=f"1 delay 2,000 ms Fetch client {MARKUP}")).to_be_visible()
+        add_fault("refuse", "Produce", topic="only-here", count="1")
+        refusal = page.get_by_role("row", name="2 refuse NOT_ENOUGH_REPLICAS Produce topic only-here")
+        expect(refusal).to_contain_text("0 of 1")
+        with Producer(bootstrap_servers=page.locator(".card p code").text_content()) as producer:
+            producer.send("only-here", "x")
+        expect(refusal).to_contain_text("used up")
+        refusal.get_by_role("button", name="Remove").click()
+        expect(refusal).to_have_count(0)
+        invalid = own_console.post("fault/add", 400, action="hold", api="Produce", group="g")
+        assert "a group does not select Produce" in invalid["error"]
+        assert [each["id"] for each in own_console.get("faults")["faults"]] == [1]
+        button(page, "Remove all").click()
+        expect(page.get_by_text("No faults")).to_be_visible()
+
+        switch_to("main")
+        expect(page.get_by_role("article", name="Node 3")).to_be_visible()
+        expect(faults_tab).to_have_count(0)
 
 
 def test_a_denied_client_is_cured_and_its_names_stay_text(tmp_path, page):

@@ -1,7 +1,7 @@
-"""The console's ASGI application: its routes, static files and error responses."""
+"""The console's ASGI application for one cluster: its routes, static files and error responses."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -20,6 +20,7 @@ from cluster.wire.primitives import EncodeError
 from tools.console import (
     acls,
     brokers,
+    faults,
     file_loads,
     groups,
     overview,
@@ -107,14 +108,25 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "quota/set"): quotas.set_limits,
     ("GET", "broker/settings"): brokers.settings,
     ("POST", "broker/configure"): brokers.configure,
+    ("GET", "faults"): faults.list_faults,
+    ("GET", "fault/choices"): faults.choices,
+    ("POST", "fault/add"): faults.add,
+    ("POST", "fault/clear"): faults.clear,
 }
 
 _REQUEST_TIMEOUT_S: Final = 60.0
 _STATUSES: Final = {ErrorKind.INVALID: 400, ErrorKind.DENIED: 403, ErrorKind.NOT_FOUND: 404, ErrorKind.FAILED: 502}
 
 
-def create_app(session: Session, policy: AccessPolicy) -> ASGIApp:
+def create_app(session: Session, policy: AccessPolicy, name: str = "", names: Sequence[str] = ()) -> ASGIApp:
+    """`name` is that of the session's cluster, and `names` are those of all clusters of the console."""
+
+    async def clusters(_: Request) -> Response:
+        """Respond without the cluster, so that the user can leave one that is down."""
+        return JSONResponse({"name": name, "names": names})
+
     routes = [
+        Route("/api/clusters", clusters),
         *(
             Route(f"/api/{path}", partial(_serve, session, handler), methods=[method])
             for (method, path), handler in ROUTES.items()

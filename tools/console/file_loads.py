@@ -63,7 +63,7 @@ class _FileReader:
             types = _column_types(session, f"{topic}-value").apply if "value" in self._encoders else None
             self._splitter = CsvSplitter(json_columns=split_paths(arguments.text("json_column", "")), set_types=types)
         key_field = arguments.text("key_field", "") or None
-        self._to_record = record_converter(self.format, key_field=key_field, encoded=self._encoders)
+        self._to_record = record_converter(is_export=self.format == "json", key_field=key_field, encoded=self._encoders)
 
     def batches(self, piece: bytes, *, is_last: bool) -> Iterator[list[InputRecord]]:
         """Raises BadLine."""

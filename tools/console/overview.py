@@ -36,6 +36,7 @@ async def status(session: Session, arguments: Arguments) -> dict[str, Any]:
     monitor = await session.current_monitor()
     view: dict[str, Any] = {"bootstrap_servers": session.bootstrap_servers, "problems": [], "unchecked": []}
     view |= {"warnings": [], "advice": None, "stops_writes": False, "is_current": False, "read_only": session.read_only}
+    view["has_faults"] = not session.read_only and session.faults is not None and bool(session.faults.proxy_servers())
     if monitor.error is not None:
         return view | {"verdict": "unreachable", "problems": [session.format_error(monitor.error)]}
     if monitor.snapshot is None:

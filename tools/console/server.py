@@ -2,30 +2,54 @@
 
 import asyncio
 import socket
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AsyncExitStack
 
 import uvicorn
 
-from tools.console.app import create_app
+from cluster.config.values import ConfigError
+from tools.console.clusters import ShownCluster, route_by_cluster
 from tools.console.node_control import NodeControl
 from tools.console.session import Session
 from tools.http.access import AccessPolicy
-from tools.http.server import server_config
+from tools.http.server import CONNECTIONS_MAX, server_config
 from tools.registry_target import RegistryTarget
 
 
 async def serve(
     registry: RegistryTarget, listener: socket.socket, policy: AccessPolicy, nodes: NodeControl | None = None
 ) -> None:
-    """Serve until SIGINT or SIGTERM. Raises ConfigError, and any unexpected error of the monitor."""
-    session = Session(registry, read_only=policy.read_only, nodes=nodes)
-    server = uvicorn.Server(server_config(create_app(session, policy)))
+    """Serve one cluster, as `serve_clusters` does."""
+    await serve_clusters([ShownCluster(registry=registry, nodes=nodes)], listener, policy)
+
+
+async def serve_clusters(clusters: Sequence[ShownCluster], listener: socket.socket, policy: AccessPolicy) -> None:
+    """Serve until SIGINT or SIGTERM. Raises ConfigError, and any unexpected error of a monitor."""
+    sessions = {each.name: _session_of(each, policy) for each in clusters}
+    server = uvicorn.Server(server_config(route_by_cluster(sessions, policy)))
+    # Requests that wait for one cluster's registry or host names must leave threads for the other clusters.
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(CONNECTIONS_MAX))
 
     def stop(_: "asyncio.Task[None]") -> None:
         server.should_exit = True
 
-    async with session.running() as monitoring:
-        # Without the monitor, the page would show an old state as current.
-        monitoring.add_done_callback(stop)
+    async with AsyncExitStack() as stack:
+        monitors = [await stack.enter_async_context(session.running()) for session in sessions.values()]
+        for monitor in monitors:
+            # Without its monitor, a page would show an old state as current.
+            monitor.add_done_callback(stop)
         await server.serve([listener])
-        if monitoring.done():
-            monitoring.result()
+        for monitor in monitors:
+            if monitor.done():
+                monitor.result()
+
+
+def _session_of(cluster: ShownCluster, policy: AccessPolicy) -> Session:
+    read_only = policy.read_only or cluster.read_only
+    try:
+        return Session(cluster.registry, read_only=read_only, nodes=cluster.nodes, faults=cluster.faults)
+    except ConfigError as error:
+        if not cluster.name:
+            raise
+        raise ConfigError(f"cluster {cluster.name}: {error}") from None

@@ -1,4 +1,4 @@
-"""The state that all requests of one console share: its clients, its monitor and its test load."""
+"""The state that all of a console's requests about one cluster share: its clients, its monitor and its test load."""
 
 import asyncio
 import time
@@ -11,6 +11,7 @@ from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
 from client.network.client import Cluster
 from cluster.errors import KafkaError
 from cluster.security import jaas
+from tools.console.fault_control import FaultControl
 from tools.console.load import LoadRunner
 from tools.console.node_control import NodeControl
 from tools.console.scans import Scans
@@ -30,15 +31,23 @@ _SEARCHES_MAX: Final = 2
 
 
 class Session:
-    """The state of one console. Only a local cluster has `local_directory` and `nodes`. Raises ConfigError."""
+    """The state of one cluster. Only a local one has `local_directory`, `nodes` and `faults`. Raises ConfigError."""
 
-    def __init__(self, registry: RegistryTarget, *, read_only: bool = False, nodes: NodeControl | None = None) -> None:
+    def __init__(
+        self,
+        registry: RegistryTarget,
+        *,
+        read_only: bool = False,
+        nodes: NodeControl | None = None,
+        faults: FaultControl | None = None,
+    ) -> None:
         target = registry.target
         self.registry = registry
         self.read_only = read_only
         self.decoding = RecordDecoding(registry)
         self.local_directory = registry.directory
         self.nodes = nodes
+        self.faults = faults
         self.bootstrap_servers = target.bootstrap_servers
         self._config = target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}, client_id="blumfeld-console")
         self._admin_config = self.config_for({key: None for key in PRODUCER_KEYS if key in CONSUMER_KEYS})

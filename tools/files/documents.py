@@ -22,7 +22,8 @@ _WRAPPER_CHARS_MAX: Final = 4096
 _DELIMITERS: Final = "\t;,|"
 #: How people and spreadsheets label a row of totals.
 _TOTAL: Final = re.compile(
-    r"((grand|sub)[ -]?)?total[es]?|total g[eé]n[eé]ral|totaal|sum(me|m?a)?|gesamt(summe|ergebnis)?|ergebnis|итого?|合[计計]",
+    r"((grand|sub)[ -]?)?total[es]?|total g[eé]n[eé]ral|totaal|sum(me|m?a)?|"
+    r"gesamt(summe|ergebnis)?|ergebnis|итого?|合[计計]",
     re.IGNORECASE,
 )
 _HEADER_ADVICE: Final = "the first row must name the columns; see --skip-lines and --delimiter"

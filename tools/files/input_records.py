@@ -51,10 +51,10 @@ def read_records(
 
 
 def record_converter(
-    format: str, *, key_field: str | None, encoded: Collection[str], keeps_partition: bool = False
+    *, is_export: bool, key_field: str | None, encoded: Collection[str], keeps_partition: bool = False
 ) -> Callable[[Document], InputRecord]:
-    """Return the function that turns a document of this format into a record, or raises ValueError."""
-    if format == "json":
+    """Return the function that turns a document into a record. An export has the format `json`."""
+    if is_export:
         return partial(exported_record, keeps_partition=keeps_partition, encoded=encoded)
     return partial(value_record, key_field=key_field, encoded=encoded)
 

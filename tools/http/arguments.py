@@ -22,6 +22,10 @@ class Arguments:
     def has(self, name: str) -> bool:
         return self._values.get(name) not in (None, "")
 
+    def without(self, *names: str) -> dict[str, Any]:
+        """Return the other arguments unchecked, for a server that checks them itself."""
+        return {name: value for name, value in self._values.items() if name not in names}
+
     def text(self, name: str, default: str | None = None) -> str:
         value = self._values[name] if self.has(name) else default
         if value is None:

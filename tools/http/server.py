@@ -15,7 +15,7 @@ from tools.http.protocol import EvictingHttpProtocol
 
 BODY_BYTES_MAX: Final = 2 * 2**20
 #: Beyond this many connections with a request in progress, requests get 503.
-_CONNECTIONS_MAX: Final = 200
+CONNECTIONS_MAX: Final = 200
 _HEADERS: Final = {
     # The bars of the test load have inline styles. Scripts come only from our own files.
     "content-security-policy": "default-src 'self'; style-src 'self' 'unsafe-inline'; frame-ancestors 'none'; "
@@ -36,7 +36,7 @@ def server_config(app: ASGIApp) -> uvicorn.Config:
         log_level="warning",
         proxy_headers=False,
         server_header=False,
-        limit_concurrency=_CONNECTIONS_MAX,
+        limit_concurrency=CONNECTIONS_MAX,
         timeout_graceful_shutdown=1,
     )
 

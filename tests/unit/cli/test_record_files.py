@@ -282,4 +282,4 @@ def test_a_last_row_of_totals_is_sent_with_a_warning(fake, run, rows, line):
     fake.add_topic("t")
     result = run("produce", "t", "--format", "csv", given="item,cents\n" + rows)
     warnings = [each.partition(" begins with ")[0] for each in result.stderr.splitlines()[:-1]]
-    assert (result.exit_code, warnings) == (0, [f"line {line}"] if line else [])
+    assert (result.exit_code, warnings) == (0, [f"warning: line {line}"] if line else [])

@@ -4,7 +4,9 @@ import { accessPage } from "./access.js";
 import { get, poll, setToken } from "./api.js";
 import { brokersPage } from "./brokers.js";
 import { clusterPage } from "./cluster.js";
+import { clusterName, clusterSwitcher, loadClusters } from "./clusters.js";
 import { h, update } from "./dom.js";
+import { faultsPage } from "./faults.js";
 import { groupPage, groupsPage, transactionsPage } from "./groups.js";
 import { subjectPage, subjectsPage } from "./schemas.js";
 import { searchPage } from "./search.js";
@@ -22,20 +24,25 @@ const SECTIONS = {
   transactions: ["Transactions", transactionsPage],
   access: ["Access", accessPage],
   brokers: ["Brokers", brokersPage],
+  faults: ["Faults", faultsPage],
 };
 
 const main = document.getElementById("page");
 const outage = h("div.failure");
 let section = "cluster";
+let pageTitle = "";
 let status = { verdict: "connecting", bootstrap_servers: "", problems: [] };
 let current = new AbortController();
 
 function showHeader() {
   const tab = ([name, [title]]) => h("a", { href: `#/${name}`, "aria-current": name === section && "page" }, title);
+  const sections = Object.entries(SECTIONS).filter(([name]) => name !== "faults" || status.has_faults);
+  document.title = [pageTitle, clusterName(), "Blumfeld"].filter(Boolean).join(" · ");
   update(
     document.getElementById("header"),
     h("a.brand", { href: "#/cluster" }, h("img", { src: "logo.svg", alt: "" }), "Blumfeld"),
-    h("nav", { "aria-label": "Sections" }, Object.entries(SECTIONS).map(tab)),
+    clusterSwitcher(section === "faults" ? "cluster" : section),
+    h("nav", { "aria-label": "Sections" }, sections.map(tab)),
     h("span.address", status.bootstrap_servers),
     status.read_only && pill("read-only"),
     h("a.verdict", { href: "#/cluster", title: status.problems.join("\n") }, pill(verdictOf(status))),
@@ -125,8 +132,10 @@ function navigate() {
   const [name, ...path] = address.split("/").map(decodePart);
   section = Object.hasOwn(SECTIONS, name) ? name : "cluster";
   const [title, listPage, itemPage] = SECTIONS[section];
-  document.title = `${(itemPage && path[0]) || title} · Blumfeld`;
+  pageTitle = (itemPage && path[0]) || title;
   showHeader();
+  // The page's own requests report a missing token or a stopped server.
+  poll(current.signal, 2000, () => loadClusters().then(showHeader, () => {}));
   const context = { ...pageContext(current.signal), query: Object.fromEntries(new URLSearchParams(query)) };
   (path[0] && itemPage ? itemPage : listPage)(context, ...path);
   if (section !== "cluster") {

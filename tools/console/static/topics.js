@@ -52,7 +52,7 @@ const COLUMNS = [
   "State",
 ];
 const COUNT_LEGEND =
-  "Records are counted as end offsets minus start offsets. A topic that is compacted or has transactions holds fewer. The number is unknown while a partition has no leader.";
+  "Records are counted as end offsets minus start offsets. A topic that is compacted or has transactions may hold fewer. The number is unknown while a partition has no leader.";
 /** Why a topic has no count -> the cell and its explanation. */
 const UNCOUNTED = {
   "no leader": ["unknown", "A partition has no leader."],

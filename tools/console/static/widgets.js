@@ -1,5 +1,6 @@
 // The parts that several pages share.
 
+import { clusterName } from "./clusters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 
@@ -206,7 +207,15 @@ export function dialog(title, action, fields, submit) {
     button.disabled = false;
   };
   const cancel = h("button", { type: "button", onclick: () => element.close() }, "Cancel");
-  const form = h("form", { onsubmit }, h("h2", title), fields, outcome, h("div.tools", cancel, button));
+  const cluster = clusterName() && h("span.pill.accent", `Cluster ${clusterName()}`);
+  const form = h(
+    "form",
+    { onsubmit },
+    h("div.bar", h("h2", title), cluster),
+    fields,
+    outcome,
+    h("div.tools", cancel, button),
+  );
   const element = h("dialog", { "aria-label": title, onclose: () => element.remove() }, form);
   document.body.append(element);
   element.showModal();

@@ -65,3 +65,13 @@ def test_an_impossible_fault_is_refused_with_advice(fields, advice):
 def test_a_web_page_cannot_add_a_fault():
     headers = [{}, {"origin": "http://page.test"}, {"host": "page.test"}, {"content-type": "text/plain"}]
     assert [post(HOLD, **each).status_code for each in headers] == [200, 403, 403, 415]
+
+
+def test_the_choices_are_those_that_a_fault_accepts():
+    choices = TestClient(create_app(Faults()), base_url="http://127.0.0.1").get("/api/fault/choices").json()
+    assert (choices["actions"], len(choices["apis"])) == (["delay", "hold", "refuse", "lose-response"], len(APIS))
+    assert choices["apis"]["Produce"]["selectors"] == ["topic", "client"]
+    assert choices["apis"]["JoinGroup"]["selectors"] == ["group", "client"]
+    for api, offered in choices["apis"].items():
+        assert Fault("hold", api, **dict.fromkeys(offered["selectors"], "x")).api == api
+        assert [Fault("refuse", api, error=error).error for error in offered["errors"]] == list(ERRORS.get(api, ()))
