@@ -6,6 +6,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 enum { HEADER_SIZE = 61, LOG_OVERHEAD = 12, CRC_START = 21, CURRENT_MAGIC = 2, DELETE_HORIZON_BIT = 0x40 };
 
@@ -72,11 +73,36 @@ static PyObject *unpack_header(PyObject *context, PyObject *const *arguments, Py
     return is_inside ? new_header(context, fields) : PyErr_Format(PyExc_ValueError, "no header at byte %zd", position);
 }
 
+#if defined(__x86_64__) && defined(__GNUC__)
+#include <cpuid.h>
+#define MAY_HAVE_CRC_INSTRUCTION
+static bool has_crc_instruction;
+
+/* Up to this size, the call of the checksum function costs more than its faster algorithm saves. */
+enum { SHORT_BATCH_SIZE_MAX = 1024 };
+
+__attribute__((target("sse4.2"))) static uint32_t short_checksum(const char *at, const char *end)
+{
+    uint64_t checksum = UINT32_MAX, word;
+    for (; end - at >= 8; at += 8) {
+        memcpy(&word, at, 8);
+        checksum = __builtin_ia32_crc32di(checksum, word);
+    }
+    for (; at < end; at++)
+        checksum = __builtin_ia32_crc32qi((uint32_t)checksum, (uint8_t)*at);
+    return ~(uint32_t)checksum;
+}
+#endif
+
 /* Also returns false after an exception. The checksum function must not keep its argument. */
 static bool is_intact(PyObject *context, char *batch, Py_ssize_t available, const int64_t fields[FIELD_COUNT])
 {
     if (fields[MAGIC] != CURRENT_MAGIC || fields[BATCH_SIZE] < HEADER_SIZE || fields[BATCH_SIZE] > available)
         return false;
+#ifdef MAY_HAVE_CRC_INSTRUCTION
+    if (has_crc_instruction && fields[BATCH_SIZE] <= SHORT_BATCH_SIZE_MAX)
+        return short_checksum(batch + CRC_START, batch + fields[BATCH_SIZE]) == fields[CRC];
+#endif
     PyObject *covered = PyMemoryView_FromMemory(batch + CRC_START, fields[BATCH_SIZE] - CRC_START, PyBUF_READ);
     PyObject *function = PyTuple_GetItem(context, CHECKSUM);
     PyObject *checksum = covered ? PyObject_CallFunctionObjArgs(function, covered, NULL) : NULL;
@@ -167,5 +193,9 @@ static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "_batch", .m_m
 
 PyMODINIT_FUNC PyInit__batch(void)
 {
+#ifdef MAY_HAVE_CRC_INSTRUCTION
+    unsigned eax, ebx, ecx, edx;
+    has_crc_instruction = __get_cpuid(1, &eax, &ebx, &ecx, &edx) && ecx & bit_SSE4_2;
+#endif
     return PyModuleDef_Init(&definition);
 }

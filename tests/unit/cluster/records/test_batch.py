@@ -1,5 +1,7 @@
 """Tests for parsing, validating and stamping a batch header without decoding the records."""
 
+import random
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -140,6 +142,16 @@ def test_adjacent_batches_are_skipped_up_to_any_cut_or_changed_bit():
             assert skip(data[:at], 0, 10, 16, 7) == before
             for bit in range(8):
                 assert skip(data[:at] + bytes([data[at] ^ 1 << bit]) + data[at + 1 :], 0, 10, 16, 7) == before
+
+
+def test_c_computes_the_checksum_of_a_batch_of_any_length():
+    """Short batches have a routine of their own."""
+    for length in range(1100):
+        data = build_batch([NewRecord(None, random.Random(length).randbytes(length), 1_000)])
+        batch.stamp(data, 0, 7)
+        assert batch.skip_adjacent(bytes(data), 0, 0, 1, 7) == (len(data), 1)
+        data[-1] ^= 1
+        assert batch.skip_adjacent(bytes(data), 0, 0, 1, 7) == (0, 0)
 
 
 @given(
