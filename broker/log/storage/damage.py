@@ -11,10 +11,10 @@ from typing import Final, NamedTuple
 from broker.log.catalog.entry import Damage
 from broker.log.epochs import LeaderEpochs
 from broker.log.storage.gap_index import GAP_ENTRY, gap_entry
-from broker.log.storage.scan import LogCorrupt, batch_error, read_or_zeros, scan_batches
+from broker.log.storage.scan import LogCorrupt, adjacent_end, batch_error, read_or_zeros, scan_batches
 from broker.log.storage.segment import Segment
 from broker.log.storage.segments import SegmentList
-from broker.log.storage.steps import Step, load
+from broker.log.storage.steps import Step, belongs, epoch_end_offset, load
 from cluster.records.batch import HEADER_SIZE, MAGIC, BatchHeader, checksum_matches, unpack_header
 
 #: One call of `check_batches` stops after this many bytes or batches, which takes about a millisecond.
@@ -122,11 +122,18 @@ def check_bytes(segment: Segment, epochs: LeaderEpochs, data: bytes, position: i
     gaps = segment.gap_index.between(position, end)
     while at + HEADER_SIZE <= end:
         header = unpack_header(data, at - position)
-        is_in_place = not batch_error(header, at, end, offset, gaps) and _belongs(segment, epochs, header)
+        is_in_place = not batch_error(header, at, end, offset, gaps) and belongs(segment, epochs, header)
         if not (is_in_place and checksum_matches(data, header, at - position)):
             break
         batches.append((at, header))
-        at, offset = at + header.size, header.next_offset
+        at += header.size
+        if not gaps:
+            intact_end = position + adjacent_end(data, at - position, header, epoch_end_offset(segment, epochs, header))
+            while at < intact_end:
+                header = unpack_header(data, at - position)
+                batches.append((at, header))
+                at += header.size
+        offset = header.next_offset
     return Checked(batches, None, at, offset, _is_end(segment, at, offset)) if batches else None
 
 
@@ -191,13 +198,9 @@ def _intact_batches(segment: Segment, epochs: LeaderEpochs, start: int, end: int
                 verify=True,
                 chunk_size=STEP_BYTES,
             ):
-                if not _belongs(segment, epochs, header):
+                if not belongs(segment, epochs, header):
                     return
                 yield header
-
-
-def _belongs(segment: Segment, epochs: LeaderEpochs, header: BatchHeader) -> bool:
-    return header.next_offset <= segment.next_offset and epochs.wrote(header)
 
 
 def _is_end(segment: Segment, position: int, offset: int) -> bool:

@@ -6,6 +6,7 @@ The entries of sealed segments are searched in their files. Source: Kafka's inde
 i32) and (timestamp i64, relative offset i32), big endian.
 """
 
+from collections.abc import Iterator
 from struct import Struct
 from typing import Final, Literal, Protocol
 
@@ -85,26 +86,28 @@ class IndexCheck:
 
     def __init__(self, base_offset: int, offset_index: bytes, time_index: bytes) -> None:
         self._base_offset = base_offset
-        self._offsets = MemoryEntries(OFFSET_ENTRY, offset_index)
-        self._times = MemoryEntries(TIME_ENTRY, time_index)
-        self._offsets_matched = self._times_matched = 0
+        self._offsets, self._times = _entries_of(OFFSET_ENTRY, offset_index), _entries_of(TIME_ENTRY, time_index)
+        #: The first entry of each index that no batch has matched yet.
+        self._offset_entry, self._time_entry = next(self._offsets, None), next(self._times, None)
         self._max_timestamp = NO_TIMESTAMP
 
     def on_batch(self, position: int, header: BatchHeader) -> None:
         relative = header.last_offset - self._base_offset
-        self._offsets_matched += _has_entry(self._offsets, self._offsets_matched, (relative, position))
+        if self._offset_entry == (relative, position):
+            self._offset_entry = next(self._offsets, None)
         # An entry names the first batch with its timestamp.
         if header.latest_timestamp > self._max_timestamp:
             self._max_timestamp = header.latest_timestamp
-            self._times_matched += _has_entry(self._times, self._times_matched, (header.latest_timestamp, relative))
+            if self._time_entry == (header.latest_timestamp, relative):
+                self._time_entry = next(self._times, None)
 
     @property
     def all_matched(self) -> bool:
-        return (self._offsets_matched, self._times_matched) == (len(self._offsets), len(self._times))
+        return self._offset_entry is None and self._time_entry is None
 
 
-def _has_entry(entries: Entries, number: int, entry: tuple[int, int]) -> bool:
-    return number < len(entries) and entries[number] == entry
+def _entries_of(layout: Struct, content: bytes) -> Iterator[tuple[int, int]]:
+    return layout.iter_unpack(MemoryEntries(layout, content).content)
 
 
 def floor_by_first(entries: Entries, value: int) -> int:

@@ -16,9 +16,10 @@ from cluster.records.batch import (
     MAGIC,
     BatchHeader,
     checksum_matches,
+    skip_adjacent,
     unpack_header,
 )
-from cluster.seams import File, Unreadable
+from cluster.seams import Buffer, File, Unreadable
 
 #: Bytes read at a time when batches are checked.
 VERIFY_CHUNK: Final = 1024 * 1024
@@ -28,6 +29,9 @@ WALK_CHUNK: Final = 8 * 1024
 _SECTOR: Final = 512
 #: The offsets of one segment differ by at most this much.
 _GAP_MAX: Final = (1 << 31) - 1
+_OFFSET_MAX: Final = (1 << 63) - 1
+#: Batches are verified this many bytes ahead of a caller, which may stop at any batch.
+_AHEAD_BYTES: Final = 16 * 1024
 
 
 class LogCorrupt(Unreadable):
@@ -105,10 +109,29 @@ def scan_batches(
             if not (checksum_matches(chunk, header, at) if whole else _long_checksum_matches(file, position, header)):
                 raise LogCorrupt(file.path, position, expected_offset, "the checksum does not match")
         yield position, header
-        expected_offset = header.next_offset
         if leader_epoch_min is not None:
             epoch = header.leader_epoch
-        position += size
+        position, at = position + size, at + size
+        if verify and not gaps:
+            known = chunk if gap_index is None else memoryview(chunk)[: gaps_end - chunk_start]
+            intact_end = adjacent_end(known, at, header, _OFFSET_MAX)
+            while at < intact_end:
+                header = unpack_header(chunk, at)
+                yield position, header
+                position, at = position + header.size, at + header.size
+        expected_offset = header.next_offset
+
+
+def adjacent_end(chunk: Buffer, at: int, previous: BatchHeader, end_offset: int) -> int:
+    """Verify in bulk the batches from `at` on that continue `previous` in its epoch, and return where they end.
+
+    They need no further check if the gap index has no entry for them. None reaches `end_offset`. The batch that
+    follows them is not known to be corrupt: the caller checks it alone.
+    """
+    offset = previous.next_offset
+    if not 0 <= offset < end_offset:
+        return at
+    return skip_adjacent(memoryview(chunk)[: at + _AHEAD_BYTES], at, offset, end_offset, previous.leader_epoch)[0]
 
 
 def batch_error(

@@ -7,7 +7,7 @@ from broker.log import names
 from broker.log.catalog.entry import Damage
 from broker.log.epochs import LeaderEpochs
 from broker.log.storage.gap_index import NO_GAPS
-from broker.log.storage.scan import LogCorrupt, batch_error, read_or_zeros
+from broker.log.storage.scan import LogCorrupt, adjacent_end, batch_error, read_or_zeros
 from broker.log.storage.segment import Segment
 from cluster.records.batch import HEADER_SIZE, BatchHeader, checksum_matches, unpack_header
 from cluster.seams import File, Job
@@ -57,6 +57,16 @@ class Batch(NamedTuple):
     position: int
 
 
+def belongs(segment: Segment, epochs: LeaderEpochs, header: BatchHeader) -> bool:
+    """Return whether the offsets and the leader epoch of a batch fit its segment and its log."""
+    return header.next_offset <= segment.next_offset and epochs.wrote(header)
+
+
+def epoch_end_offset(segment: Segment, epochs: LeaderEpochs, header: BatchHeader) -> int:
+    """Return the offset up to which later batches of the same epoch belong, if the batch with `header` does."""
+    return min(epochs.next_start_after(header.last_offset, segment.next_offset), segment.next_offset)
+
+
 def read_batches(segment: Segment, epochs: LeaderEpochs, from_offset: int = 0) -> Iterator[Batch | Damage | Step]:
     """Yield the batches of a segment, the known damage among them, and steps. Raises LogCorrupt at other damage.
 
@@ -66,29 +76,33 @@ def read_batches(segment: Segment, epochs: LeaderEpochs, from_offset: int = 0) -
         segment.indexed_start(from_offset) if from_offset > segment.base_offset else (0, segment.base_offset)
     )
     path, chunk, at, gaps, records = segment.path(names.LOG_SUFFIX), memoryview(b""), 0, NO_GAPS, 0
+    intact_end = 0
     while position < segment.size:
         if segment.damage and (damage := segment.damage_at(position)) is not None:
             yield damage
             position, offset, at = damage.end, damage.next_offset, len(chunk)
             continue
-        size = HEADER_SIZE
+        size, is_verified = HEADER_SIZE, at < intact_end
         if at + HEADER_SIZE <= len(chunk):
             header = unpack_header(chunk, at)
-            if fault := batch_error(header, position, segment.size, offset, gaps):
+            if not is_verified and (fault := batch_error(header, position, segment.size, offset, gaps)):
                 raise LogCorrupt(path, position, offset, fault)
             size = header.size
         if at + size > len(chunk):
             length = max(size, min(CHUNK_BYTES, segment.size - position))
             yield from load(segment, length, position)
-            chunk, at = memoryview(read_or_zeros(segment.file, length, position)), 0
+            chunk, at, intact_end = memoryview(read_or_zeros(segment.file, length, position)), 0, 0
             while (job := segment.gap_index.load(position, position + length)) is not None:
                 yield SyncDue(jobs=(job,))
             gaps = segment.gap_index.between(position, position + length)
             yield None
             continue
         data = chunk[at : at + size]
-        if not (checksum_matches(data, header) and header.next_offset <= segment.next_offset and epochs.wrote(header)):
-            raise LogCorrupt(path, position, offset, "the batch is corrupt")
+        if not is_verified:
+            if not (checksum_matches(data, header) and belongs(segment, epochs, header)):
+                raise LogCorrupt(path, position, offset, "the batch is corrupt")
+            if not gaps:
+                intact_end = adjacent_end(chunk, at + size, header, epoch_end_offset(segment, epochs, header))
         yield Batch(header, data, position)
         position, offset, at = position + size, header.next_offset, at + size
         records += 1 + header.record_count
