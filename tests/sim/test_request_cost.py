@@ -56,6 +56,36 @@ def test_the_calls_for_a_produce_request(clients, leader_max, follower_max):
     TieredCluster().run(story)
 
 
+@pytest.mark.skipif(not HAS_C_MESSAGES, reason="the limit is that of the default build")
+def test_the_calls_for_a_fetch_that_waits_for_one_record():
+    readers, records = 20, 20
+
+    async def story(cluster):
+        await cluster.admin.create_topic(NewTopic(name="t", assignments=[(1,)] * 20))
+        producer = cluster.client(Producer, linger_ms=0)
+        consumers = [cluster.client(Consumer) for _ in range(readers)]
+
+        async def relay(consumers, count):
+            for number in range(count):
+                polls = asyncio.gather(*(each.poll(5000) for each in consumers))
+                await asyncio.sleep(0.02)
+                await cluster.write([number], producer=producer, batch=1)
+                assert all(len(each) == 1 for each in await polls)
+
+        await relay([], 1)
+        writes = await count_calls([relay([], records)])
+        for consumer in consumers:
+            consumer.assign([TopicPartition("t", number) for number in range(20)])
+        await asyncio.gather(*(each.poll(2000) for each in consumers))
+        await relay(consumers, 2)
+        calls = await count_calls([relay(consumers, records)]) - writes
+        own = Counter({name: n / readers / records for (process, name), n in calls.items() if process == "broker-1"})
+        assert own["LogReader._verify"] <= 1 / readers
+        assert own.total() <= 110, own.most_common(30)
+
+    TieredCluster({"log.retention.check.interval.ms": "300000"}).run(story)
+
+
 def test_idle_partitions_add_little_to_the_calls_for_a_consumer():
     async def story(cluster):
         await cluster.admin.create_topic(NewTopic(name="t", assignments=[(1,)] * 200))

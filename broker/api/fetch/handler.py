@@ -19,16 +19,15 @@ Versions 4-18.
 - Records are empty rather than null, because librdkafka treats null as a malformed response.
 """
 
-import asyncio
 from collections.abc import Callable
 from functools import partial
 from typing import Final, cast
 
 from broker.api.fetch.replica_selector import nearest_replica
 from broker.api.fetch.sessions import FetchSession, FetchSessions, SessionPartition
+from broker.api.fetch.shared_reads import SharedReads
 from broker.api.log_access import read_or_fail
 from broker.log.epochs import UNDEFINED_EPOCH, UNDEFINED_OFFSET
-from broker.log.file_records import records_to_send
 from broker.log.read.reader import RecordsToSend
 from broker.log.remote.reader import RemoteReader, RemoteRecords, WaitsForStore
 from broker.metadata.cluster_view import Address, Images, leader_hint
@@ -87,6 +86,7 @@ class FetchApi:
         sessions: FetchSessions,
         store_wait_ms: Callable[[], int] = lambda: 0,
     ) -> None:
+        self.reads = SharedReads(replicas, clock)
         self._sessions = sessions
         self._store_wait_ms = store_wait_ms
         self._broker_id = broker_id
@@ -133,11 +133,7 @@ class FetchApi:
             return tier.records_to_send(offset, max_bytes, limit_offset, min_one_batch=min_one_batch)
         if limit_offset <= offset <= log.log_end_offset and offset >= log.log_start_offset:
             return None
-        on_failure = self._replicas.on_storage_error
-        read = partial(
-            records_to_send, log, offset, max_bytes, limit_offset, min_one_batch=min_one_batch, on_failure=on_failure
-        )
-        return read_or_fail(self._replicas, lambda: log.files.without_blocking(read))
+        return self.reads.read(log, offset, max_bytes, limit_offset, min_one_batch)
 
     def aborted(self, partition: Partition, first_offset: int, end_offset: int) -> list[tuple[int, int]]:
         """Return (first offset, producer id) of the aborted transactions of the last `read`. Raises KafkaError."""
@@ -225,7 +221,6 @@ class _Fetch(DeferredResponse[FetchResponse]):
         "_is_expired",
         "_is_throttled",
         "_loading",
-        "_loop",
         "_may_wait",
         "_min_bytes",
         "_must_respond",
@@ -265,7 +260,6 @@ class _Fetch(DeferredResponse[FetchResponse]):
         #: Partitions whose next records are being loaded, each with whether a response may be sent without them.
         self._loading: dict[_PartitionFetch, bool] = {}
         self._timer: Timer | None = None
-        self._loop: asyncio.AbstractEventLoop | None = None
         #: Partitions that have changed since the last read. `_read_changed` is scheduled while there are any.
         self._changed: dict[_PartitionFetch, None] = {}
         self._topics = [(topic, [self._new_part(topic, item) for item in topic.partitions]) for topic in request.topics]
@@ -376,7 +370,6 @@ class _Fetch(DeferredResponse[FetchResponse]):
     # Waiting.
 
     def start_waiting(self, clock: Clock, wait_ms: int) -> None:
-        self._loop = asyncio.get_running_loop()
         self._timer = clock.call_later_ms(wait_ms, self._on_expiry)
         for _, partitions in self._topics:
             for part in partitions:
@@ -391,7 +384,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
 
     def _on_wake(self, woken: SessionPartition) -> None:
         """Add a partition of the session that was idle when the request arrived."""
-        topic = FetchTopic(topic=woken.topic, topic_id=woken.topic_id)
+        topic = woken.topic
         part = self._new_part(topic, woken.request)
         part.needs_leader = woken.was_leader
         self._topics.append((topic, [part]))
@@ -401,8 +394,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
     def on_change(self, part: _PartitionFetch) -> None:
         """Note that a partition changed. All changes of one event loop iteration are handled together."""
         if not self._changed:
-            assert self._loop is not None
-            self._loop.call_soon(self._read_changed)
+            self._api.reads.read_soon(self._read_changed)
         self._changed[part] = None
 
     def _on_loaded(self, part: _PartitionFetch) -> None:
@@ -471,9 +463,9 @@ class _Fetch(DeferredResponse[FetchResponse]):
                 data, is_news = self._data(part), True
                 if session is not None:
                     limit = data.last_stable_offset if self._read_committed else data.high_watermark
-                    is_exhausted = not part.is_done and part.request.fetch_offset == limit
+                    is_exhausted = not part.is_done and part.next_offset == limit
                     known = session.partitions[topic.topic or topic.topic_id, data.partition_index]
-                    is_news = known.on_read(data, part.partition if is_exhausted else None)
+                    is_news = known.on_read(data, part.partition if is_exhausted else None, limit)
                 if is_news or part.is_done:
                     news.setdefault((topic.topic, topic.topic_id), []).append(data)
         return [

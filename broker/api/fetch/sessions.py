@@ -1,8 +1,9 @@
 """Fetch sessions (KIP-227): a request names only the partitions that changed, and so does its response.
 
 A partition of a session is *due* or *idle*. Each request reads the due ones, which pass the guard as if the client had
-named them. One that is read to its end becomes idle, and costs nothing until its replica or the client changes it. Only
-a partition that the guard has let through becomes idle, and all are due again when metadata such as an ACL changes.
+named them. One that is read to its end becomes idle, and costs nothing until its replica or the client changes it. If
+that read returned records, the partition becomes idle when the client moves its offset past them. Only a partition that
+the guard has let through becomes idle, and all are due again when metadata such as an ACL changes.
 
 A partition goes behind the other due ones when the client moves its offset, and not when it is read, because a quota
 may withhold what was read. When the cache is full, the user who has most of it gives sessions up to the others.
@@ -13,9 +14,9 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
+from broker.log.epochs import UNDEFINED_EPOCH
 from broker.metadata.cluster_view import Images
 from broker.replication.partition import Partition
-from broker.replication.roles import LeaderRole
 from broker.requests.registry import Handle
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.errors import ErrorCode
@@ -47,31 +48,43 @@ RECHECK_MS: Final = 10_000
 
 
 class SessionPartition:
-    """One partition of a session. It watches its replica while it is idle."""
+    """One partition of a session. It watches its replica from a read that reaches the end until it is read again."""
 
-    __slots__ = ("_reported", "_session", "_watched", "is_readable", "request", "topic", "topic_id", "was_leader")
+    __slots__ = ("_end_offset", "_reported", "_session", "_watched", "is_readable", "request", "topic", "was_leader")
 
     def __init__(self, session: "FetchSession", topic: FetchTopic, request: FetchPartition) -> None:
         self._session = session
-        self.topic, self.topic_id = topic.topic, topic.topic_id
+        self.topic = FetchTopic(topic=topic.topic, topic_id=topic.topic_id)
         self.request = request
         self._watched: Partition | None = None
-        #: Whether this broker led the partition when it became idle.
+        #: The offset at which the watched replica has nothing to read.
+        self._end_offset = -1
+        #: Whether this broker led the partition when the watch began.
         self.was_leader = False
         #: Whether the last request that it was due in has passed the guard and has read it without an error.
         self.is_readable = False
         #: The offsets in the last response that had this partition.
         self._reported: tuple[int, int, int] | None = None
 
-    def on_read(self, data: PartitionData, exhausted: Partition | None) -> bool:
-        """Return whether `data` is news to the client. `exhausted` is the replica, if it has nothing left to read."""
+    def on_read(self, data: PartitionData, exhausted: Partition | None, next_offset: int) -> bool:
+        """Return whether `data` is news to the client. `exhausted` is the replica, if it ends at `next_offset`."""
         self.is_readable = not data.error_code
         if exhausted is not None:
-            self._session.due.pop(self, None)
-            self._watched, self.was_leader = exhausted, isinstance(exhausted.role, LeaderRole)
+            if self.request.fetch_offset == next_offset:
+                self._session.due.pop(self, None)
+            self._watched, self._end_offset, self.was_leader = exhausted, next_offset, exhausted.leadership is not None
             exhausted.watchers[self] = None
         before, self._reported = self._reported, (data.high_watermark, data.last_stable_offset, data.log_start_offset)
         return before != self._reported or bool(data.records)
+
+    def has_nothing_for(self, request: FetchPartition) -> bool:
+        """Return whether a read for `request` would find neither records, nor other offsets, nor an error."""
+        return (
+            self._watched is not None
+            and request.fetch_offset == self._end_offset
+            and request.current_leader_epoch == self.request.current_leader_epoch
+            and request.last_fetched_epoch in (UNDEFINED_EPOCH, self._watched.log.epochs.latest)
+        )
 
     def unwatch(self) -> None:
         if self._watched is not None:
@@ -129,6 +142,11 @@ class FetchSession:
                 known = self.partitions.get(key)
                 if known is None:
                     known = self.partitions[key] = SessionPartition(self, topic, item)
+                elif known.has_nothing_for(item) and not request.rack_id:
+                    # With a rack, a follower may have become the better replica for the new offset.
+                    known.request = item
+                    self.due.pop(known, None)
+                    continue
                 elif item.fetch_offset != known.request.fetch_offset:
                     # It has had its turn, and the next response may be full before it reaches all partitions.
                     self.due.pop(known, None)
@@ -152,10 +170,12 @@ class FetchSession:
         topics: list[FetchTopic] = []
         items: list[FetchPartition] = []
         for each in self.due:
-            if not topics or topics[-1].topic != each.topic or topics[-1].topic_id != each.topic_id:
+            topic = each.topic
+            if not topics or topics[-1].topic != topic.topic or topics[-1].topic_id != topic.topic_id:
                 items = []
-                topics.append(FetchTopic(topic=each.topic, topic_id=each.topic_id, partitions=items))
+                topics.append(FetchTopic(topic=topic.topic, topic_id=topic.topic_id, partitions=items))
             items.append(each.request)
+            each.unwatch()
             each.is_readable = False
         return topics
 

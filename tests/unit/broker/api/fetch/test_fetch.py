@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from broker.api.fetch.handler import SMALL_RESPONSE_BYTES, UNSENT_BYTES_MAX
+from broker.api.fetch.shared_reads import KEPT_MS_MAX
 from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
 from broker.log.partition_log import PartitionLog
@@ -228,6 +229,7 @@ async def test_an_empty_fetch_waits_for_the_high_watermark_not_for_the_append(tm
     (data,) = partitions_of(waiting.response)
     assert (offsets(data), data.high_watermark) == ([0], 1)
     assert not broker.replicas.partition("t", 0).watchers
+    broker.clock.advance(KEPT_MS_MAX)
     assert broker.clock.pending == 0
 
 

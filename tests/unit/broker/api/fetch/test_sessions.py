@@ -57,6 +57,49 @@ async def test_idle_partitions_wake_a_waiting_fetch_and_count_towards_its_minimu
     assert (waiting.response.session_id, contents(waiting.response)) == (session_id, {0: [0], 2: [0, 1]})
 
 
+def after_one_record(tmp_path):
+    """Return a broker, and a session whose response has had the only record."""
+    broker = broker_with(tmp_path)
+    put(broker, "a")
+    return broker, opened(broker, 0)
+
+
+@on_loop
+async def test_a_partition_whose_records_were_all_sent_is_not_read_until_it_has_more(tmp_path):
+    broker, session_id = after_one_record(tmp_path)
+    waiting = broker.ask_later(follow_up(session_id, 1, max_wait_ms=500, topics=fetch_request(1).topics), 12)
+    put(broker, "b")
+    await turn()
+    assert contents(waiting.response) == {0: [1]}
+    assert contents(broker.ask(follow_up(session_id, 2, topics=fetch_request(2).topics), 12)) == {}
+    assert broker.replicas.partition("t", 0).traffic.fetch_requests == 2
+
+
+@on_loop
+async def test_records_that_the_client_has_not_passed_are_in_the_next_response_once(tmp_path):
+    broker, session_id = after_one_record(tmp_path)
+    waiting = broker.ask_later(follow_up(session_id, 1, max_wait_ms=500, min_bytes=10_000), 12)
+    put(broker, "b")
+    await turn()
+    broker.clock.advance(500)
+    assert [offsets(data) for topic in waiting.response.responses for data in topic.partitions] == [[0, 1]]
+
+
+@pytest.mark.parametrize(
+    ("offset", "fields", "expected"),
+    [
+        (0, {}, [0]),
+        (2, {}, ErrorCode.OFFSET_OUT_OF_RANGE),
+        (1, {"current_leader_epoch": 1}, ErrorCode.FENCED_LEADER_EPOCH),
+        (1, {"last_fetched_epoch": 99}, ErrorCode.OFFSET_OUT_OF_RANGE),
+    ],
+)
+def test_another_offset_or_epoch_is_checked_after_all_records_were_sent(tmp_path, offset, fields, expected):
+    broker, session_id = after_one_record(tmp_path)
+    request = follow_up(session_id, 1, topics=fetch_request(offset, **fields).topics)
+    assert contents(broker.ask(request, 12)) == {0: expected}
+
+
 @on_loop
 async def test_a_new_leader_of_an_idle_partition_ends_the_wait(tmp_path):
     broker = broker_with(tmp_path, partitions=2)
@@ -149,7 +192,7 @@ def test_a_session_reports_a_last_stable_offset_that_moves_alone():
     session = BrokerSession(1, RequestContext(12, None, "PLAINTEXT", "client"))
     partition = SessionPartition(session, FetchTopic(topic="t"), FetchPartition())
     reads = [PartitionData(high_watermark=9, last_stable_offset=stable, log_start_offset=0) for stable in (3, 3, 9)]
-    assert [partition.on_read(data, None) for data in reads] == [True, False, True]
+    assert [partition.on_read(data, None, 0) for data in reads] == [True, False, True]
 
 
 def test_a_wrong_id_epoch_or_version_is_refused_and_changes_nothing(tmp_path):
