@@ -478,6 +478,20 @@ def test_files_are_checked_and_loaded_and_an_id_is_followed_through_their_topics
         button(page, "Load now").click()
         expect(page.get_by_text(f"Done: sent {records}")).to_be_visible()
 
+    # The browser holds the step, as a step that waits for a broker would end by its timeout on a slow machine.
+    check("carts", "more.csv", "id\n8\n")
+    expect(button(page, "Load now")).to_be_visible()
+    steps = []
+    page.route("**/scan/advance", lambda route: steps.append(route), times=1)
+    with page.expect_request("**/scan/advance") as held:
+        button(page, "Load now").click()
+    with page.expect_response("**/scan/interrupt") as interrupt:
+        button(page, "Stop").click()
+    scan = {"scan": held.value.post_data_json["scan"]}
+    assert (interrupt.value.status, interrupt.value.request.post_data_json) == (200, scan)
+    steps[0].fulfill(json=scan | {"sent": 1, "notes": ["one is in doubt"]})
+    expect(page.locator(".outcome")).to_contain_text(re.compile("Stopped: sent 1 record.*One is in doubt"))
+
     page.get_by_role("link", name="Search", exact=True).click()
     page.get_by_label("Topics", exact=True).fill("parcels, carts")
     page.get_by_label("Exact key").fill("7")
@@ -566,20 +580,10 @@ def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, pag
         expect(page.get_by_text("in partition 1 cannot be read, because there is no leader")).to_be_visible()
         expect(page.locator(".record")).to_have_count(2)
         assert "no leader" in console.post("records/search", 400, topic="single", partition=1)["error"]
-        button(page, "Load file").click()
-        rows = "id\n" + "".join(f"{number}\n" for number in range(30))
-        file = {"name": "a.csv", "mimeType": "", "buffer": rows.encode()}
-        page.get_by_label("File", exact=True).set_input_files(file)
-        page.get_by_label("Key field").fill("id")
-        button(page, "Check").click()
-        button(page, "Load now").click()
-        wait_for(lambda: len(console.post("records/search", topic="single")["records"]) > 2 or None, "a loaded record")
-        button(page, "Stop").click()
-        expect(page.get_by_text(re.compile(r"may also have \d+ records without an acknowledgement"))).to_be_visible()
         page.goto(f"{console.url}#/topics")
         expect(page.get_by_role("row", name="single 3 1 unknown")).to_be_visible()
         page.goto(f"{console.url}#/groups/singles")
-        expect(stat(page, "Lag")).to_have_text(re.compile(r"^at least \d+$"))
+        expect(stat(page, "Lag")).to_have_text("at least 1")
         expect(page.get_by_text("The end offset of single/1 is unknown")).to_be_visible()
         expect(page.get_by_text("The lag leaves out single/2")).to_be_visible()
     finally:

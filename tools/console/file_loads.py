@@ -204,13 +204,16 @@ async def _unless(interrupted: asyncio.Event, work: Coroutine[Any, Any, None]) -
 
 
 async def _abandon(session: Session, producer: Producer) -> list[str]:
-    """Close the producer after a short wait, and return a note on the records that are not acknowledged."""
+    """Close the producer after a short wait, and return notes on the records that are not acknowledged."""
     trouble = producer.trouble
     await producer.close(timeout_ms=_INTERRUPTED_FLUSH_MS)
     if not producer.counters.failed:
         return []
     cause = "" if trouble is None else f": {session.format_error(trouble)}"
-    return [f"the topic may also have {count(producer.counters.failed, 'record')} without an acknowledgement{cause}"]
+    notes = [f"the topic may also have {count(producer.counters.failed, 'record')} without an acknowledgement{cause}"]
+    if producer.counters.acknowledged:
+        notes.append("the sent records are not necessarily the first of the file")
+    return notes
 
 
 def _piece_of(arguments: Arguments) -> bytes:

@@ -149,3 +149,4 @@ def test_an_interrupt_ends_a_step_that_waits_for_a_leader_and_counts_its_records
     step = asyncio.run(main())
     assert (step["is_done"], step["sent"]) == (False, 2)
     assert step["notes"][0].startswith("the topic may also have 2 records without an acknowledgement")
+    assert "not necessarily the first of the file" in step["notes"][1]
