@@ -36,6 +36,8 @@ class RegistryTarget:
     takes_cluster_login: bool = False
     #: `user:password` for the registry, or empty for none. With None, the login is that of the environment.
     login: str | None = field(default=None, repr=False)
+    #: How to name a registry, where the option and the environment do not apply.
+    advice: str = ""
 
     def address(self) -> str | None:
         return self.url or self._local_url()
@@ -51,7 +53,8 @@ class RegistryTarget:
         url = self.address()
         if url is None:
             local = " or the --dir of a local cluster" if self.directory is None else ""
-            raise ConfigError(f"no schema registry is known -> pass --registry URL{local}, or set {URL_VARIABLE}")
+            advice = self.advice or f"pass --registry URL{local}, or set {URL_VARIABLE}"
+            raise ConfigError(f"no schema registry is known -> {advice}")
         username, password, tls = None, "", None
         # Only the cluster's own registry gets the cluster's password.
         if url.startswith("https:") and (self.takes_cluster_login or url == self._local_url()):

@@ -64,4 +64,5 @@ def _read_source(source: str, timeout_ms: int) -> RegistryTarget:
         url=url or None,
         login=login,
         authority_file=Path(authority) if authority else None,
+        advice="give --cluster a properties file with schema.registry.url",
     )

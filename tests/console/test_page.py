@@ -668,6 +668,9 @@ def test_one_console_switches_between_clusters_and_one_of_them_has_faults(lab, p
     ):
         cluster.create_topic("only-here", replicas=1)
         page.goto(f"{console.url}#/topics")
+        # After a restart of the console, another cluster may be the first.
+        expect(page).to_have_url(f"{console.url}clusters/main/#/topics")
+        page.goto(f"{console.url}clusters/main/index.html#/topics")
         switch_to("silent")
         switch_to("locked")
         expect(page.locator("header")).to_contain_text("read-only")
@@ -682,7 +685,7 @@ def test_one_console_switches_between_clusters_and_one_of_them_has_faults(lab, p
         page.get_by_label("Delay", exact=True).fill("2s")
         page.keyboard.press("Enter")
         expect(page.get_by_role("row", name=f"1 delay 2,000 ms Fetch client {MARKUP}")).to_be_visible()
-        add_fault("refuse", "Produce", topic="only-here", count="1")
+        add_fault("refuse", "Produce", topic="only-here ", count="1")
         refusal = page.get_by_role("row", name="2 refuse NOT_ENOUGH_REPLICAS Produce topic only-here")
         expect(refusal).to_contain_text("0 of 1")
         with Producer(bootstrap_servers=page.locator(".card p code").text_content()) as producer:
@@ -695,8 +698,15 @@ def test_one_console_switches_between_clusters_and_one_of_them_has_faults(lab, p
         assert [each["id"] for each in own_console.get("faults")["faults"]] == [1]
         button(page, "Remove all").click()
         expect(page.get_by_text("No faults")).to_be_visible()
+        page.goto(f"{console.url}clusters/trial/#/topics/only-here")
+        with page.expect_download() as download:
+            button(page, "Export").click()
+        assert download.value.suggested_filename == "trial-only-here.jsonl"
+        page.locator("header").get_by_role("link", name="Schemas").click()
+        expect(page.get_by_text("schema.registry.url")).to_be_visible()
 
         switch_to("main")
+        page.get_by_role("link", name="Cluster", exact=True).click()
         expect(page.get_by_role("article", name="Node 3")).to_be_visible()
         expect(faults_tab).to_have_count(0)
 

@@ -3,8 +3,9 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Final
 
-from starlette.responses import RedirectResponse
+from starlette.responses import PlainTextResponse, RedirectResponse
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from tools.console.app import create_app
@@ -12,8 +13,11 @@ from tools.console.fault_control import FaultControl
 from tools.console.node_control import NodeControl
 from tools.console.session import Session
 from tools.http.access import AccessPolicy
-from tools.http.server import guard
+from tools.http.server import error_response, guard
 from tools.registry_target import RegistryTarget
+
+#: A page needs no token, so the text must not list the clusters.
+_UNKNOWN: Final = "this console has no such cluster -> open the address that it printed, and choose one in the header"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,6 +48,10 @@ def route_by_cluster(sessions: Mapping[str, Session], policy: AccessPolicy) -> A
             case ["", "clusters", name] if name and name in apps:
                 # The page's addresses are relative, so its own must end with a slash.
                 app = partial(guard, RedirectResponse(f"{name}/"), policy)
+            case ["", "clusters", _, rest] if rest.startswith("api/"):
+                app = partial(guard, error_response(404, _UNKNOWN), policy)
+            case ["", "clusters", *_]:
+                app = partial(guard, PlainTextResponse(_UNKNOWN, 404), policy)
         await app(scope, receive, send)
 
     return route

@@ -5,6 +5,7 @@ from typing import Any
 
 from tools.console.fault_control import FaultControl
 from tools.console.session import Session
+from tools.http.access import READ_ONLY_REFUSAL
 from tools.http.arguments import Arguments, BadRequest
 from tools.positions import duration_ms
 
@@ -24,8 +25,9 @@ async def add(session: Session, arguments: Arguments) -> Any:
     fields = arguments.without("delay")
     if arguments.has("delay"):
         fields["delay_ms"] = duration_ms(delay := arguments.text("delay"))
-        if not fields["delay_ms"]:
-            raise BadRequest(f"{delay!r} is not a duration -> use 500ms, 2s, 10m, 1h")
+        # A bare number would be seconds, although the list shows milliseconds.
+        if not fields["delay_ms"] or not delay.strip()[-1].isalpha():
+            raise BadRequest(f"{delay!r} is not a duration above 0 with a unit -> use 500ms, 2s, 10m, 1h")
     return await asyncio.to_thread(_control(session).call, "fault/add", fields)
 
 
@@ -36,7 +38,7 @@ async def clear(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 def _control(session: Session) -> FaultControl:
     if session.read_only:
-        raise BadRequest("a read-only console has no faults -> start it without --read-only")
+        raise BadRequest(READ_ONLY_REFUSAL)
     if session.faults is None:
         advice = "start a cluster with blumfeld up --faults, and open its console"
         raise BadRequest(f"faults of requests need a local cluster -> {advice}")

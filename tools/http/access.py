@@ -13,6 +13,9 @@ from urllib.parse import urlsplit
 
 from cluster.config.addresses import is_loopback
 
+READ_ONLY_REFUSAL: Final = (
+    "this console is read-only for this cluster -> start it without --read-only, or without its --read-only-cluster"
+)
 _READING_POSTS: Final = (
     *(f"/api/records/{name}" for name in ("search", "export", "export-all", "count", "latest", "find")),
     "/api/replay/preview",
@@ -55,7 +58,7 @@ class AccessPolicy:
         if method not in ("GET", "HEAD") and headers.get("content-type", "").partition(";")[0] != "application/json":
             return Refusal(415, "send the request with Content-Type: application/json")
         if self.read_only and method not in ("GET", "HEAD") and path not in _READING_POSTS:
-            return Refusal(403, "this console is read-only -> to change the cluster, start it without --read-only")
+            return Refusal(403, READ_ONLY_REFUSAL)
         return None
 
     def _is_own_host(self, header: str) -> bool:

@@ -8,6 +8,7 @@ from click.testing import CliRunner
 
 from cli.console.command import announcement, console
 from client.schemas import registry
+from cluster.config.values import ConfigError
 from testkit.local import console as local_console
 from tools.registry_target import LOGIN_VARIABLE, URL_VARIABLE
 
@@ -73,6 +74,8 @@ def test_no_cluster_gets_the_settings_or_the_logins_of_another(start, monkeypatc
     ]
     assert [each.name for each in clusters if each.read_only] == ["live"]
     assert "secret" not in repr(clusters)
+    with pytest.raises(ConfigError, match=r"-> .*schema\.registry\.url"):
+        clusters[-1].registry.open()
 
 
 @pytest.mark.parametrize(

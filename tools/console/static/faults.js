@@ -116,7 +116,9 @@ export function faultsPage({ show, guard, signal }) {
     offer(action, choices.actions);
     adapt();
     dialog("Add a fault", "Add", fields, async (values) => {
-      toast(`Added fault ${(await post("fault/add", values)).id}`);
+      // No topic's name has a space, and the list would not show one.
+      const { id } = await post("fault/add", { ...values, topic: values.topic?.trim() });
+      toast(`Added fault ${id}`);
       refresh();
     });
   }

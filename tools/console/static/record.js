@@ -1,6 +1,7 @@
 // One record: its row, its parts, and the ways to take it out of the page.
 
 import { get, post } from "./api.js";
+import { clusterName } from "./clusters.js";
 import { repair } from "./dead_letters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
@@ -104,7 +105,7 @@ const fetchLine = (topic, { topic_id, partition, offset, decodings }, options) =
 
 export function save(name, content) {
   const href = URL.createObjectURL(new Blob([content], { type: "application/octet-stream" }));
-  h("a", { href, download: name }).click();
+  h("a", { href, download: clusterName() ? `${clusterName()}-${name}` : name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 

@@ -1,6 +1,7 @@
 // The subjects of the schema registry, and one subject with its versions.
 
 import { get, poll } from "./api.js";
+import { isFurtherCluster } from "./clusters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { checkChange, deleteSubject, deleteVersion, registerSchema, setLevel } from "./schema_changes.js";
@@ -20,7 +21,9 @@ export function subjectsList({ show, guard, signal }, topic) {
 
   function render(list) {
     if (!list.has_registry) {
-      const advice = ["Start the console with ", h("code", "--registry URL"), "."];
+      const advice = isFurtherCluster()
+        ? ["Give ", h("code", "--cluster"), " a properties file with ", h("code", "schema.registry.url"), "."]
+        : ["Start the console with ", h("code", "--registry URL"), "."];
       return show(!topic && heading("Schemas"), card("Subjects", null, empty("No schema registry is known", advice)));
     }
     const row = (each) => [

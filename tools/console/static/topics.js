@@ -51,6 +51,7 @@ const COLUMNS = [
   "#Size of one replica",
   "State",
 ];
+const NO_TOPICS = "The cluster has none yet, or none that the console is allowed to describe.";
 const COUNT_LEGEND =
   "Records are counted as end offsets minus start offsets. A topic that is compacted or has transactions may hold fewer. The number is unknown while a partition has no leader.";
 /** Why a topic has no count -> the cell and its explanation. */
@@ -167,9 +168,7 @@ export function topicsPage({ show, guard, signal }) {
       card(
         "All topics",
         tools,
-        rows.length
-          ? table(COLUMNS, rows, order)
-          : empty("No topics", query.filter ? "Change the filter." : "The cluster has none yet."),
+        rows.length ? table(COLUMNS, rows, order) : empty("No topics", query.filter ? "Change the filter." : NO_TOPICS),
         pager({ page: query.page, page_size: PAGE_SIZE, total: matches.length }, (page) => render({ page })),
         rows.length > 0 && h("p.legend.secondary", COUNT_LEGEND),
       ),

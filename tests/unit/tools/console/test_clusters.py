@@ -53,6 +53,15 @@ def test_a_wrong_path_reaches_no_cluster(client, prefix):
     assert client.get(f"{prefix}/api/clusters").status_code == 404
 
 
+@pytest.mark.parametrize("path", ["/clusters", "/clusters/B", "/clusters/B/", "/clusters/B/api/status"])
+def test_a_wrong_name_is_explained_without_naming_the_clusters(client, path):
+    response = client.get(path)
+    text = response.json()["error"] if "/api/" in path else response.text
+    assert (response.status_code, text.startswith("this console has no such cluster -> ")) == (404, True)
+    assert "locked" not in text
+    assert client.get(path, headers={"host": "other.test"}).status_code == 403
+
+
 def test_every_route_of_a_further_cluster_has_the_access_checks(client):
     for method, path in [*ROUTES, ("GET", "clusters")]:
         refused = [
@@ -65,13 +74,15 @@ def test_every_route_of_a_further_cluster_has_the_access_checks(client):
 
 def test_a_read_only_cluster_and_a_remote_one_have_no_faults(client, proxies):
     for path in ("fault/add", "fault/clear"):
-        assert client.post(f"/clusters/locked/api/{path}", json={}).status_code == 403
-    assert "read-only" in client.get("/clusters/locked/api/faults").json()["error"]
+        refused = client.post(f"/clusters/locked/api/{path}", json={})
+        assert (refused.status_code, "--read-only-cluster" in refused.text) == (403, True)
+    assert "--read-only-cluster" in client.get("/clusters/locked/api/faults").json()["error"]
     assert "blumfeld up --faults" in client.get("/clusters/remote/api/faults").json()["error"]
     assert not proxies["locked"].calls
 
 
 def test_a_delay_is_a_duration_and_all_other_fields_are_left_to_the_proxy(client, proxies):
-    assert "'soon' is not a duration" in client.post("/api/fault/add", json={"delay": "soon"}).json()["error"]
+    for delay in ("soon", "500", "0s"):
+        assert f"{delay!r} is not a duration" in client.post("/api/fault/add", json={"delay": delay}).json()["error"]
     client.post("/api/fault/add", json={"action": "delay", "delay": "2s", "topci": "t"})
     assert proxies["a"].calls == [("fault/add", {"action": "delay", "delay_ms": 2000, "topci": "t"})]
