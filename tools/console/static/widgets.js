@@ -67,7 +67,7 @@ export const verdictOf = (status) =>
 
 /** Return a notice if the cluster is unreachable, has no active controller, or refuses writes. */
 export function outageNotice({ verdict, problems, advice }) {
-  if (verdict === "unreachable") return notice("bad", ...problems, "this page shows the last known state");
+  if (verdict === "unreachable") return notice("bad", ...problems, "nothing on this page is current");
   return (
     verdict === "unhealthy" && advice && notice("bad", `${problems.map(format.sentence).join(" · ")} -> ${advice}`)
   );
