@@ -5,6 +5,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 DEFAULT_BUILD  := build/default
 COMPILED_BUILD := build/compiled
+TESTED_BUILD   := build/compiled-for-tests
 COMPILED_SIM   := build/sim
 SANITIZED      := build/sanitized
 PROTOC         := build/protoc
@@ -65,11 +66,13 @@ $(DEFAULT_BUILD)/ready: pyproject.toml setup.py $(SOURCES)
 	@BLUMFELD_COMPILE= $(DEFAULT_BUILD)/bin/pip install --quiet --disable-pip-version-check .
 	@touch $@
 
-$(COMPILED_BUILD)/ready: pyproject.toml setup.py $(SOURCES)
-	@rm -rf $(COMPILED_BUILD)
-	@$(PYTHON) -m venv $(COMPILED_BUILD)
-	@echo "compiling, and installing into $(COMPILED_BUILD), in one to two minutes ..."
-	@BLUMFELD_COMPILE=1 $(COMPILED_BUILD)/bin/pip install --quiet --disable-pip-version-check .
+# The tests check the C that mypyc writes. Optimizing that C takes most of the time of a build.
+$(TESTED_BUILD)/ready: export MYPYC_OPT_LEVEL := 0
+$(COMPILED_BUILD)/ready $(TESTED_BUILD)/ready: pyproject.toml setup.py $(SOURCES)
+	@rm -rf $(@D)
+	@$(PYTHON) -m venv $(@D)
+	@echo "compiling, and installing into $(@D), in one to two minutes ..."
+	@BLUMFELD_COMPILE=1 $(@D)/bin/pip install --quiet --disable-pip-version-check .
 	@touch $@
 
 # The compiled simulation is used only if sample seeds take the same steps in it as in plain Python.
@@ -139,7 +142,7 @@ package: $(VENV)/development   ## test the installed package for name collisions
 compiled: $(COMPILED_BUILD)/ready ## install the compiled build in its own environment (needs a C compiler and Python headers)
 	@echo "it is $(abspath $(COMPILED_BUILD))/bin/blumfeld"
 
-test-compiled: $(VENV)/development $(COMPILED_BUILD)/ready ## unit tests and simulated clusters with the compiled build
+test-compiled: $(VENV)/development $(TESTED_BUILD)/ready ## unit tests and simulated clusters with the compiled build
 	$(BIN)/pytest tests/compiled
 
 fuzz: $(VENV)/development      ## run the property tests with new examples for FOR=n minutes

@@ -1,4 +1,4 @@
-"""The compiled modules behave like their sources. `make test-compiled` builds them in build/compiled and runs this."""
+"""The compiled modules behave like their sources. `make test-compiled` builds them and runs this."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-COMPILED = ROOT / "build" / "compiled" / "bin" / "python"
+COMPILED = ROOT / "build" / "compiled-for-tests" / "bin" / "python"
 #: The unit tests that exercise compiled modules.
 UNITS = (
     "broker/api",
