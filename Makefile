@@ -21,7 +21,8 @@ SOURCES := $(shell find $(PACKAGES) -name '*.py' -o -name '*.[ch]' -o -path '*/s
 # Benchmarks measure what users install.
 MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
-E2E      := $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder tests/e2e
+# An end-to-end test waits for about half of its time.
+E2E      := $(BIN)/pytest -n 3 --dist loadfile --no-loadscope-reorder tests/e2e
 WITH_HELM := PATH="$$PATH:$(abspath $(HELM))/bin"
 NEEDS_MICROMAMBA = command -v micromamba >/dev/null || { echo "install micromamba, which fetches the programs for $(@D)"; exit 1; }
 # The unit tests that `make test` leaves to `make test-long`. Hypothesis marks the property tests.
