@@ -9,6 +9,8 @@ SOURCES=$PWD
 TOOLS=$(cd ../.. && pwd)/.tools
 PIP=$TOOLS/../.venv/bin/pip
 SEAWEEDFS=seaweedfs=4.18
+# Maven and javac end before the optimizing compiler pays off.
+export JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 ${JAVA_TOOL_OPTIONS:-}"
 
 # install NAME COMMAND NEEDED_PROGRAM INPUT...: run COMMAND unless it succeeded before with the same INPUT files.
 # Returns 1 if the installation is impossible or fails.
@@ -62,7 +64,9 @@ seaweedfs() {
 }
 
 go_clients() {
-  cd "$SOURCES/go" && go build -o "$TOOLS/go/" ./franz ./sarama ./franzmember ./franzschemas ./franzshare ./saramamember
+  # The flags leave out inlining and debug information, which take a third of the time of the build.
+  cd "$SOURCES/go" && GOGC=400 GOFLAGS="${GOFLAGS:-} $(cat flags)" go build -o "$TOOLS/go/" \
+    ./franz ./sarama ./franzmember ./franzschemas ./franzshare ./saramamember
 }
 
 js_client() {
@@ -97,7 +101,7 @@ install kcat kcat_package bash /dev/null & RUNNING+=($!)
 } &
 RUNNING+=($!)
 install seaweedfs seaweedfs micromamba <(echo "$SEAWEEDFS") & RUNNING+=($!)
-install go go_clients go go/go.mod go/go.sum go/*/*.go & RUNNING+=($!)
+install go go_clients go go/flags go/go.mod go/go.sum go/*/*.go & RUNNING+=($!)
 install js js_client npm js/package.json js/package-lock.json & RUNNING+=($!)
 install hosts python_hosts "$PIP" hosts/requirements.txt & RUNNING+=($!)
 FAILED=0

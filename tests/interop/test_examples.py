@@ -1,5 +1,6 @@
 """The programs in examples/ that use the clients of other languages write an order and read it back."""
 
+import shlex
 from pathlib import Path
 
 import pytest
@@ -9,13 +10,15 @@ from tests.e2e.test_testing_page import run
 from tests.interop.jvm import JAVA, TOOLS
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
+#: With the flags of install.sh, Go finds the libraries in its cache.
+GO_FLAGS = shlex.split((Path(__file__).parent / "go" / "flags").read_text())
 
 
 @pytest.mark.parametrize(
     ("directory", "installed", "command", "order"),
     [
         ("java", "kafka", (*JAVA, "Orders.java"), "tea from Java"),
-        ("go", "go", ("go", "run", "."), "tea from Go"),
+        ("go", "go", ("go", "run", *GO_FLAGS, "."), "tea from Go"),
         ("node", "js", ("node", "orders.js"), "tea from Node.js"),
     ],
     ids=["java", "go", "node"],
