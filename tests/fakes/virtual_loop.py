@@ -21,8 +21,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     def _run_once(self) -> None:
         ready: Any = getattr(self, "_ready")  # noqa: B009 - private to asyncio, and unknown to the type checker
         scheduled: Any = getattr(self, "_scheduled")  # noqa: B009
-        live = [handle.when() for handle in scheduled if not handle.cancelled()]
-        if not ready and live:
+        if not ready and (live := [handle.when() for handle in scheduled if not handle.cancelled()]):
             self._now = max(self._now, min(live))
         getattr(super(), "_run_once")()  # noqa: B009
 

@@ -166,6 +166,12 @@ class Folder:
         """The total number of changes."""
         return self.synced + len(self.changes)
 
+    def used_bytes(self) -> int:
+        total = 0
+        for node in self.entries.values():
+            total += len(node.content) + node.allocated if isinstance(node, Inode) else node.used_bytes()
+        return total
+
     def sync(self, up_to: int) -> None:
         """Make the changes up to number `up_to` durable."""
         count = max(up_to - self.synced, 0)
@@ -290,7 +296,7 @@ class Medium:
         return found
 
     def used_bytes(self) -> int:
-        return sum(len(inode.content) + inode.allocated for inode in self.files().values())
+        return self.root.used_bytes()
 
     def free_bytes(self) -> int:
         if self.health.full:

@@ -66,7 +66,8 @@ class WatchedBroker:
     server: BrokerServer
     medium: Medium
     replicas: dict[TopicIdPartition, Watched] = field(default_factory=dict)
-    lossy_logs: set[PartitionLog] = field(default_factory=set)
+    #: The last observed start offset of each log of a lossy topic.
+    lossy_starts: dict[PartitionLog, int] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -392,10 +393,17 @@ class Observer:
             return
         dies_in_step, watched_count = broker.process.dies_in_step, 0
         for key, partition in replicas._partitions.items():
+            log, role = partition.log, partition.role
             if partition.topic in self.lossy_topics:
-                self._on_lossy_step(broker, partition)
+                if broker.lossy_starts.get(log) != log.log_start_offset:
+                    self._on_lossy_start(broker, log)
+                if isinstance(role, LeaderRole):
+                    if role.hands_over:
+                        self.coverage["runs in which a damaged leader hands over"] = 1
+                elif log.log_start_offset == log.log_end_offset < log.purge.offset:
+                    self.coverage["runs in which a follower fetches anew after a purge"] = 1
                 continue
-            watched, log, role = broker.replicas.get(key), partition.log, partition.role
+            watched = broker.replicas.get(key)
             if dies_in_step and (watched is None or watched.generation != log.generation):
                 # The log was opened or truncated in this step, possibly incompletely.
                 continue
@@ -420,18 +428,12 @@ class Observer:
             for key in broker.replicas.keys() - replicas._partitions.keys():
                 del broker.replicas[key]
 
-    def _on_lossy_step(self, broker: WatchedBroker, partition: Partition) -> None:
-        log, role = partition.log, partition.role
-        if log not in broker.lossy_logs:
-            broker.lossy_logs.add(log)
+    def _on_lossy_start(self, broker: WatchedBroker, log: PartitionLog) -> None:
+        if log not in broker.lossy_starts:
             self._check_undamaged(broker, log)
+        broker.lossy_starts[log] = log.log_start_offset
         replica = (broker.node, log.topic_id, log.partition)
         self._highest_starts[replica] = max(self._highest_starts.get(replica, 0), log.log_start_offset)
-        if isinstance(role, LeaderRole):
-            if role.hands_over:
-                self.coverage["runs in which a damaged leader hands over"] = 1
-        elif log.log_start_offset == log.log_end_offset < log.purge.offset:
-            self.coverage["runs in which a follower fetches anew after a purge"] = 1
 
     def _check_undamaged(self, broker: WatchedBroker, log: PartitionLog) -> None:
         """S23: no crash looks like damage."""

@@ -1,24 +1,11 @@
-"""A few seeds of the simulation for every test run. `make sim SEED=n` runs a single seed."""
+"""A seed with a schedule of its own, for a situation that the standard seeds rarely reach."""
 
 from dataclasses import replace
 
-import pytest
-
 from tests.sim.disk import SimFile
 from tests.sim.run import run
-from tests.sim.scenario import draw, draw_without_share_group
+from tests.sim.scenario import draw_without_share_group
 from tests.sim.schedule import parse_schedule
-
-#: Simulated seconds with faults.
-DURATION_S = 15.0
-
-
-@pytest.mark.parametrize("seed", range(1, 11))
-def test_no_acknowledged_record_is_lost_under_faults(seed: int) -> None:
-    """Every invariant holds during the faults, and the cluster recovers soon afterwards."""
-    result = run(draw(seed, DURATION_S))
-    assert result.violation is None, f"make sim SEED={seed} DURATION={DURATION_S}: {result.violation}"
-    assert result.acknowledged > 0
 
 
 def test_a_failed_sync_at_startup_loses_only_unacknowledged_data(monkeypatch) -> None:
@@ -41,8 +28,3 @@ def test_a_failed_sync_at_startup_loses_only_unacknowledged_data(monkeypatch) ->
         return "tails lost to a failed sync" in result.coverage
 
     assert any(map(loses_a_tail, range(2, 14)))
-
-
-def test_a_seed_runs_the_same_way_twice() -> None:
-    first, second = run(draw(3, DURATION_S)), run(draw(3, DURATION_S))
-    assert (first.trace, first.steps, first.messages) == (second.trace, second.steps, second.messages)
