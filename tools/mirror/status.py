@@ -10,7 +10,6 @@ from client.wording import count
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.mirroring import MIRROR_SOURCE, MIRROR_SWITCH, is_read_only, source_of
-from tools.mirror.checkpoints import Checkpoint, read_checkpoints
 from tools.reports.topics import OPTIONAL_TIMEOUT_MS, TopicView
 
 
@@ -39,10 +38,14 @@ async def describe_mirrors(admin: Admin, topics: Sequence[TopicView]) -> dict[st
         state = {} if isinstance(entries, KafkaError) else {entry.name: entry.value or "" for entry in entries}
         if is_read_only(state):
             copies.append((resources[resource], source_of(state)))
+    if not copies:
+        return {}
+    # Imported late because the module loads protobuf, which would slow the start of every `blumfeld topic`.
+    from tools.mirror.checkpoints import Checkpoint, read_checkpoints
+
     checkpoints: dict[TopicPartition, Checkpoint] = {}
-    if copies:
-        with suppress(KafkaError):
-            checkpoints = await read_checkpoints(admin, OPTIONAL_TIMEOUT_MS)
+    with suppress(KafkaError):
+        checkpoints = await read_checkpoints(admin, OPTIONAL_TIMEOUT_MS)
     views = {}
     for view, source in copies:
         assert source is not None, "the controller has checked the format"

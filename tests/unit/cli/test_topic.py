@@ -1,6 +1,8 @@
 """Tests for `blumfeld topic`."""
 
 import json
+import subprocess
+import sys
 
 import pytest
 
@@ -344,3 +346,9 @@ def test_a_setting_may_have_a_unit(fake, run):
     topic = fake.add_topic("orders")
     assert run("topic", "alter", "orders", "--set", "retention.ms=7d").exit_code == 0
     assert topic.configs == {"retention.ms": "604800000"}
+
+
+@pytest.mark.long
+def test_the_command_starts_without_protobuf():
+    program = "import sys, cli.topic.command, cli.topic.run; print('google.protobuf' in sys.modules)"
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "False\n"
