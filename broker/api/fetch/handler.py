@@ -26,6 +26,7 @@ from typing import Final, cast
 from broker.api.fetch.replica_selector import nearest_replica
 from broker.api.fetch.sessions import FetchSession, FetchSessions, SessionPartition
 from broker.api.fetch.shared_reads import SharedReads
+from broker.api.fetch.waiting import WaitingFetch
 from broker.api.log_access import read_or_fail
 from broker.log.epochs import UNDEFINED_EPOCH, UNDEFINED_OFFSET
 from broker.log.read.reader import RecordsToSend
@@ -35,7 +36,7 @@ from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 from broker.requests.registry import serves
-from broker.requests.responses import READ_NOTHING, DeferredResponse, HandlerResult, RequestContext
+from broker.requests.responses import READ_NOTHING, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.seams import Buffer, Clock, Payload, Timer, WouldBlock
@@ -105,8 +106,7 @@ class FetchApi:
         if fetch.is_ready or (request.max_wait_ms <= 0 and not fetch.needs_the_disk):
             return fetch.response()
         wait_ms = max(request.max_wait_ms, self._store_wait_ms() if fetch.needs_the_store else 0)
-        fetch.start_waiting(self._clock, min(wait_ms, WAIT_MS_MAX))
-        return fetch
+        return fetch.start_waiting(self._clock, min(wait_ms, WAIT_MS_MAX))
 
     # Lookups and reads, used by `_Fetch`.
 
@@ -209,7 +209,7 @@ class _PartitionFetch:
         self.data = PartitionData(partition_index=self.request.partition, error_code=code, high_watermark=-1)
 
 
-class _Fetch(DeferredResponse[FetchResponse]):
+class _Fetch:
     """One Fetch request, with the records read so far and the bytes still missing."""
 
     __slots__ = (
@@ -217,6 +217,7 @@ class _Fetch(DeferredResponse[FetchResponse]):
         "_bytes_left",
         "_changed",
         "_context",
+        "_deferred",
         "_has_backlog",
         "_is_expired",
         "_is_throttled",
@@ -241,7 +242,6 @@ class _Fetch(DeferredResponse[FetchResponse]):
         max_bytes: int,
         session: FetchSession | None,
     ) -> None:
-        super().__init__()
         self._session = session
         self._session_epoch = None if session is None else session.next_epoch
         self._api = api
@@ -259,6 +259,8 @@ class _Fetch(DeferredResponse[FetchResponse]):
         self._may_wait = request.max_wait_ms > 0
         #: Partitions whose next records are being loaded, each with whether a response may be sent without them.
         self._loading: dict[_PartitionFetch, bool] = {}
+        #: Both are set only while the fetch waits.
+        self._deferred: WaitingFetch | None = None
         self._timer: Timer | None = None
         #: Partitions that have changed since the last read. `_read_changed` is scheduled while there are any.
         self._changed: dict[_PartitionFetch, None] = {}
@@ -369,13 +371,15 @@ class _Fetch(DeferredResponse[FetchResponse]):
 
     # Waiting.
 
-    def start_waiting(self, clock: Clock, wait_ms: int) -> None:
+    def start_waiting(self, clock: Clock, wait_ms: int) -> WaitingFetch:
         self._timer = clock.call_later_ms(wait_ms, self._on_expiry)
         for _, partitions in self._topics:
             for part in partitions:
                 self._watch(part)
         if self._session is not None:
             self._session.on_wake = self._on_wake
+        deferred = self._deferred = WaitingFetch(self._stop_waiting)
+        return deferred
 
     def _watch(self, part: _PartitionFetch) -> None:
         if part.partition is not None:
@@ -420,11 +424,14 @@ class _Fetch(DeferredResponse[FetchResponse]):
             self._finish()
 
     def _finish(self) -> None:
-        self.abandon()
-        self.complete(self.response())
+        deferred = self._deferred
+        assert deferred is not None, "only a fetch that waits is finished"
+        self._stop_waiting()
+        deferred.complete(self.response())
 
-    def abandon(self) -> None:
-        """Stop waiting: cancel the timer and unwatch the partitions."""
+    def _stop_waiting(self) -> None:
+        """Cancel the timer and unwatch the partitions."""
+        self._deferred = None
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

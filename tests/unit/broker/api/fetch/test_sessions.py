@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from broker.api.fetch import handler
 from broker.api.fetch.sessions import FAILED_PARTITIONS_MAX, PARTITIONS_MAX, UNUSED_MS_MAX, SessionPartition
 from broker.api.fetch.sessions import FetchSession as BrokerSession
 from broker.quotas.client_quotas import ClientBuckets, ClientQuotas
@@ -167,6 +168,7 @@ async def test_users_share_the_slots_of_a_full_cache_evenly(tmp_path):
     assert [sum(is_open(broker, who, each) for each in ids) for who, ids in sessions.items()] == [2, 2, 2]
 
 
+@pytest.mark.skipif(not handler.__file__.endswith(".py"), reason="a compiled module has its constants built in")
 @on_loop
 async def test_a_user_with_all_partitions_of_the_cache_makes_room_for_another(tmp_path, monkeypatch):
     monkeypatch.setattr("broker.api.fetch.sessions.PARTITIONS_MAX", 10)

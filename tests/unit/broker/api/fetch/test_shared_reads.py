@@ -2,8 +2,7 @@
 
 import pytest
 
-from broker.api.fetch import shared_reads
-from broker.api.fetch.shared_reads import KEPT_MS_MAX
+from broker.api.fetch.shared_reads import KEPT_BYTES_MAX, KEPT_MS_MAX
 from broker.log.files import waiting as blocking
 from broker.log.read.reader import SENDFILE_SIZE_MIN
 from cluster.errors import ErrorCode
@@ -73,12 +72,15 @@ def test_small_records_are_kept_for_a_moment(tmp_path, reads):
         broker.clock.advance(KEPT_MS_MAX)
 
 
-def test_the_kept_records_have_a_size_limit(tmp_path, reads, monkeypatch):
-    monkeypatch.setattr(shared_reads, "KEPT_BYTES_MAX", 2 * SIZE)
-    broker = broker_with(tmp_path)
-    put(broker, "a", "b")
-    assert [fetched(broker, offset) for offset in (0, 1, 0, 1)] == [[0, 1], [1]] * 2
-    assert reads == [0, SIZE, SIZE]
+def test_the_kept_records_have_a_size_limit(tmp_path, reads):
+    value = "v" * (SENDFILE_SIZE_MIN - 100)
+    fitting = KEPT_BYTES_MAX // len(batch(value))
+    broker = broker_with(tmp_path, partitions=fitting + 1)
+    for number in range(fitting + 1):
+        put(broker, value, partition=number)
+    for count in (fitting + 1, fitting + 2):
+        broker.ask(fetch_request(*[0] * (fitting + 1), max_bytes=2 * KEPT_BYTES_MAX), 12)
+        assert len(reads) == count
 
 
 def test_each_fetch_keeps_its_own_limits(tmp_path):
