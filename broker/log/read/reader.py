@@ -1,8 +1,8 @@
 """Reads whole batches from a log.
 
 To find an offset it tries the in-memory tail, then the position where an earlier read ended, then the index. Batches
-are verified on every read, so that damage is never served. The one exception is a leader's newest batches on their way
-to an in-sync follower, which verifies their checksums itself.
+are verified on every read, so that damage is never served. The exceptions are a leader's newest batches on their way
+to an in-sync follower, which verifies their checksums itself, and a range that the caller has just had verified.
 """
 
 from typing import Final, NamedTuple
