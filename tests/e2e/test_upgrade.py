@@ -70,7 +70,7 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(
         assert cluster.logs().count(OLD_CODE_MARK) == 3
         cluster.create_topic("orders", partitions=3)
         cluster.create_topic("copies", partitions=3)
-        with Load(cluster.bootstrap, "orders", 3, per_second=50) as load:
+        with Load(cluster.bootstrap, "orders", 3) as load:
             for node_id in (1, 2, 3):
                 run(tmp_path, "sh", "-ec", UPGRADE_NODE.replace("--dir lab", "--dir ."), ID=str(node_id))
                 for topic in ("orders", "copies"):
@@ -116,7 +116,7 @@ def test_controllers_can_be_upgraded_after_the_brokers(tmp_path_factory, tmp_pat
         creation = ("topic", "create", "orders", "-p", "3", "-r", "3", "-b", bootstrap)
         wait_for(lambda: blumfeld(*creation, check=False).returncode == 0 or None, "three brokers", 60)
         assert logs().count(OLD_CODE_MARK) == 4
-        with Load(bootstrap, "orders", 3, per_second=50) as load:
+        with Load(bootstrap, "orders", 3) as load:
             for node_id in (1, 2, 4):
                 restart(node_id)
             # This makes an upgraded controller the active one.
