@@ -1,7 +1,7 @@
 """Compares Blumfeld with Apache Kafka: the same clients on the same machine, on each cluster in turn.
 
     make bench                                    everything, the published workloads first
-    make bench PICK=main                          only those
+    make bench PICK=main,whole                    only those
     make bench PICK=app-2,latency ROUNDS=1        the workloads with these name prefixes, one round of each
     make bench ADD=1                              go on after an interrupted run
     make bench PAGE=1                             write the latest results into docs/performance.md and README.md
@@ -248,8 +248,12 @@ def main() -> None:
         print("\n".join(f"{name:18} {descriptions(options.duration)[name]}" for name in plan.ORDER))
         return
     if options.page:
+        tables = [table for table in plan.TABLES if set(table.workloads) <= set(options.picked)]
+        if not tables:
+            sys.exit(f"cannot write the pages: pick one of {', '.join(table.name for table in plan.TABLES)}")
         try:
-            print("wrote", *pages.update(load_earlier(), plan.PUBLISHED, toolchain.ROOT))
+            for table in tables:
+                print("wrote", *pages.update(load_earlier(), table, toolchain.ROOT))
         except ValueError as error:
             sys.exit(f"cannot write the pages: {error}")
         return

@@ -17,9 +17,22 @@ class Published(NamedTuple):
     in_readme: bool = False
 
 
+class Table(NamedTuple):
+    """Rows that are measured in one run. `name` picks their workloads, and marks their place in the pages."""
+
+    name: str
+    rows: tuple[Published, ...]
+    #: The chart's file in docs/, if there is one.
+    chart: str | None = None
+
+    @property
+    def workloads(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(each.workload for each in self.rows))
+
+
 #: Their workloads run first, in this order. Small requests warm up a JVM fastest, because they make the most calls,
 #: and each later load adds little code to those before it.
-PUBLISHED = (
+_MAIN_ROWS = (
     Published("start", "first_record_s", "from the start to the first acknowledged record", "s", in_readme=True),
     Published("start", "idle_mb", "memory of an idle node", "MB"),
     Published("start", "loaded_mb", "memory of a node after 1.5 million records", "MB", in_readme=True),
@@ -32,13 +45,6 @@ PUBLISHED = (
     ),
     Published("app-50-callers", "records_s", "50 clients that wait for each response", "records/s", in_readme=True),
     Published("app-1-caller", "records_s", "one client that waits for each response", "records/s"),
-    Published("whole-commits", "operations_s", "20 groups commit after each record", "commits/s", in_readme=True),
-    Published("whole-jobs", "operation_p50_ms", "a transaction of ten exactly-once jobs, p50", "ms", in_readme=True),
-    Published("whole-readers", "operation_p50_ms", "delivery to 40 readers of 200 records/s, p50", "ms"),
-    Published("whole-requests", "operation_p50_ms", "a request and its reply through two topics, p50", "ms"),
-    Published("whole-producers", "operations_s", "a new producer for each record", "records/s"),
-    Published("whole-callers", "operations_s", "20 clients that wait, with flush.messages=1", "records/s"),
-    Published("whole-replay", "operations_s", "two readers replay 30,000 one-record batches", "replays/s"),
     Published("app-200b", "records_s", "writing records of 200 B", "records/s", in_readme=True),
     Published("app-2kb", "records_s", "writing records of 2 KB", "records/s", in_readme=True),
     Published("large-records", "records_s", "writing records of 64 KB", "records/s"),
@@ -53,12 +59,25 @@ PUBLISHED = (
     Published("sustained-max", "quiet_p99_ms", "sustained load: latency in a quiet topic, p99", "ms"),
     Published("sustained-max", "table_mb", "sustained load: size of a compacted topic", "MB"),
 )
-MAIN = tuple(dict.fromkeys(each.workload for each in PUBLISHED))
+_WHOLE_ROWS = (
+    Published("whole-commits", "operations_s", "20 groups commit after each record", "commits/s", in_readme=True),
+    Published(
+        "whole-jobs", "operation_p50_ms", "a transaction while ten exactly-once jobs run, p50", "ms", in_readme=True
+    ),
+    Published("whole-readers", "operation_p50_ms", "delivery to 40 readers of 200 records/s, p50", "ms"),
+    Published("whole-requests", "operation_p50_ms", "a request and its reply through two topics, p50", "ms"),
+    Published("whole-producers", "operations_s", "a new producer for each record", "records/s"),
+    Published("whole-callers", "operations_s", "20 clients that wait, with flush.messages=1", "records/s"),
+    Published("whole-replay", "operations_s", "two readers replay 30,000 one-record batches", "replays/s"),
+)
+TABLES = (Table("main", _MAIN_ROWS, "performance.svg"), Table("whole", _WHOLE_ROWS))
+MAIN = TABLES[0].workloads
+_PUBLISHED = tuple(name for table in TABLES for name in table.workloads)
 
 #: The workloads that share one cluster of Apache Kafka, in the order in which they run.
 PLAINTEXT: list[Workload] = sorted(
     (*ORDINARY, *whole.WORKLOADS, *LATENCIES, *OTHERS, *sustained.WORKLOADS, *SHARE_GROUPS),
-    key=lambda each: MAIN.index(each.name) if each.name in MAIN else len(MAIN),
+    key=lambda each: _PUBLISHED.index(each.name) if each.name in _PUBLISHED else len(_PUBLISHED),
 )
 ALL = (START, *PLAINTEXT, *WITH_TLS)
 ORDER = tuple(each.name for each in ALL)

@@ -101,6 +101,8 @@ func jobs() []operation {
 		name := fmt.Sprint(*topic, "-", at)
 		options := append(writerOptions(*output), groupOptions(name)...)
 		options = append(options, kgo.TransactionalID(name), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+		// After CONCURRENT_TRANSACTIONS, franz-go retries with its next metadata, by default five seconds after the last.
+		options = append(options, kgo.MetadataMinAge(20*time.Millisecond))
 		session, err := kgo.NewGroupTransactSession(withConnection(options)...)
 		check(err)
 		return func() time.Duration {

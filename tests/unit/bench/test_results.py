@@ -6,9 +6,10 @@ import pages
 import plots
 import pytest
 import results
-from plan import Published
+from plan import Published, Table
 from results import Results, Row, rows
 
+BEGIN = pages.BEGIN.format("main")
 WARM = {"warm_up_s": 40, "compiling_share": 0.031}
 
 
@@ -59,7 +60,7 @@ def test_a_verdict_knows_the_noise_and_which_direction_is_better(figure, ours, v
 def root(tmp_path):
     (tmp_path / "docs").mkdir()
     for page in ("docs/performance.md", "README.md"):
-        (tmp_path / page).write_text(f"before\n{pages.BEGIN}\nold\n{pages.END}\nbehind\n")
+        (tmp_path / page).write_text(f"before\n{BEGIN}\nold\n{pages.END}\nbehind\n")
     return tmp_path
 
 
@@ -73,10 +74,10 @@ def test_the_manual_gets_all_rows_rounded_and_the_readme_gets_the_worst_too(root
         Published("read", "records_s", "reading", "records/s"),
         Published("start", "silence_s", "pause", "s", in_readme=True),
     )
-    manual, chart, readme = (each.read_text() for each in pages.update(found, published, root))
+    manual, readme, chart = (each.read_text() for each in pages.update(found, Table("main", published, "a.svg"), root))
     assert manual.splitlines() == [
         "before",
-        pages.BEGIN,
+        BEGIN,
         "Ours 1 and Theirs 2; here.",
         "",
         "|  | Ours | Theirs | Ours is |",
@@ -93,7 +94,7 @@ def test_the_manual_gets_all_rows_rounded_and_the_readme_gets_the_worst_too(root
 
 def test_no_page_changes_if_a_cluster_lacks_a_published_figure(root):
     with pytest.raises(ValueError, match="ADD=1 PICK=latency-1000"):
-        pages.update(measured(), [Published("latency-1000", "acknowledged_p50_ms", "p50", "ms")], root)
+        pages.update(measured(), Table("main", (Published("latency-1000", "acknowledged_p50_ms", "p50", "ms"),)), root)
     assert "old" in (root / "README.md").read_text()
 
 
