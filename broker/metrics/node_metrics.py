@@ -22,7 +22,7 @@ _TRAFFIC_COUNTERS: Final = (
     ("bytesout", "bytes_out", "Bytes of record batches that consumers fetched."),
     ("messagesin", "records_in", "Records that producers wrote."),
     ("totalproducerequests", "produce_requests", "Produce requests, once for each partition in them."),
-    ("totalfetchrequests", "fetch_requests", "Fetch requests, once for each partition in them."),
+    ("totalfetchrequests", "fetch_requests", "Fetch requests, once for each partition that they read."),
     ("failedproducerequests", "failed_produce_requests", "Batches that the leader refused to append."),
     ("failedfetchrequests", "failed_fetch_requests", "Reads of a partition that returned an error."),
 )

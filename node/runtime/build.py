@@ -8,4 +8,4 @@ def describe_build() -> str:
         return "plain Python build, slow for batches: reinstall with a C compiler and Python's headers"
     if varint.__file__.endswith(".py"):
         return "tuned build: records are checked in C"
-    return "tuned build, fully compiled: records are checked in C, and the write path is compiled with mypyc"
+    return "tuned build, fully compiled: records are checked in C, and writes and fetches are compiled with mypyc"
