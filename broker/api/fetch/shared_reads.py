@@ -13,6 +13,7 @@ from broker.api.log_access import StorageErrors, read_or_fail
 from broker.log.file_records import records_to_send
 from broker.log.partition_log import PartitionLog
 from broker.log.read.reader import RecordsToSend
+from cluster.net.failures import report_failure
 from cluster.seams import Clock
 
 #: Records are kept for at most this long, and those of all logs up to this size.
@@ -43,11 +44,12 @@ class SharedReads:
 
     def _read_woken(self) -> None:
         woken, self._woken, self._verified = self._woken, [], set()
-        try:
-            for read in woken:
+        for read in woken:
+            try:
                 read()
-        finally:
-            self._verified = None
+            except Exception as error:
+                report_failure("a waiting fetch", error)
+        self._verified = None
 
     def read(
         self, log: PartitionLog, offset: int, max_bytes: int, limit_offset: int, min_one_batch: bool

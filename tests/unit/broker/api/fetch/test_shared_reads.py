@@ -1,5 +1,7 @@
 """Consumers of the same records share a read, and each still gets what a read of its own would return."""
 
+import asyncio
+
 import pytest
 
 from broker.api.fetch.shared_reads import KEPT_BYTES_MAX, KEPT_MS_MAX
@@ -108,3 +110,19 @@ def test_truncated_records_are_not_served_from_an_earlier_read(tmp_path):
     log.append_as_leader(batch("new"), 5, WALL_MS)
     log.on_high_watermark(1)
     assert b"new" in partitions_of(broker.ask(fetch_request(0), 12))[0].records[0]
+
+
+@on_loop
+async def test_a_fetch_that_fails_unexpectedly_does_not_hold_up_those_that_woke_with_it(tmp_path):
+    broker, reported, error = broker_with(tmp_path), [], ValueError("the response cannot be encoded")
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: reported.append(context["exception"]))
+    first, failing, last = (broker.ask_later(fetch_request(0, max_wait_ms=500), 12) for _ in range(3))
+
+    def fail(_response):
+        raise error
+
+    failing.later.deliver_to(fail)
+    put(broker, "a")
+    await turn()
+    assert [offsets(partitions_of(each.response)[0]) for each in (first, last)] == [[0]] * 2
+    assert reported == [error]
