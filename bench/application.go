@@ -1,5 +1,5 @@
 // The client of the ordinary workloads: franz-go with its defaults, and records as applications send them.
-// It ends with status 1 if a record fails. toolchain.py builds it with common.go and the module of tests/interop/go.
+// It ends with status 1 if a record fails. toolchain.py builds it with the module of tests/interop/go.
 package main
 
 import (

@@ -1,7 +1,4 @@
-// What application.go and whole.go share: their connections, their records, and how application.py runs them.
-//
-// Each record has a key, two headers and a JSON value whose size varies from half to one and a half times -size.
-// A program connects, prints "ready", waits for a line on standard input, does its work, and prints the result as JSON.
+// What all Go clients of the benchmark share: their connections, and how they start and report.
 package main
 
 import (
@@ -12,7 +9,6 @@ import (
 	"flag"
 	"fmt"
 	"log"
-	"math/rand/v2"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -26,33 +22,28 @@ var (
 	brokers   = flag.String("brokers", "", "host:port, with commas")
 	topic     = flag.String("topic", "", "an existing topic")
 	authority = flag.String("ca", "", "connect with TLS, and trust the authority in this PEM file")
-	size      = flag.Int("size", 200, "mean bytes of a value")
 	seconds   = flag.Float64("seconds", 2.5, "how long to work")
 )
 
-// The distinct values are large enough in total that no batch repeats one, which would inflate compression.
-const poolBytes = 32 << 20
-
-var (
-	events = strings.Fields("order.created order.paid order.shipped cart.updated page.viewed user.login stock.low")
-	words  = strings.Fields(`red green blue black white small large wooden steel cotton chair table lamp shirt shoe
-		book cable phone kettle mirror garden kitchen office travel winter summer classic modern spare deluxe`)
-	contentType = kgo.RecordHeader{Key: "content-type", Value: []byte("application/json")}
-)
-
-// timed runs the work when application.py says so, and returns its duration in seconds.
-func timed(work func()) float64 {
+// awaitStart prints "ready", and waits until application.py sends a line on standard input.
+func awaitStart() {
 	// The client shares the CPUs with the nodes, so keep its garbage collection cheap.
 	debug.SetGCPercent(400)
 	fmt.Println("ready")
 	_, err := bufio.NewReader(os.Stdin).ReadString('\n')
 	check(err)
+}
+
+// timed runs the work after awaitStart, and returns its duration in seconds.
+func timed(work func()) float64 {
+	awaitStart()
 	began := time.Now()
 	work()
 	return time.Since(began).Seconds()
 }
 
-func report(result map[string]any) {
+// report prints the result as JSON.
+func report(result any) {
 	check(json.NewEncoder(os.Stdout).Encode(result))
 }
 
@@ -79,44 +70,6 @@ func withConnection(options []kgo.Opt) []kgo.Opt {
 		options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: trusted}))
 	}
 	return options
-}
-
-// take returns a copy, as the client writes into the records that it is given.
-func take(pool []kgo.Record, number int) *kgo.Record {
-	record := pool[number%len(pool)]
-	return &record
-}
-
-// makeRecords returns the same records in every run.
-func makeRecords() []kgo.Record {
-	random := rand.New(rand.NewPCG(1, 2))
-	pool := make([]kgo.Record, poolBytes / *size)
-	for at := range pool {
-		customer := random.IntN(1_000_000)
-		trace := kgo.RecordHeader{Key: "trace-id", Value: fmt.Appendf(nil, "%016x", random.Uint64())}
-		pool[at] = kgo.Record{
-			Key:     fmt.Appendf(nil, "customer-%d", customer),
-			Value:   makeValue(random, customer, *size/2+random.IntN(*size)),
-			Headers: []kgo.RecordHeader{trace, contentType},
-		}
-	}
-	return pool
-}
-
-// makeValue returns an event of about `length` bytes.
-func makeValue(random *rand.Rand, customer, length int) []byte {
-	word := func() string { return words[random.IntN(len(words))] }
-	value := fmt.Appendf(nil, `{"id":"%012x","event":"%s","customer":%d,"items":[`,
-		random.Uint64()>>16, events[random.IntN(len(events))], customer)
-	for separator := ""; len(value) < length-80; separator = "," {
-		value = fmt.Appendf(value, `%s{"sku":%d,"name":"%s %s","count":%d,"price":%.2f}`,
-			separator, random.IntN(100_000), word(), word(), 1+random.IntN(9), 200*random.Float64())
-	}
-	value = append(value, `],"note":"`...)
-	for len(value) < length-5 {
-		value = append(append(value, word()...), ' ')
-	}
-	return append(value, `"}`...)
 }
 
 func check(err error) {

@@ -6,7 +6,6 @@
 Needs perf and root. Counts drift less than times do, so use them to judge a change to the path of a request.
 """
 
-import argparse
 import re
 import shutil
 import subprocess
@@ -21,6 +20,7 @@ import usage
 import whole
 from application import Done
 from floor_apis import OUTPUT, TOPIC
+from picking import picked_workloads
 from results import Figures, number
 from whole import Operations, Whole
 from workloads import ORDINARY, Application
@@ -78,12 +78,7 @@ def _print_row(workload: str, cluster: str, cells: Sequence[str]) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas")
-    beginnings = tuple(parser.parse_args().pick.split(","))
-    picked = [each for each in _WORKLOADS if each.name.startswith(beginnings)]
-    if not picked:
-        parser.error(f"--pick fits none of {', '.join(each.name for each in _WORKLOADS)}")
+    picked = picked_workloads(__doc__, _WORKLOADS)
     if shutil.which("perf") is None:
         sys.exit("cannot count: install perf (Debian: linux-perf)")
     try:

@@ -4,7 +4,6 @@ make profile                  all of them, about three minutes
 make profile PICK=app-50      those with this name prefix
 """
 
-import argparse
 import shutil
 import signal
 import subprocess
@@ -17,6 +16,7 @@ import clusters
 import samples
 import toolchain
 from clusters import Cluster
+from picking import picked_workloads
 from workloads import ORDINARY, Application
 
 _RUN_S = 2.5
@@ -53,12 +53,7 @@ def _sample(work: Callable[[], object]) -> list[samples.Sample]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas")
-    beginnings = tuple(parser.parse_args().pick.split(","))
-    picked = [each for each in ORDINARY if each.name.startswith(beginnings)]
-    if not picked:
-        parser.error(f"--pick fits none of {', '.join(each.name for each in ORDINARY)}")
+    picked = picked_workloads(__doc__, ORDINARY)
     if shutil.which("perf") is None:
         sys.exit("cannot profile: install perf (Debian: linux-perf)")
     try:

@@ -1,6 +1,6 @@
 // The client of the sustained workloads: three loads at once, each with a franz-go client of its own.
 //
-//   - bulk: records of 1.5 to 2.5 KB, and a group that reads them;
+//   - bulk: records of 1.5 to 2.5 KB into -topic, which has a size limit, and a group that reads them;
 //   - table: 20,000 updates a second of 150 B, over 100,000 keys;
 //   - quiet: 200 small records a second, whose latency is measured.
 //
@@ -9,17 +9,11 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
-	"log"
 	"math/rand/v2"
-	"os"
-	"runtime/debug"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,12 +23,9 @@ import (
 )
 
 var (
-	brokers    = flag.String("brokers", "", "host:port, with commas")
-	bulkTopic  = flag.String("topic", "", "an existing topic with a size limit")
 	tableTopic = flag.String("table", "", "an existing compacted topic")
 	quietTopic = flag.String("quiet", "", "a third existing topic")
 	bulkRate   = flag.Float64("mb-s", 0, "the rate of the bulk load; 0 is as fast as possible")
-	seconds    = flag.Float64("seconds", 60, "how long to write")
 )
 
 const (
@@ -50,16 +41,12 @@ var noise = make([]byte, 1<<20)
 
 func main() {
 	flag.Parse()
-	// The client shares the CPUs with the nodes, so keep its garbage collection cheap.
-	debug.SetGCPercent(400)
 	rand.NewChaCha8([32]byte{}).Read(noise)
-	bulk, table, quiet := producer(*bulkTopic), producer(*tableTopic), producer(*quietTopic, kgo.ProducerLinger(0))
+	bulk, table, quiet := producer(*topic), producer(*tableTopic), producer(*quietTopic, kgo.ProducerLinger(0))
 	var readBytes atomic.Int64
 	startGroup(&readBytes)
 	changes := watch(connect())
-	fmt.Println("ready")
-	_, err := bufio.NewReader(os.Stdin).ReadString('\n')
-	check(err)
+	awaitStart()
 
 	var bulkDone, tableDone outcome
 	var latencies []float64
@@ -77,7 +64,7 @@ func main() {
 	time.Sleep(3 * pollInterval)
 	fenced, leaderChanges := changes.totals()
 	slices.Sort(latencies)
-	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
+	report(map[string]any{
 		"mb_s":             bulkDone.bytes / 1e6 / bulkDone.seconds,
 		"bulk_records_s":   bulkDone.records / bulkDone.seconds,
 		"group_mb_s":       float64(read) / 1e6 / bulkDone.seconds,
@@ -87,7 +74,7 @@ func main() {
 		"quiet_longest_ms": latencies[len(latencies)-1],
 		"fenced":           fenced,
 		"leader_changes":   leaderChanges,
-	}))
+	})
 }
 
 func bulkRecord() *kgo.Record {
@@ -148,7 +135,7 @@ func producer(topic string, options ...kgo.Opt) *kgo.Client {
 
 // startGroup returns when the group has read its first records. A group that falls behind the retention skips ahead.
 func startGroup(readBytes *atomic.Int64) {
-	client := connect(kgo.ConsumerGroup(*bulkTopic), kgo.ConsumeTopics(*bulkTopic))
+	client := connect(kgo.ConsumerGroup(*topic), kgo.ConsumeTopics(*topic))
 	check(client.PollFetches(context.Background()).Err())
 	go func() {
 		for {
@@ -224,16 +211,4 @@ func (c *changes) totals() (fenced int, leaderChanges int32) {
 		leaderChanges += epochs[1] - epochs[0]
 	}
 	return fenced, leaderChanges
-}
-
-func connect(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(strings.Split(*brokers, ",")...))...)
-	check(err)
-	return client
-}
-
-func check(err error) {
-	if err != nil {
-		log.Fatal(err)
-	}
 }

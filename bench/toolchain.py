@@ -72,7 +72,7 @@ def provide(
     library = _library()
     source = Path(__file__).with_name("pace.c")
     example = _LIBRDKAFKA / "examples" / "rdkafka_performance.c"
-    wanted = [_go_program(program, "common") for program in (APPLICATION, WHOLE)]
+    wanted = [_go_program(program, "records") for program in (APPLICATION, WHOLE)]
     wanted += [_go_program(program) for program in (WORKERS, SUSTAINED)]
     if with_librdkafka:
         wanted += [
@@ -125,7 +125,7 @@ def _is_fresh(path: Path, *made_of: Path) -> bool:
 
 
 def _go_program(path: Path, *other_files: str) -> _Tool:
-    sources = [Path(__file__).with_name(f"{name}.go") for name in (path.name, *other_files)]
+    sources = [Path(__file__).with_name(f"{name}.go") for name in (path.name, "common", *other_files)]
 
     def build() -> None:
         _run(["go", "build", "-o", str(path), *map(str, sources)], _GO_MODULE)

@@ -1,5 +1,5 @@
 // The clients of the workloads of whole.py, which also fetch, commit and use transactions: franz-go without linger.
-// It ends with status 1 if an operation fails. toolchain.py builds it with common.go.
+// It ends with status 1 if an operation fails.
 package main
 
 import (

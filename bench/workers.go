@@ -1,4 +1,5 @@
 // The workers of a share group, with franz-go and its defaults. Each worker has its own connections.
+// The group has the name of -topic, and -seconds limits each measurement.
 //
 // The program first measures the time from write to delivery at 1,000 records a second. Then it pauses the workers,
 // writes a backlog, and measures how fast they accept it. It prints the result as JSON.
@@ -7,12 +8,9 @@ package main
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"flag"
 	"log"
-	"os"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,10 +19,7 @@ import (
 )
 
 var (
-	brokers = flag.String("brokers", "", "bootstrap servers")
-	topic   = flag.String("topic", "", "the topic, and the name of the group")
 	workers = flag.Int("workers", 1, "members of the group")
-	seconds = flag.Float64("seconds", 3, "the limit of each measurement")
 	backlog = flag.Int64("backlog", 250_000, "records for the measurement of the rate")
 	finish  = flag.Bool("finish", false, "after that measurement, wait until the whole backlog is delivered")
 
@@ -44,14 +39,6 @@ const (
 	// The longest wait for the first record, and for the last one with -finish.
 	waitLimit = 2 * time.Minute
 )
-
-func connect(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(strings.Split(*brokers, ",")...))...)
-	if err != nil {
-		log.Fatal(err)
-	}
-	return client
-}
 
 // work polls forever. Each poll accepts the records of the previous one.
 func work(client *kgo.Client) {
@@ -154,7 +141,7 @@ func main() {
 		log.Fatal("no record was delivered")
 	}
 	slices.Sort(latencies)
-	json.NewEncoder(os.Stdout).Encode(map[string]float64{
+	report(map[string]float64{
 		"records_s":   rate,
 		"read_p50_ms": latencies[len(latencies)/2],
 		"read_p99_ms": latencies[len(latencies)*99/100],
