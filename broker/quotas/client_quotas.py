@@ -86,6 +86,8 @@ class ClientQuotas:
 
     def connection_rate_limit(self, address: str) -> float | None:
         """Return the connection creation rate allowed for an address; None if it is unlimited."""
+        if not self.limits:
+            return None
         for part in (QuotaPart(kind=IP, name=address), QuotaPart(kind=IP, is_default=True)):
             limit = self.limits.get(QuotaEntity(parts=(part,)), {}).get(CONNECTION_CREATION_RATE)
             if limit is not None:

@@ -79,14 +79,13 @@ class Port:
         for each in self._sockets:
             # Listen only now, because health checks treat an open port as a ready node.
             each.listen(self._backlog)
-            self._run(self._accept(each, connect, observer)).add_done_callback(self._on_accept_loop_end)
+            self._watch(each, connect, observer)
 
     def stop(self) -> None:
         """Accept no more connections, and close those that were not handed over yet."""
         for task in tuple(self._tasks):
             task.cancel()
         for each in self._sockets:
-            # A cancelled task stops watching in the next turn only, when another socket may have this descriptor.
             asyncio.get_running_loop().remove_reader(each.fileno())
             each.close()
         self._sockets.clear()
@@ -104,41 +103,44 @@ class Port:
             return False
         return True
 
-    def _run(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def _run(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.ensure_future(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
-        return task
 
-    def _on_accept_loop_end(self, task: asyncio.Task[None]) -> None:
-        """End the process, which would otherwise look healthy while no connection to this port is served."""
-        if not task.cancelled():
-            raise AssertionError(f"listener {self._name} no longer accepts connections") from task.exception()
+    def _watch(self, listening: socket.socket, connect: Connect, observer: HandshakeObserver) -> None:
+        asyncio.get_running_loop().add_reader(listening.fileno(), self._accept, listening, connect, observer)
 
-    async def _accept(self, listening: socket.socket, connect: Connect, observer: HandshakeObserver) -> None:
-        loop = asyncio.get_running_loop()
-        while True:
-            try:
-                client, address = await loop.sock_accept(listening)
-            except OSError as error:
-                if error.errno in _OUT_OF_RESOURCES:
-                    await asyncio.sleep(_ACCEPT_BACKOFF_S)
-                continue
-            if not address:
-                # macOS accepts a connection that was reset while it waited, and gives no address for it.
-                client.close()
-                continue
-            client.setblocking(False)
-            with suppress(OSError):
-                client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self._run(self._receive(client, Endpoint(client_host(address[0]), address[1]), connect, observer))
+    async def _back_off(self, listening: socket.socket, connect: Connect, observer: HandshakeObserver) -> None:
+        await asyncio.sleep(_ACCEPT_BACKOFF_S)
+        self._watch(listening, connect, observer)
+
+    def _accept(self, listening: socket.socket, connect: Connect, observer: HandshakeObserver) -> None:
+        try:
+            client, address = listening.accept()
+        except OSError as error:
+            if error.errno in _OUT_OF_RESOURCES:
+                asyncio.get_running_loop().remove_reader(listening.fileno())
+                self._run(self._back_off(listening, connect, observer))
+            return
+        if not address:
+            # macOS accepts a connection that was reset while it waited, and gives no address for it.
+            client.close()
+            return
+        client.setblocking(False)
+        with suppress(OSError):
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._run(self._receive(client, Endpoint(client_host(address[0]), address[1]), connect, observer))
 
     async def _receive(
         self, client: socket.socket, address: Endpoint, connect: Connect, observer: HandshakeObserver
     ) -> None:
         name, host = f"client {address} on {self._name}", address.host
-        if not observer.has_capacity(self._name, host) and await self._hand_over_if_node(
-            client, address, _FIRST_BYTES_WHEN_FULL_S
+        may_be_node = self._nodes is not None and not _has_sent_as_client(client)
+        if (
+            may_be_node
+            and not observer.has_capacity(self._name, host)
+            and await self._hand_over_if_node(client, address, _FIRST_BYTES_WHEN_FULL_S)
         ):
             return
         if not observer.on_handshake(name, self._name, host):
@@ -146,7 +148,7 @@ class Port:
             return
         is_connected = False
         try:
-            if not await self._hand_over_if_node(client, address, FIRST_BYTES_S):
+            if not (may_be_node and await self._hand_over_if_node(client, address, FIRST_BYTES_S)):
                 is_connected = await self._connect_client(
                     client, connect, lambda reason: observer.warn(f"{name}: {reason}")
                 )
@@ -172,6 +174,14 @@ class Port:
             return False
         await self._nodes.accept(client, address, first.startswith(TLS_HANDSHAKE))
         return True
+
+
+def _has_sent_as_client(peer: socket.socket) -> bool:
+    """Return whether the bytes that have already arrived are those of a client."""
+    try:
+        return is_node(peer.recv(FIRST_BYTES_MAX, socket.MSG_PEEK)) is False
+    except OSError:
+        return False
 
 
 async def peek(client: socket.socket) -> bytes:

@@ -1,6 +1,7 @@
 """Tests for a port shared by clients and nodes."""
 
 import asyncio
+import errno
 import socket
 from contextlib import asynccontextmanager
 
@@ -114,3 +115,25 @@ def test_a_connection_without_an_address_is_dropped_and_the_next_is_served(monke
             assert (await ask_as_client(), await ask_as_client()) == (b"", b"client\n")
 
     run(scenario)
+
+
+@pytest.mark.parametrize("error", [OSError(errno.EMFILE, "no files"), ConnectionAbortedError(), TypeError("a bug")])
+def test_a_port_goes_on_after_an_error_and_backs_off_without_resources(monkeypatch, error):
+    accept, errors, backoffs = socket.socket.accept, [error], []
+    back_off = Port._back_off
+
+    def accept_or_fail(listening):
+        if errors:
+            raise errors.pop()
+        return accept(listening)
+
+    monkeypatch.setattr(socket.socket, "accept", accept_or_fail)
+    monkeypatch.setattr(port_module, "_ACCEPT_BACKOFF_S", 0.01)
+    monkeypatch.setattr(Port, "_back_off", lambda *arguments: backoffs.append(1) or back_off(*arguments))
+
+    async def scenario():
+        async with shared_port() as (_, _, ask_as_client), asyncio.timeout(30):
+            assert await ask_as_client() == b"client\n"
+
+    run(scenario)
+    assert len(backoffs) == (getattr(error, "errno", None) == errno.EMFILE)

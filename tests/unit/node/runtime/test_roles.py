@@ -59,7 +59,6 @@ from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.loop_net import LoopNet
-from cluster.net.port import Port
 from node.runtime import roles
 from tests.unit.broker.network.wire_rig import Client, heartbeat, list_groups
 
@@ -92,12 +91,6 @@ async def call_of_a_node():
     await caller.stop()
     await server.stop()
 
-async def accept_loop():
-    port = Port("PLAINTEXT")
-    port._accept = fail_later
-    await port.bind(Endpoint("127.0.0.1", 0), 1)
-    port.start(None, None)
-
 class Role:
     async def start(self):
         await globals()[sys.argv[1]]()
@@ -120,11 +113,10 @@ sys.exit(roles._run("broker", node_config(BrokerProperties.of({})), lambda _: Ro
         ("asynchronous_handler", "AssertionError", EXIT_FAIL_STOP),
         ("timer", "AssertionError", EXIT_FAIL_STOP),
         ("call_of_a_node", "AssertionError", EXIT_FAIL_STOP),
-        ("accept_loop", "TypeError", EXIT_FAIL_STOP),
         ("handler", "TypeError", 0),
     ],
 )
-def test_a_failed_assertion_or_accept_loop_ends_the_role(place, error, code):
+def test_a_failed_assertion_ends_the_role(place, error, code):
     done = subprocess.run([sys.executable, "-c", FAILING_ROLE, place, error], capture_output=True, text=True)
     assert done.returncode == code, done.stderr
     assert f"{error}: a broken invariant" in done.stderr
