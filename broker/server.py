@@ -34,6 +34,7 @@ from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from broker.metadata.link.discovery import discover_cluster_id, wait_until_joined
 from broker.metadata.live_properties import LiveProperties
+from broker.metadata.pings import BrokerPings
 from broker.metrics.cluster_metrics import cluster_metrics
 from broker.metrics.node_metrics import damage_metrics, network_metrics, replica_metrics
 from broker.metrics.offset_reports import OffsetReports
@@ -432,7 +433,10 @@ class BrokerServer:
             restart_with_space=self._restart_with_space,
         )
         full_disk.check_space()
-        failover = FailoverTracker(clock, link, lambda ms: link.wait_offset(link.image.offset + 1, ms))
+        pings = BrokerPings(broker_id=config.node_id, net=self._net, clock=clock, spawner=self._spawner, metadata=link)
+        failover = FailoverTracker(
+            clock, link, lambda ms: link.wait_offset(link.image.offset + 1, ms), pings.newest_offset
+        )
         followers.watch(failover)
         coordinators = BrokerCoordinators(
             config=config,

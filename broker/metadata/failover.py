@@ -3,7 +3,8 @@
 - A client requests metadata as soon as its connection to the leader breaks, possibly before the new leader is elected.
   Given the dead leader, it would keep trying that one for a second or more. So the response waits for the election.
 - The request may even arrive before this broker has noticed the failure. So the response first waits a moment if the
-  client has just connected, or repeats its request although nothing has changed.
+  client has just connected, or repeats its request although nothing has changed. That wait ends as soon as all other
+  brokers have responded to a ping, unless one of them has newer metadata.
 - librdkafka forgets a broker that the metadata omits, together with the partitions that it is moving away from it. So a
   fenced broker stays in the list for a while.
 """
@@ -14,7 +15,6 @@ from typing import Final, NamedTuple
 from broker.metadata.cluster_view import Images
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock
-from cluster.structures.bounded_dicts import evict_oldest
 
 #: The longest wait for the controllers to fence a dead broker. They usually need a tenth of this, unless the active
 #: controller died too.
@@ -27,8 +27,6 @@ DETECTION_MS: Final = 20
 NEW_CLIENT_DETECTION_MS: Final = 5
 #: A client that repeats its request is delayed at most once per interval, so polling loops are not slowed down.
 DELAY_INTERVAL_MS: Final = 1000
-#: Maximum number of clients whose last response is remembered.
-CLIENTS_MAX: Final = 10_000
 #: How long a fenced broker stays in the list of brokers.
 LISTED_MS: Final = 10_000
 
@@ -38,24 +36,32 @@ class _ClientState(NamedTuple):
 
     #: The hash of its last response.
     checksum: int
-    #: When the client was last delayed, and when it sent its first request.
+    #: When the client was last delayed for a repeated request.
     waited_ms: int
-    first_ms: int
 
 
 class FailoverTracker:
     """Tracks the brokers that may have died, and those that were fenced recently.
 
-    `next_change(timeout_ms)` waits for a new metadata image, or for the timeout.
+    `next_change(timeout_ms)` waits for a new metadata image, or for the timeout. `newest_offset` is the method of
+    `BrokerPings`. Without it, every wait lasts until the next image or its timeout.
     """
 
-    def __init__(self, clock: Clock, metadata: Images, next_change: Callable[[int], Awaitable[object]]) -> None:
+    def __init__(
+        self,
+        clock: Clock,
+        metadata: Images,
+        next_change: Callable[[int], Awaitable[object]],
+        newest_offset: Callable[[int], Awaitable[int | None]] | None = None,
+    ) -> None:
+        self._newest_offset = newest_offset
         self._clock = clock
         self._metadata = metadata
         self._next_change = next_change
         #: The brokers whose stream broke, each with the time and its broker epoch.
         self._suspected: dict[int, tuple[int, int]] = {}
         self._last_image = metadata.image
+        #: The open connections that have requested metadata, by the client's address.
         self._clients: dict[str, _ClientState] = {}
         #: When each recently fenced broker was first seen as fenced.
         self._fenced_ms: dict[int, int] = {}
@@ -89,26 +95,30 @@ class FailoverTracker:
 
     def may_have_switched(self, client: str) -> bool:
         """Return whether the client is new here, and so may have come because another broker died."""
-        state = self._clients.get(client)
-        is_new = state is None or self._clock.now_ms() - state.first_ms < NEW_CLIENT_DETECTION_MS
-        return is_new and len(self._metadata.image.brokers) > 1
+        return client not in self._clients and len(self._metadata.image.brokers) > 1
 
     def should_wait(self, client: str, response: bytes) -> bool:
         """Return whether to delay `response`, because it repeats the client's last one. Delays are rate-limited."""
         checksum, now_ms = hash(response), self._clock.now_ms()
-        last_checksum, waited_ms, first_ms = self._clients.get(client, (None, 0, now_ms))
+        last_checksum, waited_ms = self._clients.get(client, (None, 0))
         is_same = last_checksum == checksum
         if is_same and now_ms - waited_ms < DELAY_INTERVAL_MS:
-            # Delay a second concurrent request too, or it could name the dead leader after the new one.
-            return now_ms - waited_ms < DETECTION_MS
-        if len(self._clients) >= CLIENTS_MAX and client not in self._clients:
-            evict_oldest(self._clients)
-        self._clients[client] = _ClientState(checksum, now_ms if is_same else now_ms - DELAY_INTERVAL_MS, first_ms)
+            return False
+        self._clients[client] = _ClientState(checksum, now_ms if is_same else now_ms - DELAY_INTERVAL_MS)
         return is_same
 
-    def wait_for_failure(self, timeout_ms: int = DETECTION_MS) -> Awaitable[object]:
-        """Wait long enough for a failure that a client has noticed to become visible here."""
-        return self._next_change(timeout_ms)
+    def forget(self, client: str) -> None:
+        """Note that the client's connection has closed. The next client with this address is a new one."""
+        self._clients.pop(client, None)
+
+    async def wait_for_failure(self, timeout_ms: int = DETECTION_MS) -> None:
+        """Wait until a failure that a client has noticed would be visible here, or is ruled out."""
+        offset, deadline_ms = self._metadata.image.offset, self._clock.now_ms() + timeout_ms
+        newest = None if self._newest_offset is None else await self._newest_offset(timeout_ms)
+        is_ruled_out = newest is not None and newest <= offset
+        remaining_ms = deadline_ms - self._clock.now_ms()
+        if not is_ruled_out and self._metadata.image.offset == offset and remaining_ms > 0:
+            await self._next_change(remaining_ms)
 
     def wait_for_recheck(self) -> Awaitable[object]:
         """Wait until `is_failover_pending` is worth checking again."""

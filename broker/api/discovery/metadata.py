@@ -14,6 +14,7 @@ dies, responses wait until new leaders are elected, and the broker stays listed 
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import partial
 from itertools import starmap
 from typing import Final
 from weakref import WeakValueDictionary
@@ -107,6 +108,8 @@ class MetadataApi:
         # A broker may also have died while a large response was built.
         if cached is None or failover.is_failover_pending:
             return self._respond_after_election(failover, request, references, context)
+        if context.close_callbacks is not None:
+            context.close_callbacks[failover] = partial(failover.forget, context.client_address)
         may_have_switched = failover.may_have_switched(context.client_address)
         if failover.should_wait(context.client_address, cached.body):
             return self._respond_during_failover(failover, DETECTION_MS, request, references, context)

@@ -8,22 +8,27 @@ import pytest
 
 from broker.api.discovery.api_versions import ApiVersionsApi
 from broker.api.discovery.metadata import MetadataApi
-from broker.metadata.failover import DECISION_MS, DELAY_INTERVAL_MS, DETECTION_MS, LISTED_MS, FailoverTracker
+from broker.metadata.failover import (
+    DECISION_MS,
+    DELAY_INTERVAL_MS,
+    DETECTION_MS,
+    LISTED_MS,
+    NEW_CLIENT_DETECTION_MS,
+    FailoverTracker,
+)
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.responses import ClientSoftware, Encoded, RequestContext
 from cluster.metadata.image import MetadataImage
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.api_versions import ApiVersionsRequest
-from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from cluster.wire.messages.metadata import MetadataRequest, MetadataResponse
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import broker_image, cluster_image, partition_image
+from tests.unit.broker.metadata.test_pings import ONE_WAY_S, three_brokers
 
-
-class Metadata:
-    def __init__(self, image: MetadataImage) -> None:
-        self.image = image
+PING_MS = round(2 * ONE_WAY_S * 1000)
 
 
 def with_leader(leader: int, *, fenced: tuple[int, ...] = (), offset: int = 1) -> MetadataImage:
@@ -34,8 +39,9 @@ def with_leader(leader: int, *, fenced: tuple[int, ...] = (), offset: int = 1) -
 class Case:
     def __init__(self) -> None:
         self.software = ClientSoftware()
-        self.metadata = Metadata(with_leader(2))
-        self.failover = FailoverTracker(LoopClock(), self.metadata, LoopClock().sleep_ms)
+        self.close_callbacks = {}
+        self.metadata, self.leader, _ = three_brokers(with_leader(2))
+        self.failover = FailoverTracker(LoopClock(), self.metadata, self.next_change, self.metadata.pings.newest_offset)
         self.api = MetadataApi(
             broker_id=1,
             images=self.metadata,
@@ -45,10 +51,25 @@ class Case:
             failover=self.failover,
         )
 
-    async def ask(self, topics: list[MetadataRequestTopic] | None = None) -> tuple[list[int], int]:
+    async def next_change(self, timeout_ms):
+        image = self.metadata.image
+        for _ in range(timeout_ms):
+            if self.metadata.image is image:
+                await asyncio.sleep(0.001)
+
+    async def delay_ms(self):
+        """Return how long the response to a Metadata request takes."""
+        now = asyncio.get_running_loop().time
+        started = now()
+        assert await self.ask() == ([1, 2, 3], 2)
+        return round((now() - started) * 1000)
+
+    async def ask(self) -> tuple[list[int], int]:
         """Send a Metadata request and return the listed broker ids and the leader."""
-        context = RequestContext(9, None, "PLAINTEXT", "here", software=self.software)
-        reply = self.api.metadata(MetadataRequest(topics=topics), context)
+        context = RequestContext(
+            9, None, "PLAINTEXT", "here", close_callbacks=self.close_callbacks, software=self.software
+        )
+        reply = self.api.metadata(MetadataRequest(topics=None), context)
         if not isinstance(reply, Encoded):
             reply = await cast("asyncio.Future[MetadataResponse | Encoded]", reply)
         response = reply
@@ -73,12 +94,16 @@ def test_a_response_waits_until_a_dead_leader_is_replaced() -> None:
     run(main)
 
 
-def test_a_client_that_detects_a_failure_first_gets_the_new_leader() -> None:
+@pytest.mark.parametrize("fault", ["dead", "frozen"])
+@pytest.mark.parametrize("is_new", [True, False])
+def test_a_client_that_detects_a_failure_first_gets_the_new_leader(is_new, fault) -> None:
     async def main() -> None:
         case = Case()
-        assert await case.ask() == ([1, 2, 3], 2)
+        if not is_new:
+            assert await case.ask() == ([1, 2, 3], 2)
+        case.leader.fault = fault
         asking = asyncio.ensure_future(case.ask())
-        await asyncio.sleep(0.002)
+        await asyncio.sleep(0.004)
         case.failover.on_stream_broken(2)
         await asyncio.sleep(0.1)
         assert not asking.done()
@@ -88,26 +113,42 @@ def test_a_client_that_detects_a_failure_first_gets_the_new_leader() -> None:
     run(main)
 
 
-def test_a_client_that_connects_because_its_leader_died_gets_the_new_leader() -> None:
-    async def main() -> None:
+def test_a_response_waits_for_the_metadata_that_another_broker_already_has():
+    async def main():
         case = Case()
+        case.leader.image = with_leader(3, offset=2)
         asking = asyncio.ensure_future(case.ask())
-        await asyncio.sleep(0.002)
-        case.failover.on_stream_broken(2)
-        await asyncio.sleep(0.1)
-        case.metadata.image = with_leader(3, fenced=(2,), offset=2)
+        await asyncio.sleep(0.0035)
+        case.metadata.image = case.leader.image
         assert await asking == ([1, 2, 3], 3)
 
     run(main)
 
 
-def test_both_concurrent_requests_of_a_new_client_get_the_new_leader() -> None:
-    async def main() -> None:
+@pytest.mark.parametrize(
+    ("fault", "delays_ms"),
+    [
+        (None, [PING_MS, PING_MS, 0]),
+        *((each, [NEW_CLIENT_DETECTION_MS, DETECTION_MS, 0]) for each in ("dead", "frozen")),
+    ],
+)
+def test_a_response_waits_only_until_all_brokers_have_responded_to_a_ping(fault, delays_ms):
+    async def main():
         case = Case()
-        asking = asyncio.gather(case.ask(), case.ask([MetadataRequestTopic(name=name) for name in "tu"]))
-        await asyncio.sleep(0.002)
-        case.metadata.image = with_leader(3, fenced=(2,), offset=2)
-        assert await asking == [([1, 2, 3], 3)] * 2
+        case.leader.fault = fault
+        assert [await case.delay_ms() for _ in delays_ms] == delays_ms
+
+    run(main)
+
+
+def test_a_connection_is_new_although_an_earlier_one_had_the_same_address():
+    async def main():
+        case = Case()
+        case.leader.fault = "dead"
+        for _ in range(3):
+            assert await case.delay_ms() == NEW_CLIENT_DETECTION_MS
+            while case.close_callbacks:
+                case.close_callbacks.popitem()[1]()
 
     run(main)
 
@@ -123,20 +164,6 @@ def test_a_lone_broker_answers_a_new_client_at_once() -> None:
     run(main)
 
 
-def test_both_requests_of_a_client_that_detects_a_failure_first_get_the_same_response() -> None:
-    async def main() -> None:
-        case = Case()
-        assert await case.ask() == ([1, 2, 3], 2)
-        first = asyncio.ensure_future(case.ask())
-        await asyncio.sleep(0.001)
-        second = asyncio.ensure_future(case.ask())
-        await asyncio.sleep(0.001)
-        case.metadata.image = with_leader(3, fenced=(2,), offset=2)
-        assert await first == await second == ([1, 2, 3], 3)
-
-    run(main)
-
-
 def test_a_frequently_polling_client_is_delayed_only_occasionally() -> None:
     async def main() -> None:
         case = Case()
@@ -146,7 +173,7 @@ def test_a_frequently_polling_client_is_delayed_only_occasionally() -> None:
             started = loop.time()
             for _ in range(10):
                 assert await case.ask() == ([1, 2, 3], 2)
-            assert loop.time() - started == pytest.approx(DETECTION_MS / 1000)
+            assert loop.time() - started == pytest.approx(PING_MS / 1000)
             await asyncio.sleep(DELAY_INTERVAL_MS / 1000)
 
     run(main)

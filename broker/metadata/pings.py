@@ -1,0 +1,81 @@
+"""Asks all other unfenced brokers whether they are alive, and how new their metadata is.
+
+A response shows only that its broker was alive after the ping was sent. A caller therefore never joins a round that has
+begun: all callers that arrive during a round share the next one.
+"""
+
+import asyncio
+from typing import Final
+
+from google.protobuf.message import DecodeError
+
+from broker.metadata.cluster_view import Images
+from cluster.ids import Endpoint
+from cluster.rpc.broker_pb2 import PingResponse
+from cluster.seams import Clock, Net, Spawner, Unavailable
+
+PING: Final = "broker.Broker/Ping"
+TIMEOUT_MS: Final = 100
+#: After a failed round, no ping is sent for this long. The cause usually lasts: a blocked link, or an older release.
+PAUSE_MS: Final = 1000
+
+
+class BrokerPings:
+    """Sends this broker's pings, and responds to those of the others."""
+
+    def __init__(self, *, broker_id: int, net: Net, clock: Clock, spawner: Spawner, metadata: Images) -> None:
+        self._broker_id = broker_id
+        self._net = net
+        self._clock = clock
+        self._spawner = spawner
+        self._metadata = metadata
+        #: The callers that wait for the next round.
+        self._waiting: list[asyncio.Future[int | None]] = []
+        self._is_running = False
+        self._paused_until_ms = clock.now_ms()
+        net.serve_call(PING, self._serve)
+
+    async def newest_offset(self, timeout_ms: int) -> int | None:
+        """Return the highest metadata offset among the brokers, or None unless all of them respond in time."""
+        caller: asyncio.Future[int | None] = asyncio.get_running_loop().create_future()
+        self._waiting.append(caller)
+        if not self._is_running:
+            self._is_running = True
+            self._spawner.spawn(self._run(), "ping-brokers")
+        timer = self._clock.call_later_ms(timeout_ms, lambda: _complete(caller, None))
+        try:
+            return await caller
+        finally:
+            timer.cancel()
+
+    async def _run(self) -> None:
+        while self._waiting:
+            callers, self._waiting = self._waiting, []
+            newest = None if self._clock.now_ms() < self._paused_until_ms else await self._round()
+            for caller in callers:
+                _complete(caller, newest)
+        self._is_running = False
+
+    async def _round(self) -> int | None:
+        image = self._metadata.image
+        others = (each for each in image.brokers.values() if each.broker_id != self._broker_id and not each.fenced)
+        offsets = await asyncio.gather(*(self._ping(each.node_endpoint) for each in others))
+        received = [offset for offset in offsets if offset is not None]
+        if len(received) < len(offsets):
+            self._paused_until_ms = self._clock.now_ms() + PAUSE_MS
+            return None
+        return max(received, default=image.offset)
+
+    async def _ping(self, broker: Endpoint) -> int | None:
+        try:
+            return PingResponse.FromString(await self._net.call(broker, PING, b"", TIMEOUT_MS)).metadata_offset
+        except (Unavailable, DecodeError):
+            return None
+
+    async def _serve(self, caller: str, request: bytes) -> bytes:
+        return PingResponse(metadata_offset=self._metadata.image.offset).SerializeToString()
+
+
+def _complete(caller: "asyncio.Future[int | None]", newest: int | None) -> None:
+    if not caller.done():
+        caller.set_result(newest)
