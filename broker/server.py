@@ -9,6 +9,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 
 from broker.agreement.clock import AgreedClock
 from broker.agreement.witnesses import Witnesses
@@ -433,10 +434,7 @@ class BrokerServer:
             restart_with_space=self._restart_with_space,
         )
         full_disk.check_space()
-        pings = BrokerPings(broker_id=config.node_id, net=self._net, clock=clock, spawner=self._spawner, metadata=link)
-        failover = FailoverTracker(
-            clock, link, lambda ms: link.wait_offset(link.image.offset + 1, ms), pings.newest_offset
-        )
+        failover = self._failover_tracker(link, clock)
         followers.watch(failover)
         coordinators = BrokerCoordinators(
             config=config,
@@ -568,6 +566,14 @@ class BrokerServer:
             apis=self._table,
             coordinator_apis=coordinator_apis,
         )
+
+    def _failover_tracker(self, link: ControllerLink, clock: Clock) -> FailoverTracker:
+        def next_change(timeout_ms: int) -> Awaitable[bool]:
+            return link.wait_offset(link.image.offset + 1, timeout_ms)
+
+        broker_id = self._config.node_id
+        pings = BrokerPings(broker_id=broker_id, net=self._net, clock=clock, spawner=self._spawner, metadata=link)
+        return FailoverTracker(clock, link, next_change, partial(pings.wait_unless_current, next_change))
 
     def _dynamic_configs(self) -> Mapping[str, str]:
         """Return the dynamic configs of this broker."""

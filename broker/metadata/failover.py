@@ -43,8 +43,8 @@ class _ClientState(NamedTuple):
 class FailoverTracker:
     """Tracks the brokers that may have died, and those that were fenced recently.
 
-    `next_change(timeout_ms)` waits for a new metadata image, or for the timeout. `newest_offset` is the method of
-    `BrokerPings`. Without it, every wait lasts until the next image or its timeout.
+    `next_change(timeout_ms)` waits for a new metadata image, or for the timeout. `expected_change` does the same, but
+    may return sooner if no broker has failed.
     """
 
     def __init__(
@@ -52,12 +52,12 @@ class FailoverTracker:
         clock: Clock,
         metadata: Images,
         next_change: Callable[[int], Awaitable[object]],
-        newest_offset: Callable[[int], Awaitable[int | None]] | None = None,
+        expected_change: Callable[[int], Awaitable[object]] | None = None,
     ) -> None:
-        self._newest_offset = newest_offset
         self._clock = clock
         self._metadata = metadata
         self._next_change = next_change
+        self._expected_change = expected_change or next_change
         #: The brokers whose stream broke, each with the time and its broker epoch.
         self._suspected: dict[int, tuple[int, int]] = {}
         self._last_image = metadata.image
@@ -111,14 +111,9 @@ class FailoverTracker:
         """Note that the client's connection has closed. The next client with this address is a new one."""
         self._clients.pop(client, None)
 
-    async def wait_for_failure(self, timeout_ms: int = DETECTION_MS) -> None:
+    def wait_for_failure(self, timeout_ms: int = DETECTION_MS) -> Awaitable[object]:
         """Wait until a failure that a client has noticed would be visible here, or is ruled out."""
-        offset, deadline_ms = self._metadata.image.offset, self._clock.now_ms() + timeout_ms
-        newest = None if self._newest_offset is None else await self._newest_offset(timeout_ms)
-        is_ruled_out = newest is not None and newest <= offset
-        remaining_ms = deadline_ms - self._clock.now_ms()
-        if not is_ruled_out and self._metadata.image.offset == offset and remaining_ms > 0:
-            await self._next_change(remaining_ms)
+        return self._expected_change(timeout_ms)
 
     def wait_for_recheck(self) -> Awaitable[object]:
         """Wait until `is_failover_pending` is worth checking again."""

@@ -5,6 +5,7 @@ begun: all callers that arrive during a round share the next one.
 """
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 from google.protobuf.message import DecodeError
@@ -34,6 +35,15 @@ class BrokerPings:
         self._is_running = False
         self._paused_until_ms = clock.now_ms()
         net.serve_call(PING, self._serve)
+
+    async def wait_unless_current(self, next_change: Callable[[int], Awaitable[object]], timeout_ms: int) -> None:
+        """Like `next_change(timeout_ms)`, but return once all brokers have responded and none has newer metadata."""
+        offset, deadline_ms = self._metadata.image.offset, self._clock.now_ms() + timeout_ms
+        newest = await self.newest_offset(timeout_ms)
+        is_current = newest is not None and newest <= offset
+        remaining_ms = deadline_ms - self._clock.now_ms()
+        if not is_current and self._metadata.image.offset == offset and remaining_ms > 0:
+            await next_change(remaining_ms)
 
     async def newest_offset(self, timeout_ms: int) -> int | None:
         """Return the highest metadata offset among the brokers, or None unless all of them respond in time."""

@@ -2,6 +2,7 @@
 
 import asyncio
 from dataclasses import replace
+from functools import partial
 from typing import cast
 
 import pytest
@@ -41,7 +42,8 @@ class Case:
         self.software = ClientSoftware()
         self.close_callbacks = {}
         self.metadata, self.leader, _ = three_brokers(with_leader(2))
-        self.failover = FailoverTracker(LoopClock(), self.metadata, self.next_change, self.metadata.pings.newest_offset)
+        expected_change = partial(self.metadata.pings.wait_unless_current, self.next_change)
+        self.failover = FailoverTracker(LoopClock(), self.metadata, self.next_change, expected_change)
         self.api = MetadataApi(
             broker_id=1,
             images=self.metadata,
