@@ -459,6 +459,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             slot.deferred = result
             result.deliver_to(slot.deliver)
         elif isinstance(result, Coroutine):
+            slot.unstarted = result
             slot.deferred = self._spawner.spawn(self._await_response(slot, result), f"{route.api.name} of {self!r}")
         else:
             self._fill(slot, result)
@@ -498,6 +499,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             self._fill(slot, result)
 
     async def _await_response(self, slot: Slot, result: Coroutine[Any, Any, Response | Encoded | None]) -> None:
+        slot.unstarted = None
         work: Awaitable[Response | Encoded | None] = result
         if slot.buckets is not None and slot.buckets.request_time is not None:
             work = Timed(result, self._clock.now_ms, partial(self._pauses.charge_time, slot.buckets))

@@ -6,7 +6,7 @@ earlier ones are. This module never reads from the connection, and never closes 
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
 from broker.quotas.client_quotas import ClientBuckets
@@ -38,6 +38,7 @@ class Slot:
         "requests",
         "size",
         "started_s",
+        "unstarted",
         "version",
     )
 
@@ -65,6 +66,8 @@ class Slot:
         self.buffers: list[Buffer] | deque[Payload] | None = None
         #: The pending response, which is cancelled if the connection closes first.
         self.deferred: DeferredResponse[Any] | Task | None = None
+        #: The handler's coroutine, until its task has started it. Python logs one that is neither started nor closed.
+        self.unstarted: Coroutine[Any, Any, Any] | None = None
         #: The API and the time of dispatch, if the latency is measured; otherwise `api_key` is -1.
         self.api_key = -1
         self.started_s = 0.0
@@ -155,6 +158,8 @@ class ResponseQueue:
                     deferred.abandon()
                 case task:
                     task.cancel()
+                    if slot.unstarted is not None:
+                        slot.unstarted.close()
         if self._files is not None:
             self._files.close()
             self._files = None

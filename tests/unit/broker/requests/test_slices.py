@@ -67,10 +67,9 @@ async def test_a_later_request_takes_effect_after_the_last_slice(tmp_path, acks)
     assert all(b"first" in bytes(each.log.read(0, 1000, 1, min_one_batch=True).data) for each in partitions)
 
 
-@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 @pytest.mark.parametrize("turns", range(8))
 @on_loop
-async def test_the_work_ends_with_its_connection(tmp_path, turns):
+async def test_the_work_ends_with_its_connection(tmp_path, turns, recwarn):
     _, partitions, client = leader(tmp_path)
     client.send(produce(1, range(PARTITIONS), "a"))
     await settle(turns)
@@ -79,9 +78,9 @@ async def test_the_work_ends_with_its_connection(tmp_path, turns):
     await settle()
     assert [each.log.log_end_offset for each in partitions] == written
     assert all(task.done() for task in client.spawner.tasks)
-    # A task that was cancelled before its first turn leaves an unstarted coroutine. Free it while the filter applies.
     del client
     gc.collect()
+    assert not [str(each.message) for each in recwarn if "never awaited" in str(each.message)]
 
 
 @on_loop
