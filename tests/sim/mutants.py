@@ -1,8 +1,8 @@
 """Mutation tests: each mutant breaks one rule of the servers. `python -m tests.sim.mutants` prints what detects each.
 
 Some mutants are past bugs, and the others are well-known bugs of replicated logs. A mutant must be detected by the
-simulation within a few seeds, or by its named test if another safeguard hides it from the simulation. An undetected
-mutant means that a test is missing.
+simulation within a few seeds, or by its named test if the simulation rarely reaches it or another safeguard hides it.
+An undetected mutant means that a test is missing.
 """
 
 import logging
@@ -932,7 +932,10 @@ MUTANTS: Final = (
     Mutant(released_records_are_archived, ("Q4",), draw=draw_with_share_group),
     Mutant(a_release_resets_the_delivery_count, ("Q1", "Q3"), draw=draw_with_share_group),
     Mutant(a_new_leader_forgets_retry_delays, ("Q6",), draw=draw_with_share_group),
-    Mutant(a_failed_dead_letter_is_not_retried, ("Q5",), draw=draw_with_share_group),
+    Mutant(
+        a_failed_dead_letter_is_not_retried,
+        test="tests/unit/broker/share/test_dead_letters.py::test_a_failure_that_may_pass_is_retried",
+    ),
     Mutant(a_new_leader_forgets_unwritten_dead_letters, ("Q5",), draw=draw_with_share_group),
     Mutant(a_dead_letter_copies_the_first_record_of_its_batch, ("Q5",), draw=draw_with_share_group),
     Mutant(
