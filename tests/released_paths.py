@@ -7,7 +7,7 @@ from importlib import import_module
 from pathlib import Path
 
 #: 0.1.0 twice, 0.3.0, 0.5.4, 0.6.0 and 0.7.0.
-RELEASES = ("66422b8", "a4c0d31", "e3d6442", "9b8756b", "8479bed", "7c1be59")
+RELEASES = ("66422b8", "a4c0d31", "e3d6442", "9b8756b", "8479bed", "7c1be59", "7130bec7")
 _PACKAGES = ("blumfeld", "broker", "cli", "client", "cluster", "controller", "node", "testkit", "tools")
 
 #: Internal modules whose mechanism no longer exists, so that no module can take their name.
