@@ -28,10 +28,10 @@ from local import local_cluster
 from usage import cpu_s, memory_mb, processes_of
 
 from broker.api.discovery.metadata import _ResponseBuilder
+from broker.clocks import AgreedTime
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
-from broker.log.retention import AgreedTime
 from client.admin.admin import Admin, NewTopic
 from client.consumer.consumer import Consumer
 from client.network.metadata import TopicMetadata

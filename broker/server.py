@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 
-from broker.agreement.clock import AgreedClock
+from broker.agreement.polling import Polling
 from broker.agreement.witnesses import Witnesses
 from broker.api.admin.store_renewals import StoreReader
 from broker.api.assembly import build_apis
@@ -19,6 +19,7 @@ from broker.api.coordinator_setup import BrokerCoordinators
 from broker.api.discovery.redirects import Redirects
 from broker.api.fetch.replica_selector import RACK_AWARE
 from broker.api.guards.access import access_control_of
+from broker.clocks import AgreedClock
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.maintenance.deleted_records import DeletedRecords
@@ -65,6 +66,7 @@ from broker.requests.registry import ApiTable
 from broker.tiering.cache import ObjectCache
 from broker.tiering.service import Tiering
 from cluster.bucket.bucket import Bucket
+from cluster.config.further_brokers import brokers_of_node
 from cluster.config.node import BoundListener, NodeConfig
 from cluster.diagnostics.metrics import Metric
 from cluster.ids import Endpoint
@@ -370,10 +372,15 @@ class BrokerServer:
         )
         witnesses = Witnesses(
             broker_id=config.node_id,
-            net=self._net,
+            own_node=brokers_of_node(config),
             clock=clock,
             settings=self._configs.agreed,
             image=lambda: replicas.image,
+            is_short_of_space=lambda: maintenance.is_short_of_space,
+        )
+        polling = Polling(
+            witnesses=witnesses,
+            net=self._net,
             controllers=self._controllers.all,
             on_settings=lambda: apply_image(replicas.image),
         )
@@ -410,7 +417,7 @@ class BrokerServer:
 
         def apply_image(image: MetadataImage) -> None:
             self._on_image(image, logs, replicas, coordinators, failover, identity)
-            witnesses.on_image(replicas.image)
+            polling.on_image(replicas.image)
 
         self._link = link = ControllerLink(
             net=self._net,
@@ -423,7 +430,7 @@ class BrokerServer:
             on_image=lambda new, old: apply_image(new),
             logs=replicas.leaderless,
             is_short_of_space=lambda: maintenance.is_short_of_space,
-            unreachable_brokers=lambda: witnesses.unreachable,
+            unreachable_brokers=lambda: polling.unreachable,
         )
         full_disk = FullDisk(
             broker_id=config.node_id,
@@ -498,7 +505,7 @@ class BrokerServer:
             tiering=self._tiering,
             store_wait_ms=lambda: self._live.integer("remote.fetch.max.wait.ms"),
             host_clock=clock.host,
-            notices=lambda: find_notices(config.node_id, replicas, witnesses, self._live, clock.wall_ms()),
+            notices=lambda: find_notices(replicas, witnesses, polling.unreachable, self._live),
         )
         self._offset_reports = OffsetReports(
             net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=coordinator_apis
@@ -524,7 +531,7 @@ class BrokerServer:
         for name, task in (
             ("group-commit", group_commit.run()),
             ("sync-states", replicas.sync_states.run(flusher)),
-            ("witnesses", witnesses.run()),
+            ("witnesses", polling.run()),
             ("isr", isr_updater.run()),
             ("deadlines", isr_updater.run_timers()),
             ("redirects", redirects.run()),

@@ -13,6 +13,7 @@ from cluster.config.values import ConfigError
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.releases import V0_8
 
+SAME_VALUE_CURE: Final = "give all brokers the same value, and restart each broker whose file has changed"
 _OTHER_NAMES: Final = {"log.retention.ms": " (a file may have it as log.retention.minutes or log.retention.hours)"}
 
 
@@ -35,9 +36,9 @@ class AgreedSettings:
             self._other_files[broker_id], self._configs = dict(texts), None
         return is_new
 
-    def knows_another_file(self, image: MetadataImage) -> bool:
-        """Return whether `values` rests on a second file. A broker before 0.8.0 sends no values."""
-        return any(file for broker_id, file in self._other_files.items() if broker_id in image.brokers)
+    def knows_file_of(self, broker_id: int) -> bool:
+        """A broker before 0.8.0 sends no values."""
+        return bool(self._other_files.get(broker_id))
 
     def awaits_another_file(self, image: MetadataImage) -> bool:
         """Return whether other brokers would send their files, and none has responded since this broker's start."""

@@ -1,8 +1,8 @@
-"""When the records of a log have arrived, by the brokers' clocks. No I/O.
+"""When the records of a log have arrived on this replica, in the running time of its log directory. No I/O.
 
-A client chooses a record's timestamp, which may be missing, years old or in the future. So each replica notes now and
-then up to which offset its log is committed. That gives a time that is never before an offset's true arrival, and is
-later by at most half the offset's age and the interval between two notes.
+The running time advances with the monotonic clock while a broker runs, and the catalog keeps it over restarts. Each
+replica notes now and then up to which offset its log is committed. That gives a time that is never before an offset's
+true arrival, and is later by at most half the offset's age and the interval between two notes.
 """
 
 from bisect import bisect_left
@@ -11,28 +11,24 @@ from operator import attrgetter
 from typing import Final
 
 from broker.log.catalog.entry import Arrival
-from cluster.records.batch import NO_TIMESTAMP
 
 #: Sorted by offset and by time.
 Arrivals = tuple[Arrival, ...]
 _END_OFFSET: Final = attrgetter("end_offset")
 
 
-def noted(arrivals: Arrivals, end_offset: int, wall_ms: int, exact_offset: int) -> Arrivals:
-    """Return `arrivals` with the note that all offsets below `end_offset` have arrived by `wall_ms`.
+def noted(arrivals: Arrivals, end_offset: int, running_ms: int, exact_offset: int) -> Arrivals:
+    """Return `arrivals` with the note that all offsets below `end_offset` have arrived by `running_ms`.
 
     Older notes are merged, except for the first note of `exact_offset`.
     """
-    # A note from the future was made by a wrong clock.
-    past = [each for each in arrivals if each.wall_ms <= wall_ms]
-    end_offset = max(end_offset, arrivals[-1].end_offset if arrivals else 0)
-    if end_offset <= (past[-1].end_offset if past else 0):
+    if end_offset <= (arrivals[-1].end_offset if arrivals else 0):
         return arrivals
-    notes = [*past, Arrival(end_offset, wall_ms)]
+    notes = [*arrivals, Arrival(end_offset, running_ms)]
     kept = notes[:1]
     for note, following in pairwise(notes[1:]):
         is_exact = kept[-1].end_offset <= exact_offset < note.end_offset
-        if is_exact or 2 * (following.wall_ms - kept[-1].wall_ms) > wall_ms - following.wall_ms:
+        if is_exact or 2 * (following.running_ms - kept[-1].running_ms) > running_ms - following.running_ms:
             kept.append(note)
     return (*kept, *notes[1:][-1:])
 
@@ -46,14 +42,6 @@ def truncated(arrivals: Arrivals, end_offset: int) -> Arrivals:
 
 
 def arrived_by(arrivals: Arrivals, offset: int) -> int | None:
-    """Return a time by which `offset` had arrived, or None if there is no note of it yet."""
+    """Return a running time by which `offset` had arrived, or None if there is no note of it yet."""
     at = bisect_left(arrivals, offset + 1, key=_END_OFFSET)
-    return arrivals[at].wall_ms if at < len(arrivals) else None
-
-
-def capped(arrivals: Arrivals, offset: int, timestamp: int) -> int:
-    """Return the time from which the age of the record at `offset` counts: its timestamp, or its arrival if earlier."""
-    arrival_ms = arrived_by(arrivals, offset)
-    if arrival_ms is None:
-        return timestamp
-    return arrival_ms if timestamp == NO_TIMESTAMP else min(timestamp, arrival_ms)
+    return arrivals[at].running_ms if at < len(arrivals) else None

@@ -149,6 +149,8 @@ class LogDir:
     def _adopt(self, directory: str, hints: importer.Hints) -> bool:
         """Put a log that the catalog does not have into the catalog, unless nothing is known of it."""
         entry = read_stray_entry(self.disk, directory) or importer.import_log(self.disk, directory, hints)
+        # The running time of another catalog means nothing here.
+        entry = entry._replace(arrivals=())
         is_unknown = entry.topic_id == ZERO_UUID and not entry.known_end_offset
         if is_unknown and (not self.disk.exists(directory) or is_blank(self.disk, directory)):
             # Power was lost before its topic id was written. The log is created again when it is needed.

@@ -15,6 +15,7 @@ from functools import partial
 from typing import NamedTuple
 
 from broker.agreement.witnesses import Witnesses
+from broker.clocks import AgreedTime
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner.policy import DirtyPart
@@ -22,7 +23,6 @@ from broker.log.config import LONG_MAX
 from broker.log.integrity import lacks_derived_state
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
-from broker.log.retention import AgreedTime
 from broker.maintenance import ageing
 from broker.maintenance.pacing import Pacer, SharedPacer
 from broker.replication.cached_reads import when_cached
@@ -168,7 +168,7 @@ class Compactor:
             return None
         try:
             if _may_compact(partition):
-                self._roll_if_due(partition.log, time, requested)
+                self._roll_if_due(partition.log, requested)
             return await when_cached(self._logs.files, partial(self._find_due, partition, time, requested))
         except OSError as error:
             self._replicas.on_storage_error(error)
@@ -178,21 +178,19 @@ class Compactor:
             self._on_unexpected_error(partition.log)
         return None
 
-    def _roll_if_due(self, each: PartitionLog, time: AgreedTime, requested: int) -> None:
+    def _roll_if_due(self, each: PartitionLog, requested: int) -> None:
         if each.segments.active.base_offset < requested <= each.log_end_offset or self._must_roll_for_space(each):
             each.roll()
         elif _has_deadline(each):
-            ageing.note_arrivals(each, time)
-            ageing.roll_if_old(each, time)
+            each.note_arrivals()
+            ageing.roll_if_old(each)
 
     def _find_due(self, partition: Partition, time: AgreedTime, requested: int) -> _Due | None:
         if not _may_compact(partition):
             return None
         each, is_short = partition.log, self._is_short_of_space
         # Full disks stop replication, so the end of the newest segment may never be committed.
-        dirty = dirty_part_of(
-            each, now_ms=time.earliest_ms, high_watermark=each.high_watermark, within_segments=is_short
-        )
+        dirty = dirty_part_of(each, time=time, high_watermark=each.high_watermark, within_segments=is_short)
         if dirty is None:
             return None
         frees_space = is_short and (self._replicas.is_disk_full or dirty.ratio >= SHORT_DIRTY_RATIO)

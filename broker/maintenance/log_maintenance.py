@@ -9,12 +9,13 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from broker.agreement.witnesses import INTERVAL_MS, Witnesses
+from broker.agreement.polling import INTERVAL_MS
+from broker.agreement.witnesses import Witnesses
+from broker.clocks import AgreedTime
 from broker.log import names
 from broker.log.log_dir import VANISHED, LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
-from broker.log.retention import AgreedTime
 from broker.maintenance import ageing
 from broker.maintenance.catalog_writer import CatalogWriter
 from broker.maintenance.compactor import Compactor
@@ -70,6 +71,7 @@ class LogMaintenance:
         #: Whether the disk was full or nearly full at the last tick.
         self.is_short_of_space = False
         self._flusher = flusher
+        logs.catalog.run_by(clock.now_ms)
         self._catalog = CatalogWriter(logs, clock)
         self._witnesses = witnesses
         self._clock = clock
@@ -197,8 +199,9 @@ class LogMaintenance:
     def _read_ages(self, partition: Partition) -> AgreedTime | None:
         """Return the agreed time, once the arrivals and the timestamps that retention needs are in memory."""
         each, time = partition.log, self._witnesses.time_for(partition.image)
+        if not each.closed:
+            each.note_arrivals()
         if time is not None and not each.closed:
-            ageing.note_arrivals(each, time)
             each.retention_start_offset(time, each.high_watermark)
         return time
 
@@ -284,7 +287,7 @@ def _apply_retention(partition: Partition, time: AgreedTime | None) -> None:
         return
     if time is not None:
         partition.apply_retention(time)
-        ageing.roll_if_old(partition.log, time)
+        ageing.roll_if_old(partition.log)
     partition.log.delete_all_below_start()
 
 

@@ -1,16 +1,15 @@
 """What a broker warns the operator of: blocked links, differing settings, overdue retention and compaction. No I/O.
 
-Deadlines count from the arrival of records here, which is never too early, so a report is never a false alarm.
+Deadlines count from the later of a record's timestamp and its arrival here, so a report is never a false alarm.
 """
 
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-from broker.agreement.clock import SKEW_MS_MAX
-from broker.agreement.witnesses import SAME_VALUE_CURE, Witnesses
-from broker.log.arrivals import arrived_by
+from broker.agreement.settings import SAME_VALUE_CURE
+from broker.agreement.witnesses import Witnesses
+from broker.clocks import AgreedTime
 from broker.log.partition_log import PartitionLog
-from broker.log.retention import AgreedTime
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from cluster.config.properties import BrokerProperties
@@ -29,12 +28,9 @@ class Notice(NamedTuple):
 
 
 _NO_WITNESS: Final = Notice(
-    "no other broker confirms this broker's clock, settings and metadata",
-    "start, reconnect or upgrade another broker. Until then, blumfeld topic delete-records frees space",
-)
-_TWO_CLOCKS: Final = Notice(
-    "two clocks disagree, and no third broker is in reach",
-    "synchronize the clocks, or start or reconnect a third broker",
+    "no other broker has confirmed this broker's clock and settings since its start",
+    "start, reconnect or upgrade another broker, or unregister those that are gone. The wait also ends when the disk "
+    "is nearly full",
 )
 _NOT_COMMITTED: Final = Notice("the records are not committed", "bring enough replicas back in sync")
 _OPEN_TRANSACTION: Final = Notice("a transaction is open", "see blumfeld transaction hanging")
@@ -44,30 +40,31 @@ _UNKNOWN: Final = Notice("of a cause that is unknown here", "see the broker's lo
 
 
 def find_notices(
-    broker_id: int, replicas: ReplicaManager, witnesses: Witnesses, properties: BrokerProperties, wall_ms: int
+    replicas: ReplicaManager, witnesses: Witnesses, unreachable: Iterable[int], properties: BrokerProperties
 ) -> Steps[list[Notice]]:
+    broker_id = witnesses.broker_id
     links = [
         Notice(
             f"broker {broker_id} {BLOCKED_LINK} {each} at {broker.node_endpoint}, although both are in service",
             f"check the firewalls between the two machines, and the address that broker {each} advertises",
         )
-        for each in witnesses.unreachable
+        for each in unreachable
         if (broker := replicas.image.brokers.get(each)) is not None and not broker.fenced
     ]
     differences = [Notice(text, SAME_VALUE_CURE) for text in witnesses.differences()]
-    overdue = yield from _find_overdue(broker_id, replicas.partitions(), witnesses, properties, wall_ms)
+    overdue = yield from _find_overdue(broker_id, replicas.partitions(), witnesses, properties)
     return [*links, *differences, *overdue]
 
 
 def _find_overdue(
-    broker_id: int, partitions: Iterable[Partition], witnesses: Witnesses, properties: BrokerProperties, wall_ms: int
+    broker_id: int, partitions: Iterable[Partition], witnesses: Witnesses, properties: BrokerProperties
 ) -> Steps[list[Notice]]:
     """Return one notice for each kind of work and each cause."""
-    retention_ms = wall_ms - GRACE_MS - 2 * properties.integer("log.retention.check.interval.ms")
-    compaction_ms = wall_ms - GRACE_MS - 2 * properties.integer("log.cleaner.backoff.ms")
+    retention_grace_ms = GRACE_MS + 2 * properties.integer("log.retention.check.interval.ms")
+    compaction_grace_ms = GRACE_MS + 2 * properties.integer("log.cleaner.backoff.ms")
     late: dict[tuple[str, Notice], list[str]] = {}
     waiting: list[str] = []
-    budget = Budget()
+    budget, is_waiting = Budget(), witnesses.awaits_witness() and witnesses.uptime_ms() > GRACE_MS
     for partition in partitions:
         log, state = partition.log, partition.image
         if (
@@ -78,14 +75,13 @@ def _find_overdue(
         ):
             name, leads = f"{partition.topic}/{partition.partition}", state.leader == broker_id
             if (time := witnesses.time_for(state)) is None:
-                # Without a witness no arrivals are noted, so what is overdue is unknown.
-                if witnesses.absent_ms() > GRACE_MS and _removes_records(log, leads=leads):
+                if is_waiting and _removes_records(log, leads=leads):
                     waiting.append(name)
             else:
-                kinds = ["retention"] * (leads and _is_past_retention(log, retention_ms))
-                kinds += ["compaction"] * _is_past_compaction_lag(log, compaction_ms)
+                kinds = ["retention"] * (leads and _is_past_retention(log, time, retention_grace_ms))
+                kinds += ["compaction"] * _is_past_compaction_lag(log, time, compaction_grace_ms)
                 for kind in kinds:
-                    late.setdefault((kind, next(_causes(kind, log, time, properties))), []).append(name)
+                    late.setdefault((kind, next(_causes(kind, log, properties))), []).append(name)
         if budget.spend():
             yield
     notices = [
@@ -104,27 +100,28 @@ def _removes_records(log: PartitionLog, *, leads: bool) -> bool:
     return log.log_start_offset < log.log_end_offset and (config.compacted or (leads and has_retention))
 
 
-def _is_past_retention(log: PartitionLog, wall_ms: int) -> bool:
+def _is_past_retention(log: PartitionLog, time: AgreedTime, grace_ms: int) -> bool:
     if not log.config.deletes or log.config.retention_ms < 0 or log.log_start_offset == log.log_end_offset:
         return False
-    end_offset = min(log.segments.floor(log.log_start_offset).next_offset, max(log.high_watermark, 1))
-    return _has_arrived(log, end_offset - 1, wall_ms - log.config.retention_ms)
+    return _is_older(log, log.log_start_offset, time, log.config.retention_ms + grace_ms)
 
 
-def _is_past_compaction_lag(log: PartitionLog, wall_ms: int) -> bool:
+def _is_past_compaction_lag(log: PartitionLog, time: AgreedTime, grace_ms: int) -> bool:
     config, offset = log.config, max(log.clean_end_offset, log.log_start_offset)
-    lag_ms = config.max_compaction_lag_ms + config.min_compaction_lag_ms
-    return config.compacted and _has_arrived(log, offset, wall_ms - lag_ms)
+    lag_ms = config.max_compaction_lag_ms + config.min_compaction_lag_ms + grace_ms
+    if not config.compacted or (log.stored_ms(offset) or 0) <= lag_ms:
+        return False
+    return not config.min_compaction_lag_ms or _is_older(log, offset, time, config.min_compaction_lag_ms + grace_ms)
 
 
-def _has_arrived(log: PartitionLog, offset: int, wall_ms: int) -> bool:
-    arrival_ms = arrived_by(log.arrivals, offset)
-    return arrival_ms is not None and arrival_ms < wall_ms
+def _is_older(log: PartitionLog, offset: int, time: AgreedTime, age_ms: int) -> bool:
+    """Return whether the committed records of the segment with `offset` are known to be older than `age_ms`."""
+    segment = log.segments.floor(offset)
+    timestamp, last_offset = segment.indexes.max_timestamp, min(segment.next_offset, max(log.high_watermark, 1)) - 1
+    return timestamp is not None and time.earliest_ms - time.idle_since(timestamp, log.stored_ms(last_offset)) > age_ms
 
 
-def _causes(kind: str, log: PartitionLog, time: AgreedTime, properties: BrokerProperties) -> Iterator[Notice]:
-    if time.latest_ms - time.earliest_ms > SKEW_MS_MAX:
-        yield _TWO_CLOCKS
+def _causes(kind: str, log: PartitionLog, properties: BrokerProperties) -> Iterator[Notice]:
     if kind == "compaction":
         if not properties.boolean("log.cleaner.enable"):
             yield _DISABLED

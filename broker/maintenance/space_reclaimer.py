@@ -7,13 +7,13 @@ newest records are never replicated, and they would keep a whole segment on the 
 from contextlib import closing, nullcontext, suppress
 from functools import partial
 
+from broker.clocks import AgreedTime
 from broker.log import names
 from broker.log.catalog.entry import Damage
 from broker.log.deletion import delete, reasons
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
-from broker.log.retention import AgreedTime
 from broker.log.storage.segment import Segment
 from broker.log.storage.steps import Batch, read_batches
 from broker.maintenance.step_runner import LogChanged, StepRunner

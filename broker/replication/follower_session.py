@@ -124,6 +124,8 @@ class FollowerSession:
             removals=removals_of(log),
             claimed_start_offset=max(log.log_start_offset, log.unconfirmed_start_offset),
             start_offset=log.log_start_offset,
+            final_start_offset=log.final_start.offset,
+            final_start_epoch=log.final_start.leader_epoch,
         )
         if partition.acknowledgeable_end_offset < log.log_end_offset:
             self._unsynced[subscription.handle] = subscription

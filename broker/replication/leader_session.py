@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from broker.log.catalog.entry import Purge
+from broker.log.catalog.entry import FinalStart, Purge
 from broker.log.file_records import records_to_send
 from broker.log.read.reader import RecordsToSend
 from broker.quotas.token_bucket import TokenBucket
@@ -289,7 +289,7 @@ class LeaderSession:
             raise FrameError(
                 f"handle {request.handle} is in use, or the limit of {SUBSCRIPTIONS_MAX} subscriptions is reached"
             )
-        offsets = (request.start_offset, request.acked_offset)
+        offsets = (request.start_offset, request.final_start_offset, request.acked_offset)
         if len(request.topic_id) != 16 or not all(0 <= each <= request.end_offset for each in offsets):
             raise FrameError("a subscription has an invalid topic id or offset")
         partition = self._find(TopicIdPartition(Uuid(request.topic_id), request.partition))
@@ -308,6 +308,7 @@ class LeaderSession:
             partition.log, role, self.broker_id, request.claimed_start_offset
         ):
             partition.notify_high_watermark()
+        partition.adopt_final_start(FinalStart(request.final_start_offset, request.final_start_epoch))
         if self._reject_if_diverged(partition, request):
             return
         purge = purge_in(request.removals) if request.HasField("removals") else None

@@ -452,9 +452,7 @@ class TieredLeader:
         start_offset = self.partition.tiers.start_offset
         uploaded, config = self._committed.manifest.entries, self._log.config
         due_offset = await self._pages.resolve(
-            partial(
-                policy.retention_start, uploaded, start_offset, pending, config, time.earliest_ms, self._log.arrivals
-            )
+            partial(policy.retention_start, uploaded, start_offset, pending, config, time, self._log.stored_ms)
         )
         self._check()
         if start_offset < (due_offset := min(due_offset, self.partition.high_watermark)) and config is self._log.config:

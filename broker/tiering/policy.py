@@ -1,11 +1,11 @@
 """Decides what a leader uploads, evicts and deletes. No I/O."""
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from crc32c import crc32c
 
-from broker.log.arrivals import Arrivals, capped
+from broker.clocks import AgreedTime
 from broker.log.catalog.entry import Span
 from broker.log.config import LogConfig
 from broker.log.epochs import LeaderEpochs
@@ -57,8 +57,8 @@ def retention_start(
     start_offset: int,
     pending: Sequence[SegmentInfo],
     config: LogConfig,
-    now_ms: int,
-    arrivals: Arrivals,
+    time: AgreedTime,
+    stored_ms: Callable[[int], int | None],
     load: tree.Load,
 ) -> int:
     """Return the offset below which retention deletes both tiers, or 0.
@@ -67,13 +67,16 @@ def retention_start(
     """
     if not config.deletes or max(config.retention_ms, config.retention_bytes) < 0:
         return 0
+
+    def aged(info: SegmentInfo) -> SegmentInfo:
+        return info._replace(max_timestamp=time.age_counts_from(info.max_timestamp, stored_ms(info.next_offset - 1)))
+
     entries = tree.trimmed(uploaded, start_offset, load)
     while True:
-        infos = [
-            each._replace(max_timestamp=capped(arrivals, each.next_offset - 1, each.max_timestamp))
-            for each in (*map(_info, entries), *pending)
-        ]
-        count = count_past_limits(infos, config.retention_ms, config.retention_bytes, now_ms)
+        # A page that has not expired by its timestamps alone is opened.
+        infos = [_info(each) if isinstance(each, Page) else aged(_info(each)) for each in entries]
+        infos += map(aged, pending)
+        count = count_past_limits(infos, config.retention_ms, config.retention_bytes, time.earliest_ms)
         if count >= len(entries) or not isinstance(page := entries[count], Page):
             return infos[count - 1].next_offset if count else 0
         entries[count : count + 1] = tree.trimmed(load(page), start_offset, load)

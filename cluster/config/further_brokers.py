@@ -35,9 +35,15 @@ def further_brokers(
     return [(node_config(BrokerProperties.of(each)), each) for each in derived]
 
 
+def brokers_of_node(config: NodeConfig) -> list[int]:
+    """Return the ids of all brokers that come from one file, given the config of any of them."""
+    count = config.properties.integer("blumfeld.brokers")
+    return [config.node_id % ID_STEP + index * ID_STEP for index in range(count)] if count > 1 else [config.node_id]
+
+
 def directories_by_position(node: NodeConfig) -> dict[int, str]:
     """Return the directory that each broker of a new node gets, by id, starting with the node's own."""
-    ids = [node.node_id + index * ID_STEP for index in range(node.properties.integer("blumfeld.brokers"))]
+    ids = brokers_of_node(node)
     listed = node.properties.list("log.dirs")
     # With a hyphen, the name would be that of a partition.
     nested = [node.log_dir, *(f"{node.log_dir}/broker.{each}" for each in ids[1:])]

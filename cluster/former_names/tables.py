@@ -23,6 +23,7 @@ MOVED_PACKAGES: Final = {
 
 #: Former name of a module -> its current name.
 MOVED: Final = {
+    "broker.agreement.clock": "broker.clocks",
     "broker.api.acls": "broker.api.security.acls",
     "broker.api.answers": "broker.requests.responses",
     "broker.api.api_versions": "broker.api.discovery.api_versions",
@@ -128,7 +129,7 @@ MOVED: Final = {
     "broker.logins": "broker.network.sasl_setup",
     "broker.maintenance.file_watch": "broker.maintenance.repair.file_watch",
     "broker.maintenance.lost_ranges": "broker.maintenance.repair.ranges",
-    "broker.maintenance.peer_clocks": "broker.agreement.witnesses",
+    "broker.maintenance.peer_clocks": "broker.agreement.polling",
     "broker.maintenance.replica_copies": "broker.maintenance.repair.replica_copies",
     "broker.maintenance.scrubber": "broker.maintenance.repair.scrubber",
     "broker.mechanisms": "broker.security.mechanisms",

@@ -35,7 +35,7 @@ class Hello(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., echoes: bool = ..., reads_short_frames: bool = ...) -> None: ...
 
 class Subscribe(_message.Message):
-    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "end_offset", "last_epoch", "acked_offset", "removals", "claimed_start_offset", "asks_for_epoch_end", "start_offset")
+    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "end_offset", "last_epoch", "acked_offset", "removals", "claimed_start_offset", "asks_for_epoch_end", "start_offset", "final_start_offset", "final_start_epoch")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -47,6 +47,8 @@ class Subscribe(_message.Message):
     CLAIMED_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     ASKS_FOR_EPOCH_END_FIELD_NUMBER: _ClassVar[int]
     START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    FINAL_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    FINAL_START_EPOCH_FIELD_NUMBER: _ClassVar[int]
     handle: int
     topic_id: bytes
     partition: int
@@ -58,7 +60,9 @@ class Subscribe(_message.Message):
     claimed_start_offset: int
     asks_for_epoch_end: bool
     start_offset: int
-    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., acked_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., claimed_start_offset: _Optional[int] = ..., asks_for_epoch_end: bool = ..., start_offset: _Optional[int] = ...) -> None: ...
+    final_start_offset: int
+    final_start_epoch: int
+    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., acked_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., claimed_start_offset: _Optional[int] = ..., asks_for_epoch_end: bool = ..., start_offset: _Optional[int] = ..., final_start_offset: _Optional[int] = ..., final_start_epoch: _Optional[int] = ...) -> None: ...
 
 class Removals(_message.Message):
     __slots__ = ("purge_offset", "purge_stamp", "given_up")

@@ -80,6 +80,7 @@ REQUIRED: Final = (
     "groups loaded with members",
     "leaderless",
     "nodes with a wrong clock",
+    "all nodes with one wrong clock",
     "voters added",
     "produce KAFKA_STORAGE_ERROR",
     "produce NOT_ENOUGH_REPLICAS",

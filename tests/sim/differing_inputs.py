@@ -7,8 +7,8 @@ find what is deleted or stored twice, and the producers report a final error as 
 import asyncio
 import random
 
-from broker.agreement.witnesses import WITNESS_MS
-from tests.sim.scenario import NODES
+from broker.agreement.witnesses import RECENT_MS
+from tests.sim.scenario import NODES, SHARED_SKEW_MS
 from tests.sim.schedule import Fault, FaultKind
 from tests.sim.world import _config
 
@@ -79,14 +79,32 @@ class DifferingNodes:
         rng = self._random
         while True:
             await asyncio.sleep(rng.uniform(0.0, 2.0))
+            if rng.random() < 0.25:
+                await self._set_all_clocks_back(rng.uniform(1.0, 4.0))
             node, clocks = rng.choice(NODES), WRONG_VALUES[:2]
             wrong = dict(rng.sample(WRONG_VALUES, rng.choice((0, 2, 8))) or rng.sample(clocks, 1))
             await self._give(injector, node, wrong)
             self._world.observer.count("nodes with a wrong clock" if CLOCK in wrong else "nodes with wrong settings")
             await asyncio.sleep(rng.uniform(2.0, 10.0))
             await self._give(injector, node, {})
-            await self._world.wait_for(self._has_no_wrong_reading, float("inf"), 0.5)
-            await asyncio.sleep(WITNESS_MS / 1000)
+            await self._until_forgotten()
+
+    async def _set_all_clocks_back(self, duration_s):
+        """By more than a producer lasts, as on one machine. Kafka would expire nothing else of a run for that."""
+        machines = self._world.machines.values()
+        for machine in machines:
+            set_clock(machine, -SHARED_SKEW_MS)
+        self._world.observer.count("all nodes with one wrong clock")
+        try:
+            await asyncio.sleep(duration_s)
+        finally:
+            for machine in machines:
+                set_clock(machine, 0)
+        await self._until_forgotten()
+
+    async def _until_forgotten(self):
+        await self._world.wait_for(self._has_no_wrong_reading, float("inf"), 0.5)
+        await asyncio.sleep(RECENT_MS / 1000)
 
     async def _give(self, injector, node, wrong):
         machine = self._world.machines[node]

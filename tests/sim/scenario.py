@@ -55,8 +55,11 @@ _REMOVING_PROPERTIES: Final = {
     "offsets.topic.segment.bytes": "2048",
     "transaction.state.log.segment.bytes": "2048",
 }
+#: How far the clocks of all nodes go back together, in the seeds whose nodes differ.
+SHARED_SKEW_MS: Final = 2 * 86_400_000
 #: Kafka's default limits, within which nothing expires in a run unless a node acts on a wrong value; frequent checks.
 _EXPIRING_PROPERTIES: Final = {
+    "log.message.timestamp.after.max.ms": str(SHARED_SKEW_MS + 3_600_000),
     "log.retention.ms": "604800000",
     "producer.id.expiration.ms": "86400000",
     "offsets.retention.minutes": "10080",

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from broker.agreement.witnesses import INTERVAL_MS, TIMEOUT_MS
+from broker.agreement.polling import INTERVAL_MS, TIMEOUT_MS
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.consumer.consumer import Consumer
 from client.offsets import OffsetAndMetadata
@@ -84,11 +84,6 @@ class Lab(TieredCluster):
         await self.stop(node)
         self.start(node)
         await self.until(lambda: self.image.brokers[node].active and self.state().leader >= 0)
-
-    async def stop(self, node):
-        machine = self.world.machines[node]
-        machine.held_down.add("broker")
-        await self.world.stop_role(machine, "broker")
 
     async def in_sync(self):
         await self.until(lambda: all(len(state.isr) == 3 for _, _, state in self.image.partitions()))

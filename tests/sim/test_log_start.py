@@ -1,4 +1,4 @@
-"""Only a leader with a witness moves the log start offset, and the age of records does not depend on clients."""
+"""Only a leader moves the log start offset, a requested deletion holds, and odd timestamps hold no records."""
 
 import asyncio
 from contextlib import suppress
@@ -6,6 +6,7 @@ from contextlib import suppress
 import pytest
 
 from broker.log.deletion import delete, reasons
+from client.admin.cluster import ElectionType
 from client.producer.producer import Producer
 from tests.sim import host
 from tests.sim.differing_inputs import DAY_MS, set_clock
@@ -69,20 +70,108 @@ async def test_a_replica_gets_the_records_back_from_a_start_inside_a_batch(lab):
     assert await lab.read() == values(range(1, 30))
 
 
-@simulated()
-async def test_a_leader_without_a_witness_deletes_nothing_until_one_returns(lab):
-    await lab.create(**LOCAL)
-    await lab.write(range(30))
-    others = lab.state().replicas[1:]
+async def leave_alone(lab, *, restarts):
+    """Kill the followers, and perhaps restart the leader, which then has read no other broker."""
+    leader, *others = lab.state().replicas
     for node in others:
         lab.kill(node)
+    await lab.until(lambda: lab.state().isr == (leader,))
+    if restarts:
+        await lab.stop(leader)
+        lab.start(leader)
     await asyncio.sleep(6)
+    return leader, others
+
+
+@simulated()
+async def test_a_lone_survivor_goes_on_deleting(lab):
+    await lab.create(**LOCAL)
+    await lab.write(range(30))
+    await leave_alone(lab, restarts=False)
     await lab.alter(retention_ms=1)
-    await asyncio.sleep(3)
-    assert lab.replica().log.log_start_offset == 0
-    assert await lab.delete_before(4) == 4
-    lab.start(others[0])
     await lab.until(lambda: lab.replica().log.log_start_offset == 30)
+
+
+@pytest.mark.parametrize("exit", ["a witness", "no space"])
+def test_a_leader_that_starts_alone_deletes_nothing_until(exit):
+    async def story(lab):
+        await lab.create(**LOCAL)
+        await lab.write(range(30))
+        _, others = await leave_alone(lab, restarts=True)
+        await lab.alter(retention_ms=1)
+        await asyncio.sleep(3)
+        assert lab.replica().log.log_start_offset == 0
+        assert await lab.delete_before(4) == 4
+        if exit == "a witness":
+            lab.start(others[0])
+        else:
+            medium = lab.world.machines[lab.state().leader].media["broker"]
+            medium.health.capacity = medium.used_bytes() * 21 // 20
+        await lab.until(lambda: lab.replica().log.log_start_offset == 30)
+
+    TieredCluster().run(story)
+
+
+@pytest.mark.parametrize("way", ["stop", "kill"])
+@pytest.mark.parametrize("offset", [13, 30])
+def test_a_requested_deletion_holds_although_the_next_leader_has_missed_it(offset, way):
+    async def story(lab):
+        await lab.create(**LOCAL, replicas=2, min_insync_replicas=2)
+        await lab.write(range(30))
+        leader, follower = lab.state().replicas
+        await lab.stop(follower)
+        assert await lab.delete_before(offset) == offset
+        await asyncio.sleep(1)
+        if way == "stop":
+            await lab.stop(leader)
+        else:
+            lab.kill(leader)
+        lab.start(follower)
+        await lab.until(lambda: lab.state().leader == follower)
+        lab.start(leader)
+        await lab.until(lambda: len(lab.state().isr) == 2)
+        assert await lab.read() == values(range(offset, 30))
+        assert [lab.replica(each).log.log_start_offset for each in (leader, follower)] == [offset] * 2
+
+    TieredCluster().run(story)
+
+
+@simulated()
+async def test_a_follower_passes_on_a_deletion_whose_leader_is_gone(lab):
+    await lab.create(**LOCAL, min_insync_replicas=3)
+    await lab.write(range(30))
+    leader, informed, absent = lab.state().replicas
+    await lab.stop(absent)
+    await lab.delete_before(13)
+    await asyncio.sleep(1)
+    for node in (informed, leader):
+        await lab.stop(node)
+    lab.start(absent)
+    await lab.until(lambda: lab.state().leader == absent)
+    lab.start(informed)
+    await lab.until(lambda: len(lab.state().isr) == 2)
+    assert await lab.read() == values(range(13, 30))
+
+
+@pytest.mark.parametrize("offset", [20, 30])
+def test_a_deletion_does_not_apply_to_other_records_at_the_same_offsets(offset):
+    async def story(lab):
+        await lab.create(**LOCAL, replicas=2, min_insync_replicas=1)
+        await lab.write(range(10))
+        leader, follower = lab.state().replicas
+        await lab.stop(follower)
+        await lab.write(range(10, 30))
+        await lab.delete_before(offset)
+        await lab.stop(leader)
+        lab.start(follower)
+        await lab.until(lambda: lab.image.brokers[follower].active)
+        await lab.admin.elect_leaders(ElectionType.UNCLEAN, [T0])
+        await lab.write(range(100, 130))
+        lab.start(leader)
+        await lab.until(lambda: len(lab.state().isr) == 2)
+        assert await lab.read() == values(range(100, 130))
+
+    TieredCluster().run(story)
 
 
 @simulated()
@@ -169,10 +258,7 @@ def test_retention_that_waits_for_a_witness_is_reported(limit):
     async def story(lab):
         await lab.create(**LOCAL, **limit)
         await lab.write(range(30))
-        leader, *others = lab.state().replicas
-        for node in others:
-            lab.kill(node)
-        await asyncio.sleep(15)
+        leader, others = await leave_alone(lab, restarts=True)
         assert await notices(lab) == []
         await asyncio.sleep(60)
         (text,) = await notices(lab)

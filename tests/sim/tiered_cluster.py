@@ -84,6 +84,11 @@ class TieredCluster(StoryCluster):
         self.world.machines[node].held_down.add("broker")
         self.world.kill(self.world.machines[node], "broker")
 
+    async def stop(self, node):
+        machine = self.world.machines[node]
+        machine.held_down.add("broker")
+        await self.world.stop_role(machine, "broker")
+
     def start(self, node, *, wiped=False, properties=None):
         machine = self.world.machines[node]
         if wiped:

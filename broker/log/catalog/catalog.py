@@ -9,13 +9,16 @@ import errno
 from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from broker.log import names
 from broker.log.catalog.copies import Extents, find_damaged, write_copies
 from broker.log.catalog.edits import Contents
 from broker.log.catalog.entry import LogEntry
 from cluster.seams import Disk, Job, wait_ignoring_failure
+
+#: How much running time may pass before it is written even if no log has changed. A crash loses at most that much.
+RUNNING_MS_UNWRITTEN_MAX: Final = 600_000
 
 
 class Catalog:
@@ -41,6 +44,13 @@ class Catalog:
         self._is_closed = False
         #: Called when a write has failed. Its commits wait on, and the next `commit` tries again.
         self.on_failure: Callable[[OSError], None] = lambda error: None
+        #: Returns for how long brokers have run on this log directory. It stands still until `run_by`.
+        self.running_ms: Callable[[], int] = lambda: stored.running_ms
+
+    def run_by(self, now_ms: Callable[[], int]) -> None:
+        """Let the running time advance with a monotonic clock."""
+        origin_ms = self.running_ms() - now_ms()
+        self.running_ms = lambda: origin_ms + now_ms()
 
     def get(self, name: str) -> LogEntry | None:
         """Return the latest entry of the log in the directory `name`, whether or not it is written."""
@@ -53,7 +63,8 @@ class Catalog:
 
     @property
     def has_changes(self) -> bool:
-        return bool(self._changed) or len(self._extents) < len(names.CATALOGS)
+        is_behind = self.running_ms() - self.stored.running_ms > RUNNING_MS_UNWRITTEN_MAX
+        return bool(self._changed) or is_behind or len(self._extents) < len(names.CATALOGS)
 
     def put(self, name: str, entry: LogEntry, sync_first: Iterable[str] = ()) -> None:
         """Set the entry of a log. The directories `sync_first` are synced before it is written."""
@@ -134,7 +145,8 @@ class Catalog:
         is_needed = self.has_changes or bool(directories) or self._clean_epoch != self.stored.clean_epoch
         self._waiting, self._changed, self._directories = [], {}, {}
         if is_needed:
-            new = Contents((self.stored, *self._attempted)[-1].sequence + 1, dict(self._logs), self._clean_epoch)
+            sequence = (self.stored, *self._attempted)[-1].sequence + 1
+            new = Contents(sequence, dict(self._logs), self._clean_epoch, self.running_ms())
             self._attempted = [*(each for each in self._attempted if each.logs != new.logs), new]
             try:
                 for directory in directories:

@@ -2,8 +2,9 @@
 
 The first edit leads from an empty catalog to a whole one. Each later edit has the next sequence number, the logs that
 have changed, and of their segments only those that have changed. A log's row may be followed by a row with its sync
-state, and by a row with its arrivals if those have changed. Each is one string, which a release without that row takes
-for the removal of an unknown log.
+state, and by a row with its arrivals and its final start if those have changed. One row has the running time.
+Each of these is one string, which a release without that row takes for the removal of an unknown log. So does this
+release with the arrivals of 0.8.0, which were wall times.
 """
 
 import json
@@ -13,10 +14,12 @@ from typing import Any, Final, NamedTuple
 from crc32c import crc32c
 
 from broker.log.catalog.entry import (
+    NO_FINAL_START,
     NOT_SYNCED,
     Arrival,
     Checksum,
     Damage,
+    FinalStart,
     LogEntry,
     Purge,
     SegmentEntry,
@@ -39,6 +42,8 @@ class Contents(NamedTuple):
     logs: Mapping[str, LogEntry]
     #: The broker epoch, if this edit was the last before a clean shutdown.
     clean_epoch: int | None = None
+    #: For how long brokers had run on this log directory.
+    running_ms: int = 0
 
 
 NOTHING: Final = Contents(0, {})
@@ -61,6 +66,7 @@ def render_whole(contents: Contents) -> bytes:
 def render_edit(old: Contents, new: Contents, changed: Iterable[str]) -> bytes:
     """Return the line that turns `old` into `new`, which differ at most in the logs `changed`."""
     rows: list[object] = [_VERSION, new.sequence, new.clean_epoch]
+    rows += [[f"@{new.running_ms}"]] if new.running_ms != old.running_ms else []
     rows += [row for name in changed for row in _rows(name, old.logs.get(name), new.logs.get(name))]
     parts = (rows[at : at + _LOGS_PER_CALL] for at in range(0, len(rows), _LOGS_PER_CALL))
     text = ",".join(json.dumps(part, separators=(",", ":"))[1:-1] for part in parts)
@@ -76,7 +82,7 @@ def parse(content: bytes) -> tuple[Contents, int]:
     if not bodies:
         raise ValueError("the first edit is corrupt")
     logs: dict[str, LogEntry] = {}
-    contents = NOTHING
+    contents, running_ms = NOTHING, 0
     for body in bodies:
         if body is None:
             raise ValueError("an edit before the last is corrupt")
@@ -89,12 +95,15 @@ def parse(content: bytes) -> tuple[Contents, int]:
             elif name.startswith("["):
                 directory, is_flushed, outdated = json.loads(name)
                 logs[directory] = logs[directory]._replace(sync_state=SyncState(is_flushed, tuple(outdated)))
-            elif name.startswith("{"):
-                ((directory, arrivals),) = json.loads(name).items()
-                logs[directory] = logs[directory]._replace(arrivals=tuple(map(Arrival._make, arrivals)))
+            elif name.startswith("+"):
+                directory, final_start, notes = json.loads(name[1:])
+                arrivals = tuple(map(Arrival._make, notes))
+                logs[directory] = logs[directory]._replace(arrivals=arrivals, final_start=FinalStart(*final_start))
+            elif name.startswith("@"):
+                running_ms = int(name[1:])
             else:
                 logs.pop(name, None)
-        contents = Contents(sequence, logs, clean_epoch)
+        contents = Contents(sequence, logs, clean_epoch, running_ms)
     return contents, sum(len(line) + 1 for line in lines[: len(bodies)])
 
 
@@ -103,12 +112,12 @@ def _rows(name: str, old: LogEntry | None, new: LogEntry | None) -> list[object]
         return [[name]]
     before = set(() if old is None else old.segments)
     removed = sorted(each.base_offset for each in before.difference(new.segments))
-    row = [name, new.topic_id.hex(), removed, [each for each in new.segments if each not in before], *new[2:-2]]
+    row = [name, new.topic_id.hex(), removed, [each for each in new.segments if each not in before], *new[2:-3]]
     rows: list[object] = [row]
     if new.sync_state != NOT_SYNCED:
         rows.append([json.dumps([name, *new.sync_state])])
-    if new.arrivals != (() if old is None else old.arrivals):
-        rows.append([json.dumps({name: new.arrivals}, separators=(",", ":"))])
+    if (new.final_start, new.arrivals) != ((NO_FINAL_START, ()) if old is None else (old.final_start, old.arrivals)):
+        rows.append(["+" + json.dumps([name, new.final_start, new.arrivals], separators=(",", ":"))])
     return rows
 
 
@@ -133,6 +142,7 @@ def _entry(old: LogEntry | None, fields: list[Any]) -> LogEntry:
         lost_until,
         unconfirmed_start,
         arrivals=() if old is None else old.arrivals,
+        final_start=NO_FINAL_START if old is None else old.final_start,
     )
 
 

@@ -110,10 +110,26 @@ NOTHING_LOST: Final = -1
 
 
 class Arrival(NamedTuple):
-    """All offsets below `end_offset` had arrived by `wall_ms`."""
+    """All offsets below `end_offset` had arrived by the running time `running_ms`."""
 
     end_offset: int
-    wall_ms: int
+    running_ms: int
+
+
+class FinalStart(NamedTuple):
+    """A log start offset that a client has requested or a leader has sent, in the leader epoch `leader_epoch`.
+
+    No replica may serve a record again that is below `offset` and not of a later epoch.
+    """
+
+    offset: int
+    leader_epoch: int
+
+    def limited_to(self, offset: int) -> "FinalStart":
+        return FinalStart(min(self.offset, offset), self.leader_epoch)
+
+
+NO_FINAL_START: Final = FinalStart(0, 0)
 
 
 class LogEntry(NamedTuple):
@@ -141,6 +157,8 @@ class LogEntry(NamedTuple):
     sync_state: SyncState = NOT_SYNCED
     #: See `broker/log/arrivals.py`.
     arrivals: tuple[Arrival, ...] = ()
+    #: Its offset is at most `start_offset`.
+    final_start: FinalStart = NO_FINAL_START
 
     @property
     def claimed_start_offset(self) -> int:

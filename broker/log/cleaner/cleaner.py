@@ -8,7 +8,8 @@ Source: KIP-58 (compaction lag), KIP-354 (maximum lag), KIP-534 (tombstones).
 
 from collections.abc import Iterator, Sequence
 
-from broker.log import arrivals, names
+from broker.clocks import AgreedTime
+from broker.log import names
 from broker.log.catalog.entry import Damage, Purge
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.cleaner.policy import DirtyPart, SealedSegment, find_dirty_part, group_segments
@@ -17,7 +18,6 @@ from broker.log.cleaner.transactions import TransactionTracker
 from broker.log.config import LONG_MAX
 from broker.log.deletion import delete, reasons
 from broker.log.partition_log import PartitionLog
-from broker.log.retention import AgreedTime
 from broker.log.storage.scan import LogCorrupt
 from broker.log.storage.segment import Segment
 from broker.log.storage.steps import Batch, Step, SyncDue, read_batches
@@ -29,21 +29,21 @@ from cluster.seams import Buffer
 
 
 def dirty_part_of(
-    log: PartitionLog, *, now_ms: int, high_watermark: int, within_segments: bool = False
+    log: PartitionLog, *, time: AgreedTime, high_watermark: int, within_segments: bool = False
 ) -> DirtyPart | None:
-    """Return the part of `log` that may be compacted now, or None. `now_ms` is wall time."""
+    """Return the part of `log` that may be compacted now, or None."""
     start_offset = log.clean_end_offset
     return find_dirty_part(
-        [info for _, info in _sealed_segments(log)],
+        [info for _, info in _sealed_segments(log, time)],
         log.config,
-        now_ms=now_ms,
+        now_ms=time.earliest_ms,
         start_offset=start_offset if log.log_start_offset <= start_offset <= log.log_end_offset else 0,
         stable_offset=log.last_stable_offset(high_watermark),
         within_segments=within_segments,
     )
 
 
-def _sealed_segments(log: PartitionLog) -> list[tuple[Segment, SealedSegment]]:
+def _sealed_segments(log: PartitionLog, time: AgreedTime) -> list[tuple[Segment, SealedSegment]]:
     config = log.config
     with_first = config.max_compaction_lag_ms != LONG_MAX
     with_max = config.min_compaction_lag_ms > 0
@@ -54,8 +54,8 @@ def _sealed_segments(log: PartitionLog) -> list[tuple[Segment, SealedSegment]]:
                 segment.base_offset,
                 segment.next_offset,
                 segment.size,
-                first_timestamp=_oldest_time_of(log, segment) if with_first else NO_TIMESTAMP,
-                max_timestamp=log.newest_time_of(segment) if with_max else NO_TIMESTAMP,
+                first_timestamp=_oldest_time_of(log, segment, time) if with_first else NO_TIMESTAMP,
+                max_timestamp=log.newest_time_of(segment, time) if with_max else NO_TIMESTAMP,
                 ends_in_empty_batch=segment.next_offset <= log.clean_end_offset and _ends_in_empty_batch(log, segment),
             ),
         )
@@ -64,10 +64,10 @@ def _sealed_segments(log: PartitionLog) -> list[tuple[Segment, SealedSegment]]:
     ]
 
 
-def _oldest_time_of(log: PartitionLog, segment: Segment) -> int:
+def _oldest_time_of(log: PartitionLog, segment: Segment, time: AgreedTime) -> int:
     if not segment.size:
         return NO_TIMESTAMP
-    return arrivals.capped(log.arrivals, segment.base_offset, segment.load_first_timestamp())
+    return time.age_counts_from(segment.load_first_timestamp(), log.stored_ms(segment.base_offset))
 
 
 def _ends_in_empty_batch(log: PartitionLog, segment: Segment) -> bool:
@@ -133,7 +133,7 @@ class CompactionPass:
     def _run(self) -> Iterator[Step]:
         log = self._log
         yield SyncDue(jobs=log.files.deferred(log.directory))
-        sealed = [entry for entry in _sealed_segments(log) if entry[1].base_offset < self._dirty.end_offset]
+        sealed = [entry for entry in _sealed_segments(log, self._time) if entry[1].base_offset < self._dirty.end_offset]
         yield from self._build_map(sealed)
         end_offset = self._latest.end_offset
         selected = [entry for entry in sealed if entry[1].base_offset < end_offset]

@@ -9,11 +9,11 @@ batch. No I/O; works in steps so that the caller can pause. Source: KIP-98, KIP-
 from collections.abc import Generator, Mapping
 from typing import Final
 
+from broker.clocks import AgreedTime
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.cleaner.records import KeptRecords, empty_batch, iterate_keyed, shrunk_batch
 from broker.log.cleaner.transactions import TransactionTracker
 from broker.log.producers.state import ProducerEntry
-from broker.log.retention import AgreedTime
 from broker.log.storage.txn_index import AbortedTxn
 from cluster.errors import KafkaError
 from cluster.records.batch import BatchHeader

@@ -7,10 +7,10 @@ completes the logged sentence "... are deleted, because".
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from broker.log.catalog.entry import Purge, Span
+from broker.clocks import AgreedTime
+from broker.log.catalog.entry import FinalStart, Purge, Span
 from broker.log.epochs import UNDEFINED_EPOCH, EpochEnd, LeaderEpochs
 from broker.log.partition_log import PartitionLog
-from broker.log.retention import AgreedTime
 from broker.log.storage.segment import Segment
 from cluster.bucket.manifest import RemoteSegment
 from cluster.ids import Uuid
@@ -29,7 +29,7 @@ class Requested:
 
 @dataclass
 class Expired:
-    """Only the leader applies retention, and only with a witness unless it is the only replica."""
+    """Only the leader applies retention."""
 
     text = "they are past retention"
     time: AgreedTime
@@ -37,9 +37,8 @@ class Expired:
     broker_id: int
 
     def allows(self, log: PartitionLog, offset: int) -> bool:
-        is_agreed = self.state.leader == self.broker_id and self.time.suffices_for(self.state.replicas)
         due_offset = log.retention_start_offset(self.time, log.log_end_offset)
-        return is_agreed and offset <= min(due_offset, log.high_watermark)
+        return self.state.leader == self.broker_id and offset <= min(due_offset, log.high_watermark)
 
 
 @dataclass
@@ -59,6 +58,21 @@ class ConfirmedByFollower:
 
     def allows(self, log: PartitionLog, offset: int) -> bool:
         return offset <= min(self.claimed_start_offset, log.unconfirmed_start_offset)
+
+
+@dataclass
+class FinalOnFollower:
+    """This replica was away during a deletion, and leads now."""
+
+    text = "a client or an earlier leader has deleted them"
+    start: FinalStart
+
+    def end_offset(self, log: PartitionLog) -> int:
+        """After an unclean election, newer records can have the offsets of the deleted ones."""
+        return min(self.start.offset, log.end_offset_for_epoch(self.start.leader_epoch).end_offset)
+
+    def allows(self, log: PartitionLog, offset: int) -> bool:
+        return offset <= self.end_offset(log)
 
 
 @dataclass
@@ -254,6 +268,7 @@ StartReason = (
     | Expired
     | DeletedByLeader
     | ConfirmedByFollower
+    | FinalOnFollower
     | DeletedByReplica
     | DeletedFromBothTiers
     | Evicted

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
+from broker.clocks import AgreedTime
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.batch import NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, TRANSACTIONAL_BIT, BatchHeader
 from cluster.records.record import ControlType, EndTxnMarker
@@ -318,13 +319,13 @@ class ProducerStates:
 
     # --- Expiration
 
-    def remove_expired(self, idle_since_ms: int, arrived_by: Callable[[int], int | None]) -> int:
-        """Drop the producers that have written nothing after `idle_since_ms`, and return their number.
+    def remove_expired(self, time: AgreedTime, expiration_ms: int, stored_ms: Callable[[int], int | None]) -> int:
+        """Drop the producers that have been idle for `expiration_ms`, and return their number.
 
-        `arrived_by` returns the time by which an offset had arrived, or None. Differs from Kafka, which uses the
-        timestamps of the producer's records, and so forgets a producer in the middle of a backfill.
+        `stored_ms` is that of the log.
         """
-        expired = [each for each, entry in self.entries.items() if _is_idle(entry, idle_since_ms, arrived_by)]
+        since_ms = time.earliest_ms - expiration_ms
+        expired = [each for each, entry in self.entries.items() if _is_idle(entry, since_ms, time, stored_ms)]
         for producer_id in expired:
             del self.entries[producer_id]
         return len(expired)
@@ -372,14 +373,15 @@ class ProducerStates:
         )
 
 
-def _is_idle(entry: ProducerEntry, since_ms: int, arrived_by: Callable[[int], int | None]) -> bool:
+def _is_idle(entry: ProducerEntry, since_ms: int, time: AgreedTime, stored_ms: Callable[[int], int | None]) -> bool:
     if entry.txn_first_offset != NO_TXN:
         return False
     # The last batch of a transactional producer is a marker, which has a broker's timestamp.
     if entry.coordinator_epoch != NO_COORDINATOR_EPOCH and entry.last_timestamp > since_ms:
         return False
-    arrival_ms = arrived_by(entry.batches[-1].last_offset) if entry.batches else entry.last_timestamp
-    return arrival_ms is not None and arrival_ms <= since_ms
+    if not entry.batches:
+        return entry.last_timestamp <= since_ms
+    return time.idle_since(entry.last_timestamp, stored_ms(entry.batches[-1].last_offset)) <= since_ms
 
 
 def _fenced(producer_id: int, producer_epoch: int, entry: ProducerEntry) -> KafkaError:

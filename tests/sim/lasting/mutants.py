@@ -2,8 +2,7 @@
 
 from dataclasses import replace
 
-from broker.agreement.clock import AgreedClock
-from broker.agreement.witnesses import Witnesses
+from broker.clocks import AgreedClock
 from broker.maintenance.compactor import Compactor
 from broker.replication.roles import LeaderRole
 from client.admin.health import Health
@@ -43,7 +42,6 @@ def a_leader_that_no_follower_reaches_keeps_leading(patch):
 
 def a_leader_checks_timestamps_by_its_own_clock(patch):
     patch.setattr(AgreedClock, "set_origins", lambda self, origins: None)
-    patch.setattr(Witnesses, "disputed_times", lambda self: [])
 
 
 def an_unreachable_broker_gets_its_leaderships_back(patch):

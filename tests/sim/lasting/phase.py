@@ -21,7 +21,7 @@ from tests.sim.copiers import TARGET
 from tests.sim.lasting.faults import LastingFaults, shrink_disks
 from tests.sim.lasting.operator import Operator
 from tests.sim.lasting.probes import COMPACTED, EXPIRING, FILLING, Probes
-from tests.sim.lasting.waits import active_controller, reason_to_keep, reason_to_wait
+from tests.sim.lasting.waits import active_controller, reason_to_wait
 from tests.sim.loop import Violation
 from tests.sim.schedule import LastingKind
 
@@ -39,8 +39,6 @@ class _Goal(NamedTuple):
     is_reached: Callable[[], bool]
     #: The partitions that must take writes for it.
     needs: list[TopicPartition]
-    #: Returns why one of those partitions may wait, or None.
-    excuse: Callable = reason_to_wait
 
 
 class LastingPhase:
@@ -163,7 +161,7 @@ class LastingPhase:
                 _Goal(f"write to {each}", lambda each=each: probes.first_write(each, since_s) is not None, [each])
             )
             work = "compaction" if each == COMPACTED else "retention"
-            goals.append(_Goal(f"{work} of {each}", partial(self._is_cleaned, each, since_s), [each], reason_to_keep))
+            goals.append(_Goal(f"{work} of {each}", partial(self._is_cleaned, each, since_s), [each]))
         goals.append(_Goal(f"end of the writes to {FILLING}", lambda: not probes.left_to_fill, [FILLING]))
         offsets = self._partitions_of(CONSUMER_OFFSETS)
         goals.append(_Goal("group at rest", partial(workload.groups.is_at_rest, since_s), offsets))
@@ -198,7 +196,7 @@ class LastingPhase:
         return self._world.observer.image.topic(partition.topic).partitions[partition.partition]
 
     def _excuses(self, goal):
-        return {goal.excuse(self._world, self._faults, each) for each in goal.needs} - {None}
+        return {reason_to_wait(self._world, self._faults, each) for each in goal.needs} - {None}
 
     async def _fail_goals(self, text, goals):
         await self._fail(f"{text} {', '.join(goal.name for goal in goals)}", goals[0].needs)

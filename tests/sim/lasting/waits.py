@@ -4,15 +4,12 @@ The simulation decides this from the faults that it has made, and not from what 
 """
 
 from cluster.ids import Endpoint
-from tests.sim.lasting.scenario import NODE_PORT
 from tests.sim.scenario import NODES
-from tests.sim.schedule import LastingKind
 from tests.sim.world import CONTROLLER_PORT
 
 TOO_FEW = "too few healthy replicas"
 ONLY_COPY = "no healthy replica is known to have all records"
 NO_CONTROLLER = "a healthy broker cannot reach the active controller"
-TWO_CLOCKS = "a leader with a wrong clock reaches only one other broker"
 
 
 def reason_to_wait(world, faults, partition):
@@ -28,15 +25,6 @@ def reason_to_wait(world, faults, partition):
                 _without(cut_off | ({faults.node} if faults.impairs_broker else set()), state, needed) and NO_CONTROLLER
             )
     return None
-
-
-def reason_to_keep(world, faults, partition):
-    """Return why the retention or the compaction of `partition` may be late, or None if it must be on time."""
-    state = world.observer.image.topic(partition.topic).partitions[partition.partition]
-    reaches = [world.network.can_connect(f"node-{faults.node}", Endpoint(f"node-{each}", NODE_PORT)) for each in NODES]
-    if state.leader == faults.node and faults.has(LastingKind.WRONG_CLOCK) and not all(reaches):
-        return TWO_CLOCKS
-    return reason_to_wait(world, faults, partition)
 
 
 def _without(brokers, state, needed):

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from broker.clocks import AgreedTime
 from broker.log import names
 from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.edits import NOTHING
@@ -17,7 +18,6 @@ from broker.log.partition_log import PartitionLog
 from broker.log.producers.replay import Replay
 from broker.log.producers.snapshot import render_snapshot
 from broker.log.producers.state import ProducerStates
-from broker.log.retention import AgreedTime
 from broker.log.storage.segment import Segment
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
@@ -75,17 +75,21 @@ def remove_catalog(root):
 ONLY_REPLICA = PartitionImage(replicas=(1,), isr=(1,), leader=1, leader_epoch=0, partition_epoch=0)
 
 
+def at(wall_ms):
+    return AgreedTime(wall_ms, wall_ms)
+
+
 def expire_producers(log, arrival_ms, now_ms):
     """Return the number of producers that expire if all records have arrived at `arrival_ms`."""
-    log.set_arrivals((Arrival(log.log_end_offset, arrival_ms),))
-    return log.expire_producers(AgreedTime(now_ms, now_ms))
+    log.arrivals = (Arrival(log.log_end_offset, arrival_ms - now_ms),)
+    return log.expire_producers(at(now_ms))
 
 
 def apply_retention(log, now_ms, high_watermark):
     """Return the number of segments that are removed."""
     before = set(log.segments)
     log.on_high_watermark(max(high_watermark, log.high_watermark))
-    time = AgreedTime(now_ms, now_ms)
+    time = at(now_ms)
     delete.before(log, log.retention_start_offset(time, log.high_watermark), Expired(time, ONLY_REPLICA, 1))
     log.delete_all_below_start()
     return len(before - set(log.segments))

@@ -1,9 +1,12 @@
 """The notes of when records have arrived are few, never too early, and not much too late."""
 
+from types import SimpleNamespace
+
 from hypothesis import given
 from hypothesis import strategies as st
 
-from broker.log.arrivals import arrived_by, capped, noted, truncated
+from broker.log.arrivals import arrived_by, noted, truncated
+from broker.log.catalog.catalog import RUNNING_MS_UNWRITTEN_MAX
 from broker.log.catalog.entry import Arrival
 from tests.unit.broker.log.logs import NOW, SMALL, Broker, plain
 
@@ -28,26 +31,31 @@ def test_a_month_of_notes_is_short_and_keeps_the_exact_one():
     assert arrived_by(notes, 100) == 101 * 300_000
 
 
-def test_a_note_from_the_future_is_replaced():
-    assert noted((Arrival(5, 10), Arrival(9, 999)), 9, 20, 0) == ((5, 10), (9, 20))
-
-
 def test_offsets_that_are_written_again_after_a_truncation_have_no_note():
     notes = (Arrival(5, 10), Arrival(9, 20))
     assert [truncated(notes, end) for end in (0, 5, 7, 9)] == [(), ((5, 10),), ((5, 10), (7, 20)), notes]
 
 
-def test_only_a_missing_or_later_timestamp_is_replaced_by_the_arrival():
-    assert [capped((Arrival(5, 10),), 4, each) for each in (-1, 3, 99)] == [10, 3, 10]
-    assert [capped((Arrival(5, 10),), 5, each) for each in (-1, 3, 99)] == [-1, 3, 99]
-
-
-def test_arrivals_survive_later_edits_of_the_catalog_and_a_restart(tmp_path):
-    broker = Broker(tmp_path, SMALL)
-    for end_offset in (1, 2):
+def test_a_record_ages_while_a_broker_runs_and_not_while_none_does(tmp_path):
+    broker, clock = Broker(tmp_path, SMALL), SimpleNamespace(now_ms=0)
+    for number, boot_ms in enumerate((10**9, 5, 10**12), 1):
+        clock.now_ms = boot_ms
+        broker.log.listing.catalog.run_by(lambda: clock.now_ms)
         broker.log.append_as_leader(plain(b"x"), 0, NOW)
-        broker.log.on_high_watermark(end_offset)
-        broker.log.set_arrivals((Arrival(1, NOW),))
+        broker.log.on_high_watermark(number)
+        broker.log.note_arrivals()
         broker.flush()
-    broker.stop()
-    assert broker.start().arrivals == ((1, NOW),)
+        clock.now_ms += 100
+        broker.stop()
+        broker.start()
+    assert [broker.log.stored_ms(offset) for offset in range(4)] == [300, 200, 100, None]
+
+
+def test_the_running_time_of_an_idle_directory_is_written_now_and_then(tmp_path):
+    broker, clock = Broker(tmp_path, SMALL), SimpleNamespace(now_ms=0)
+    catalog = broker.log.listing.catalog
+    catalog.run_by(lambda: clock.now_ms)
+    catalog.commit().finish()
+    for clock.now_ms in (RUNNING_MS_UNWRITTEN_MAX, RUNNING_MS_UNWRITTEN_MAX + 1):
+        catalog.commit().finish()
+        assert catalog.stored.running_ms == (clock.now_ms if clock.now_ms > RUNNING_MS_UNWRITTEN_MAX else 0)

@@ -12,7 +12,17 @@ from broker.log import names
 from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.copies import read_copies
 from broker.log.catalog.edits import NOTHING, Contents, parse, render_edit
-from broker.log.catalog.entry import Checksum, Damage, LogEntry, Purge, SegmentEntry, Span, Timestamps
+from broker.log.catalog.entry import (
+    Arrival,
+    Checksum,
+    Damage,
+    FinalStart,
+    LogEntry,
+    Purge,
+    SegmentEntry,
+    Span,
+    Timestamps,
+)
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium, SimDisk
 from tests.unit.broker.log.logs import TOPIC_ID
@@ -35,13 +45,15 @@ ENTRIES = st.builds(
     epochs=st.lists(st.tuples(SMALL, SMALL), max_size=2).map(tuple),
     purge=st.builds(Purge),
     given_up=st.lists(st.builds(Span), max_size=1).map(tuple),
+    arrivals=st.lists(st.builds(Arrival), max_size=1).map(tuple),
+    final_start=st.builds(FinalStart, SMALL, SMALL),
 )
 ENTRY = LogEntry(TOPIC_ID, (SegmentEntry(0, 0, 0),))
 
 
 @given(st.lists(st.dictionaries(st.sampled_from("ab"), ENTRIES), min_size=1, max_size=3), st.data())
 def test_edits_lead_to_the_last_state_and_changed_ones_to_no_invented_state(steps, data):
-    states = [Contents(number, logs) for number, logs in enumerate(steps, 1)]
+    states = [Contents(number, logs, running_ms=data.draw(SMALL)) for number, logs in enumerate(steps, 1)]
     content = b"".join(render_edit(old, new, "ab") for old, new in pairwise([NOTHING, *states]))
     assert parse(content + bytes(9)) == (states[-1], len(content))
     at = data.draw(st.integers(0, len(content)))

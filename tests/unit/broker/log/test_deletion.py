@@ -6,11 +6,11 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
+from broker.clocks import AgreedTime
 from broker.log.catalog.entry import Purge, Span
 from broker.log.deletion import delete, reasons
 from broker.log.deletion.set_aside import DIRECTORY
 from broker.log.epochs import EpochEnd
-from broker.log.retention import AgreedTime
 from broker.maintenance.deleted_records import DeletedRecords
 from cli.salvage.command import salvage
 from cluster.bucket.manifest import RemoteSegment
@@ -62,9 +62,8 @@ def diverge(log, offset):
         (reasons.Requested(), 20),
         (reasons.Expired(LATER, ONLY_REPLICA, 1), 20),
         (reasons.Expired(LATER._replace(earliest_ms=NOW), ONLY_REPLICA, 1), 0),
-        (reasons.Expired(LATER, REPLICATED, 1), 0),
-        (reasons.Expired(LATER._replace(has_witness=True), REPLICATED, 1), 20),
-        (reasons.Expired(LATER._replace(has_witness=True), REPLICATED, 2), 0),
+        (reasons.Expired(LATER, REPLICATED, 1), 20),
+        (reasons.Expired(LATER, REPLICATED, 2), 0),
         (reasons.DeletedByLeader(3), 30),
         (reasons.DeletedByLeader(2), 0),
         (reasons.ConfirmedByFollower(25), 0),

@@ -26,6 +26,7 @@ from tests.unit.broker.log.logs import (
     TOPIC_ID,
     Broker,
     apply_retention,
+    at,
     expire_producers,
     idempotent,
     marker,
@@ -115,7 +116,7 @@ def test_old_empty_batches_are_dropped_even_without_new_records_to_compact(tmp_p
         stop()
         broker.start()
         assert [header.record_count for header in compacted.headers_of(broker.log)] == [1, 0, 1, 0, 1, 0, 1]
-        dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=31)
+        dirty = dirty_part_of(broker.log, time=at(NOW), high_watermark=31)
         assert dirty is not None
         assert dirty.is_due(compacted.config(min_cleanable_dirty_ratio=1.0))
     state = compacted.final_state(broker.log)
@@ -123,7 +124,7 @@ def test_old_empty_batches_are_dropped_even_without_new_records_to_compact(tmp_p
     assert [header.record_count for header in compacted.headers_of(broker.log)] == [1, 1, 1, 1]
     assert compacted.final_state(broker.log) == state
     assert broker.log.clean_end_offset == 30
-    assert dirty_part_of(broker.log, now_ms=NOW, high_watermark=31) is None
+    assert dirty_part_of(broker.log, time=at(NOW), high_watermark=31) is None
 
 
 def test_an_old_style_swap_file_is_installed_at_startup(tmp_path: Path) -> None:

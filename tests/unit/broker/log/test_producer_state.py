@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from broker.clocks import AgreedTime
 from broker.log.producers import state as producer_state
 from broker.log.producers.snapshot import WINDOWS_MAX, parse_snapshot, render_snapshot
 from broker.log.producers.state import WINDOW, ProducerStates
@@ -104,9 +105,13 @@ def test_idle_producers_expire_unless_their_transaction_is_open() -> None:
     log = Log()
     log.append(header(0, pid=1))
     log.append(header(0, pid=2, transactional=True))
-    assert log.states.remove_expired(NOW + 99, lambda offset: None) == 0
-    assert log.states.remove_expired(NOW + 99, lambda offset: NOW + 100) == 0
-    assert log.states.remove_expired(NOW + 100, lambda offset: NOW + 100) == 1
+    for now_ms, stored_ms, expired in (
+        (NOW + 100, None, 0),
+        (NOW + 100, 99, 0),
+        (NOW + 99, 100, 0),
+        (NOW + 100, 100, 1),
+    ):
+        assert log.states.remove_expired(AgreedTime(now_ms, now_ms), 100, {0: stored_ms}.get) == expired
     assert list(log.states.entries) == [2]
 
 

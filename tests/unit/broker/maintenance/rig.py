@@ -11,7 +11,6 @@ from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.files import waiting
 from broker.log.log_dir import open_log_dir
-from broker.log.retention import AgreedTime
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.replication.flusher import Flusher
@@ -29,7 +28,7 @@ from tests.sim.disk import Medium, SimDisk
 from tests.sim.loop import Process, ProcessExit
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import carry_out
-from tests.unit.broker.log.logs import NOW, plain, read_bytes, records_of, write_catalog
+from tests.unit.broker.log.logs import NOW, at, plain, read_bytes, records_of, write_catalog
 from tests.unit.controller.fakes import FakeNet, Hub, Spawner
 
 NAME = TopicPartition("t", 0)
@@ -202,8 +201,8 @@ class Broker:
         return [record.offset for record in records_of(read_bytes(self.log))]
 
     def compact(self, now_ms=NOW):
-        dirty = dirty_part_of(self.log, now_ms=now_ms, high_watermark=self.log.log_end_offset)
-        for step in CompactionPass(self.log, dirty, OffsetMap.of_size(1 << 16), AgreedTime(now_ms, now_ms)).steps():
+        dirty = dirty_part_of(self.log, time=at(now_ms), high_watermark=self.log.log_end_offset)
+        for step in CompactionPass(self.log, dirty, OffsetMap.of_size(1 << 16), at(now_ms)).steps():
             carry_out(self.logs.disk, step)
 
 

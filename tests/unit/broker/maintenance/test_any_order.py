@@ -19,7 +19,7 @@ from cluster.seams import Unreadable
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium
 from tests.unit.broker.log.cleaner.compacted import keyed, visible_in
-from tests.unit.broker.log.logs import NOW, marker
+from tests.unit.broker.log.logs import NOW, at, marker
 from tests.unit.broker.maintenance.histories import DAY_MS, HARMS, put, replicas_on
 from tests.unit.broker.maintenance.rig import settle, stamped
 
@@ -116,7 +116,7 @@ class Replicas:
                 if self.is_compacted and not (log.damage() or lacks_derived_state(log)):
                     if self.random.random() < 0.5:
                         log.roll()
-                    if dirty_part_of(log, now_ms=self.now_ms, high_watermark=self.end_offset):
+                    if dirty_part_of(log, time=at(self.now_ms), high_watermark=self.end_offset):
                         broker.compact(self.now_ms)
             except OSError as error:
                 broker.replicas.on_storage_error(error)

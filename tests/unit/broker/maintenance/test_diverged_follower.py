@@ -11,14 +11,13 @@ from broker.log.catalog.entry import Span
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.files import waiting
-from broker.log.retention import AgreedTime
 from cluster.metadata.remote_log import RemoteLog
 from cluster.seams import WouldBlock
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import carry_out, keyed
-from tests.unit.broker.log.logs import NOW, diverged_at, read_bytes
+from tests.unit.broker.log.logs import NOW, at, diverged_at, read_bytes
 from tests.unit.broker.maintenance.histories import (
     DAY_MS,
     committed,
@@ -162,8 +161,8 @@ async def repair_after_a_pass(follower):
 
 async def interrupt_a_pass(follower):
     log = follower.log
-    dirty = dirty_part_of(log, now_ms=NOW, high_watermark=log.log_end_offset)
-    for step in CompactionPass(log, dirty, OffsetMap.of_size(1 << 16), AgreedTime(NOW, NOW)).steps():
+    dirty = dirty_part_of(log, time=at(NOW), high_watermark=log.log_end_offset)
+    for step in CompactionPass(log, dirty, OffsetMap.of_size(1 << 16), at(NOW)).steps():
         carry_out(follower.logs.disk, step)
         if log.segments.first.version:
             break

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from broker.agreement.clock import AgreedClock
 from broker.agreement.witnesses import Witnesses
+from broker.clocks import AgreedClock
 from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
 from broker.log.reserve import DiskReserve
@@ -31,7 +31,6 @@ from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.cleaner.compacted import final_state, keyed
 from tests.unit.broker.log.logs import NOW
-from tests.unit.broker.maintenance.rig import Calls
 from tests.unit.controller.fakes import FakeNet, Hub, Spawner
 
 SETTINGS = {"log.cleanup.policy": "compact", "log.segment.bytes": "600", "log.cleaner.backoff.ms": "100"}
@@ -122,12 +121,11 @@ class House:
             backpressure=Backpressure(),
             witnesses=Witnesses(
                 broker_id=1,
-                net=Calls([]),
+                own_node=[1],
                 clock=AgreedClock(clock),
                 settings=configs.agreed,
                 image=lambda: self.replicas.image,
-                controllers=dict,
-                on_settings=lambda: None,
+                is_short_of_space=lambda: False,
             ),
             reserve=DiskReserve(self.disk, 0),
             clock=clock,

@@ -5,6 +5,7 @@ import random
 
 import pytest
 
+from broker.clocks import AgreedTime
 from broker.log.config import LogConfig
 from broker.log.retention import SegmentInfo
 from broker.tiering import policy
@@ -53,7 +54,8 @@ def test_any_series_of_commits_agrees_with_a_list(seed, monkeypatch):
         assert list(tree.segments_from(shorter.entries, start, stored.load)) == kept
         assert shorter.size_bytes == sum(each.size for each in kept)
         config = LogConfig(retention_ms=rng.randint(-1, end), retention_bytes=rng.choice((-1, rng.randint(0, end))))
-        rest = offset // 2 + start // 2 + start % 2, [SegmentInfo(end, end, 0, -1)], config, end, (), stored.load
+        pending, time = [SegmentInfo(end, end, 0, -1)], AgreedTime(end, end)
+        rest = offset // 2 + start // 2 + start % 2, pending, config, time, {}.get, stored.load
         assert policy.retention_start(stored.entries, *rest) == policy.retention_start(flat, *rest)
 
 

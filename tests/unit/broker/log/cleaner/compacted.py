@@ -6,7 +6,6 @@ from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.config import CleanupPolicy, LogConfig
 from broker.log.partition_log import PartitionLog
-from broker.log.retention import AgreedTime
 from broker.log.storage.steps import Step
 from cluster.records.batch import NO_PRODUCER_ID, BatchHeader, iterate_batches
 from cluster.records.compression import CompressionType
@@ -19,7 +18,7 @@ from cluster.records.record import (
     parse_end_txn_marker,
 )
 from cluster.seams import Disk
-from tests.unit.broker.log.logs import NOW, SMALL, read_bytes
+from tests.unit.broker.log.logs import NOW, SMALL, at, read_bytes
 
 COMPACT = replace(
     SMALL,
@@ -71,10 +70,10 @@ def clean(
     """Run a whole cleaning. Return None if there is nothing to compact."""
     end = log.log_end_offset if high_watermark is None else high_watermark
     log.on_high_watermark(end)
-    dirty = dirty_part_of(log, now_ms=now_ms, high_watermark=end)
+    dirty = dirty_part_of(log, time=at(now_ms), high_watermark=end)
     if dirty is None:
         return None
-    cleaning = CompactionPass(log, dirty, OffsetMap(keys_max), AgreedTime(now_ms, now_ms))
+    cleaning = CompactionPass(log, dirty, OffsetMap(keys_max), at(now_ms))
     for step in cleaning.steps():
         carry_out(log.files.disk, step)
     return cleaning

@@ -9,7 +9,6 @@ from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner.records import empty_batch, iterate_keyed
 from broker.log.config import CleanupPolicy
-from broker.log.retention import AgreedTime
 from broker.log.storage.scan import LogCorrupt
 from broker.log.storage.steps import CHUNK_BYTES, SyncDue
 from cluster.errors import KafkaError
@@ -30,6 +29,7 @@ from tests.unit.broker.log.logs import (
     NOW,
     Broker,
     apply_retention,
+    at,
     marker,
     plain,
     read_bytes,
@@ -319,14 +319,14 @@ def test_a_log_is_due_by_dirty_ratio_or_by_age(broker: Broker) -> None:
     clean(broker.log)
     write(broker, (b"d", b"1"))
     broker.log.roll()
-    dirty = dirty_part_of(broker.log, now_ms=NOW + 600, high_watermark=4)
+    dirty = dirty_part_of(broker.log, time=at(NOW + 600), high_watermark=4)
     assert dirty is not None
     assert 0.3 < dirty.ratio < 0.5
     assert dirty.is_due(config(min_cleanable_dirty_ratio=0.3))
     assert not dirty.is_due(config(min_cleanable_dirty_ratio=0.5))
     late = config(min_cleanable_dirty_ratio=0.5, max_compaction_lag_ms=500)
     broker.set_config(late)
-    dirty = dirty_part_of(broker.log, now_ms=NOW + 600, high_watermark=4)
+    dirty = dirty_part_of(broker.log, time=at(NOW + 600), high_watermark=4)
     assert dirty is not None
     assert dirty.is_due(late)
 
@@ -401,9 +401,9 @@ def test_a_cleaning_yields_often_and_requests_the_syncs_that_it_needs(broker: Br
     broker.log.append_as_leader(keyed(*((b"%d" % n, b"v") for n in range(5000))), 0, NOW)
     broker.log.roll()
     broker.log.on_high_watermark(5000)
-    dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=5000)
+    dirty = dirty_part_of(broker.log, time=at(NOW), high_watermark=5000)
     assert dirty is not None
-    cleaning = CompactionPass(broker.log, dirty, OffsetMap(10_000), AgreedTime(NOW, NOW))
+    cleaning = CompactionPass(broker.log, dirty, OffsetMap(10_000), at(NOW))
     steps = []
     for step in cleaning.steps():
         carry_out(broker.log.files.disk, step)
@@ -420,9 +420,9 @@ def test_a_truncation_stops_a_cleaning_at_any_step_and_nothing_comes_back(broker
         write(broker, (b"%d" % (number % 3), b"%d" % number))
     broker.flush()
     broker.log.on_high_watermark(30)
-    dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=30)
+    dirty = dirty_part_of(broker.log, time=at(NOW), high_watermark=30)
     assert dirty is not None
-    cleaning = CompactionPass(broker.log, dirty, OffsetMap(100), AgreedTime(NOW, NOW))
+    cleaning = CompactionPass(broker.log, dirty, OffsetMap(100), at(NOW))
     for number, step in enumerate(cleaning.steps()):
         if number == after:
             broker.log.truncate_to(7)
@@ -442,10 +442,10 @@ def test_reads_work_between_all_cleaning_steps(broker: Broker) -> None:
     for number in range(30):
         write(broker, (b"%d" % (number % 3), b"%d" % number))
     broker.log.on_high_watermark(30)
-    dirty = dirty_part_of(broker.log, now_ms=NOW, high_watermark=30)
+    dirty = dirty_part_of(broker.log, time=at(NOW), high_watermark=30)
     assert dirty is not None
     state = final_state(broker.log)
-    for step in CompactionPass(broker.log, dirty, OffsetMap(100), AgreedTime(NOW, NOW)).steps():
+    for step in CompactionPass(broker.log, dirty, OffsetMap(100), at(NOW)).steps():
         assert final_state(broker.log) == state
         carry_out(broker.log.files.disk, step)
         assert final_state(broker.log) == state
@@ -540,7 +540,7 @@ def test_a_segment_that_ends_in_a_gap_is_clean_after_one_pass(broker: Broker) ->
     broker.log.roll(5)
     write(broker, (b"b", b"2"))
     clean(broker.log)
-    assert dirty_part_of(broker.log, now_ms=NOW, high_watermark=6) is None
+    assert dirty_part_of(broker.log, time=at(NOW), high_watermark=6) is None
 
 
 def test_the_largest_delete_retention_keeps_a_tombstone_and_its_timestamp(broker: Broker) -> None:

@@ -9,7 +9,6 @@ from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
-from broker.log.retention import AgreedTime
 from cluster.records.record import ControlType, Record
 from tests.sim.disk import Medium, SimDisk
 from tests.sim.loop import Process, ProcessExit
@@ -20,6 +19,7 @@ from tests.unit.broker.log.logs import (
     NOW,
     PARTITION,
     TOPIC_ID,
+    at,
     load_all,
     marker,
     read_bytes,
@@ -83,9 +83,9 @@ def filled(machine: Machine) -> PartitionLog:
 
 def compact(log: PartitionLog, machine: Machine, now_ms: int = NOW) -> None:
     log.update_config(config(segment_bytes=1500))
-    dirty = dirty_part_of(log, now_ms=now_ms, high_watermark=log.log_end_offset)
+    dirty = dirty_part_of(log, time=at(now_ms), high_watermark=log.log_end_offset)
     if dirty is not None:
-        for step in CompactionPass(log, dirty, OffsetMap(100), AgreedTime(now_ms, now_ms)).steps():
+        for step in CompactionPass(log, dirty, OffsetMap(100), at(now_ms)).steps():
             carry_out(machine.disk, step)
         write_catalog(machine.directory)
 

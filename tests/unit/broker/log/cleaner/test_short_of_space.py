@@ -7,10 +7,9 @@ import pytest
 from broker.log.append.validator import AppendOrigin
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
-from broker.log.retention import AgreedTime
 from cluster.records.record import ControlType
 from tests.unit.broker.log.cleaner.compacted import carry_out, config, final_state, keyed, visible_records
-from tests.unit.broker.log.logs import NOW, Broker, marker
+from tests.unit.broker.log.logs import NOW, Broker, at, marker
 
 
 def write_randomly(log, rng):
@@ -33,8 +32,8 @@ def write_randomly(log, rng):
 
 
 def compact(log, now_ms, space_bytes):
-    if dirty := dirty_part_of(log, now_ms=now_ms, high_watermark=log.high_watermark, within_segments=True):
-        cleaning = CompactionPass(log, dirty, OffsetMap(100), AgreedTime(now_ms, now_ms), space_bytes=space_bytes)
+    if dirty := dirty_part_of(log, time=at(now_ms), high_watermark=log.high_watermark, within_segments=True):
+        cleaning = CompactionPass(log, dirty, OffsetMap(100), at(now_ms), space_bytes=space_bytes)
         for step in cleaning.steps():
             carry_out(log.files.disk, step)
 
