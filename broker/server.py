@@ -441,7 +441,8 @@ class BrokerServer:
             restart_with_space=self._restart_with_space,
         )
         full_disk.check_space()
-        failover = self._failover_tracker(link, clock)
+        pings = BrokerPings(broker_id=config.node_id, net=self._net, clock=clock, spawner=self._spawner, metadata=link)
+        failover = self._failover_tracker(link, pings, clock)
         followers.watch(failover)
         coordinators = BrokerCoordinators(
             config=config,
@@ -535,6 +536,7 @@ class BrokerServer:
             ("isr", isr_updater.run()),
             ("deadlines", isr_updater.run_timers()),
             ("redirects", redirects.run()),
+            ("metadata-comparison", redirects.compare_metadata(pings.is_current)),
             *repair.tasks(),
             ("deleted-records", deleted_records.run(lambda: maintenance.is_short_of_space)),
             ("moved-logs", retire_moved_logs(replicas, repair.copies, clock)),
@@ -574,12 +576,10 @@ class BrokerServer:
             coordinator_apis=coordinator_apis,
         )
 
-    def _failover_tracker(self, link: ControllerLink, clock: Clock) -> FailoverTracker:
+    def _failover_tracker(self, link: ControllerLink, pings: BrokerPings, clock: Clock) -> FailoverTracker:
         def next_change(timeout_ms: int) -> Awaitable[bool]:
             return link.wait_offset(link.image.offset + 1, timeout_ms)
 
-        broker_id = self._config.node_id
-        pings = BrokerPings(broker_id=broker_id, net=self._net, clock=clock, spawner=self._spawner, metadata=link)
         return FailoverTracker(clock, link, next_change, partial(pings.wait_unless_current, next_change))
 
     def _dynamic_configs(self) -> Mapping[str, str]:

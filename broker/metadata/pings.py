@@ -58,27 +58,31 @@ class BrokerPings:
         finally:
             timer.cancel()
 
+    async def is_current(self, timeout_ms: int) -> bool:
+        """Return whether all brokers respond in time to a round of its own, and none has newer metadata."""
+        newest = await self._round(timeout_ms)
+        return newest is not None and newest <= self._metadata.image.offset
+
     async def _run(self) -> None:
         while self._waiting:
             callers, self._waiting = self._waiting, []
-            newest = None if self._clock.now_ms() < self._paused_until_ms else await self._round()
+            newest = None
+            if self._clock.now_ms() >= self._paused_until_ms and (newest := await self._round(TIMEOUT_MS)) is None:
+                self._paused_until_ms = self._clock.now_ms() + PAUSE_MS
             for caller in callers:
                 _complete(caller, newest)
         self._is_running = False
 
-    async def _round(self) -> int | None:
+    async def _round(self, timeout_ms: int) -> int | None:
         image = self._metadata.image
         others = (each for each in image.brokers.values() if each.broker_id != self._broker_id and not each.fenced)
-        offsets = await asyncio.gather(*(self._ping(each.node_endpoint) for each in others))
+        offsets = await asyncio.gather(*(self._ping(each.node_endpoint, timeout_ms) for each in others))
         received = [offset for offset in offsets if offset is not None]
-        if len(received) < len(offsets):
-            self._paused_until_ms = self._clock.now_ms() + PAUSE_MS
-            return None
-        return max(received, default=image.offset)
+        return None if len(received) < len(offsets) else max(received, default=image.offset)
 
-    async def _ping(self, broker: Endpoint) -> int | None:
+    async def _ping(self, broker: Endpoint, timeout_ms: int) -> int | None:
         try:
-            return PingResponse.FromString(await self._net.call(broker, PING, b"", TIMEOUT_MS)).metadata_offset
+            return PingResponse.FromString(await self._net.call(broker, PING, b"", timeout_ms)).metadata_offset
         except (Unavailable, DecodeError):
             return None
 

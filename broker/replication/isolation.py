@@ -4,6 +4,9 @@ A broker learns of an election from the controllers, or when its followers unsub
 is either cut off and already replaced, or the only survivor, and it cannot tell which. It therefore keeps serving reads
 of these partitions, but acknowledges no write that its successor would lack.
 
+Silent controllers alone prove nothing: if all other brokers respond and none has newer metadata, nobody has been
+elected. Nor does silence count while this process is stalled.
+
 Differs from Kafka, whose isolated leader acknowledges writes with acks=1 for as long as it is cut off.
 """
 
@@ -13,6 +16,8 @@ from typing import Final
 from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 
+#: The interval at which the caller must call `on_tick`. Any further time between two calls is a stall.
+TICK_MS: Final = 250
 #: How long a heartbeat response must be overdue. With the default interval, the broker's lease has then expired.
 OVERDUE_MS: Final = 1500
 #: How long the metadata may take to arrive once the controllers respond again.
@@ -32,12 +37,21 @@ class Isolation:
         self.may_be_stale = False
         #: Whether clients are better served by another broker, if there is one. It implies `may_be_stale`.
         self.is_cut_off = False
+        #: Whether all other brokers have just responded, and none had newer metadata. The caller sets it.
+        self.is_confirmed_by_brokers = False
         self._caught_up_at_ms = 0
+        self._ticked_ms: int | None = None
+        #: For how long this process was stalled since the heartbeat response became due.
+        self._stalled_ms = 0
 
     def on_tick(self, heartbeat_overdue_ms: int, now_ms: int) -> None:
         """Mark the isolated partitions, and unmark the others."""
+        late_ms = 0 if self._ticked_ms is None else max(0, now_ms - self._ticked_ms - TICK_MS)
+        self._ticked_ms = now_ms
+        self._stalled_ms = max(0, min(self._stalled_ms + late_ms, heartbeat_overdue_ms))
+        silence_ms = heartbeat_overdue_ms - self._stalled_ms
         candidates: Iterable[Partition] = ()
-        if heartbeat_overdue_ms >= OVERDUE_MS:
+        if silence_ms >= OVERDUE_MS:
             self._caught_up_at_ms = now_ms + CATCH_UP_MS
             candidates = self._leaders()
         elif now_ms < self._caught_up_at_ms:
@@ -49,8 +63,9 @@ class Isolation:
         for partition in isolated:
             partition.leading().set_isolated(on=True)
         self.partitions = list(isolated)
-        self.may_be_stale = now_ms < self._caught_up_at_ms
-        self.is_cut_off = bool(isolated) or heartbeat_overdue_ms >= CUT_OFF_MS
+        is_unconfirmed = now_ms < self._caught_up_at_ms and not self.is_confirmed_by_brokers
+        self.may_be_stale = bool(isolated) or is_unconfirmed
+        self.is_cut_off = bool(isolated) or (is_unconfirmed and silence_ms >= CUT_OFF_MS)
 
 
 def _has_lost_its_followers(partition: Partition) -> bool:

@@ -30,6 +30,8 @@ SUBMIT_TIMEOUT_MS = 24 * 3600 * 1000
 CHANGES_LOGGED_MAX = 100
 #: The backoff after the controller was unreachable.
 RETRY_MS = 200
+#: A sleep that ends this late means that the process was stalled. The followers then get this long to be heard.
+STALL_MS = 500
 
 
 class IsrUpdater:
@@ -68,7 +70,10 @@ class IsrUpdater:
     async def _sleep_after_work(self, start_ms: int) -> int:
         """Sleep in proportion to the work that began at `start_ms`, and return the time afterwards."""
         elapsed_ms = self._clock.now_ms() - start_ms
-        await self._clock.sleep_ms(max(TICK_MS, SLEEP_FACTOR * elapsed_ms))
+        sleep_ms = max(TICK_MS, SLEEP_FACTOR * elapsed_ms)
+        await self._clock.sleep_ms(sleep_ms)
+        if self._clock.now_ms() - start_ms - elapsed_ms - sleep_ms >= STALL_MS:
+            await self._clock.sleep_ms(STALL_MS)
         return self._clock.now_ms()
 
     def _decide(self) -> list[tuple[Leadership, PartitionAlteration]]:

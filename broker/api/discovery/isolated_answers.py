@@ -1,7 +1,7 @@
-"""What a broker may answer for each API while it has lost the controllers. `redirects` applies this table.
+"""What a broker may answer for each API while its metadata may be stale. `redirects` applies this table.
 
-Such a broker is either cut off, and its metadata is stale, or it is among the last survivors. It cannot tell which, so
-it serves what it has, sends its clients to other brokers, and gives no final error that newer metadata could disprove.
+Such a broker is either cut off, or it is among the last survivors. It cannot tell which, so it serves what it has,
+gives no final error that newer metadata could disprove, and sends away only the clients that it cannot serve.
 A broker does not start with an API that has no row.
 """
 
@@ -42,7 +42,10 @@ from cluster.wire.schema import Api
 
 
 class Answer(Enum):
-    """How a request is answered. "Sent away" means that the connection is closed once it has had its time."""
+    """How a request is answered. "Sent away" means that the connection is closed once it has had its time.
+
+    From `FROM_REPLICA` on, a broker that is cut off sends a client away after a response with one of `REFUSALS`.
+    """
 
     #: As always, because the response is about this broker or this connection.
     AS_ALWAYS = auto()
@@ -50,16 +53,18 @@ class Answer(Enum):
     WRITE = auto()
     #: The records that this broker has. A consumer that has read an isolated partition to its end is sent away.
     RECORDS = auto()
-    #: From this broker's replica, without final errors. The client is sent away while any partition is isolated.
+    #: From this broker's replica, without final errors.
     FROM_REPLICA = auto()
     #: A coordinator whose partition is isolated responds NOT_COORDINATOR. Any other has followers, so its errors stand.
-    #: The client is sent away while any partition is isolated.
     FROM_COORDINATOR = auto()
-    #: From the last known metadata, without final errors. A broker that is cut off sends the client away.
+    #: From the last known metadata, without final errors.
     FROM_METADATA = auto()
-    #: Like FROM_METADATA, for what a client must ask before it can start. It is also sent away if the response waits.
+    #: From the last known metadata, with its errors. After any other error for a missing topic, kafkajs requests that
+    #: topic for ever, and all its calls fail.
+    ROUTES = auto()
+    #: Like ROUTES, for what a client must ask before it can start. It is also sent away if the response waits.
     WITHOUT_WAITING = auto()
-    #: The controllers decide. Errors and clients are treated as with FROM_METADATA.
+    #: The controllers decide, and there are no final errors without them.
     BY_CONTROLLERS = auto()
 
 
@@ -73,6 +78,17 @@ RETRY_CODES: Final[Mapping[Answer, ErrorCode]] = {
 
 #: The protocol calls these errors retriable, but admin clients and consumers take them for "does not exist".
 _MISSING_TOPIC_ERRORS: Final = frozenset((ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID))
+#: The errors with which this broker refuses a request that another broker may serve.
+REFUSALS: Final[frozenset[int]] = frozenset(
+    (
+        *_MISSING_TOPIC_ERRORS,
+        *RETRY_CODES.values(),
+        ErrorCode.COORDINATOR_NOT_AVAILABLE,
+        ErrorCode.NOT_COORDINATOR,
+        ErrorCode.REQUEST_TIMED_OUT,
+        ErrorCode.UNKNOWN_LEADER_EPOCH,
+    )
+)
 #: The codes that are passed on. All others may come from stale metadata.
 STANDING_CODES: Final[frozenset[int]] = frozenset(
     (
@@ -152,8 +168,8 @@ _APIS: Final[Mapping[Answer, tuple[Api, ...]]] = {
         transactions.LIST_TRANSACTIONS,
         backup.HOLD_COMMITS,
     ),
+    Answer.ROUTES: (metadata.METADATA,),
     Answer.FROM_METADATA: (
-        metadata.METADATA,
         topic_partitions.DESCRIBE_TOPIC_PARTITIONS,
         cluster_admin.DESCRIBE_CLUSTER,
         cluster_admin.LIST_PARTITION_REASSIGNMENTS,

@@ -1,37 +1,40 @@
-"""Answers as `isolated_answers` says while this broker has lost the controllers (see `broker.replication.isolation`).
+"""Answers as `isolated_answers` says while this broker's metadata may be stale (see `broker.replication.isolation`).
 
 Clients need both an error and a closed connection. franz-go requests metadata at once only after an error. Java and
 librdkafka request it on a connection that is already open, where this broker names itself as the leader again. If no
 other broker responds, clients come back and are served for a while, so the only surviving broker can still be read.
 
-Writes and reads of partitions that are not isolated close nothing. Neither does an election of the controllers.
+Some clients do not repeat a request whose connection was closed, so a request that can be served closes nothing.
 """
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from functools import partial
 from typing import Any, Final
 
-from broker.api.discovery.isolated_answers import ISOLATED_ANSWERS, RETRY_CODES, STANDING_CODES, Answer
+from broker.api.discovery.isolated_answers import ISOLATED_ANSWERS, REFUSALS, RETRY_CODES, STANDING_CODES, Answer
 from broker.api.guards.common import map_response, map_response_in_steps
-from broker.replication.isolation import OVERDUE_MS, Isolation
+from broker.replication.isolation import OVERDUE_MS, TICK_MS, Isolation
 from broker.replication.lookup import ReplicaLookup
 from broker.requests.registry import Handle
 from broker.requests.responses import CloseConnection, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
-from cluster.seams import Clock
+from cluster.seams import Clock, Timer
 from cluster.tasks.steps import Budget, Steps
 from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.fetch import NEW_SESSION_EPOCH, NO_SESSION_EPOCH, FetchRequest, FetchResponse
 from cluster.wire.messages.list_offsets import EpochEndOffset
 from cluster.wire.messages.produce import ProduceRequest
-from cluster.wire.schema import Api, Request, Struct
+from cluster.wire.schema import Api, Struct
 
 log = logging.getLogger(__name__)
 
-CHECK_MS: Final = 250
+#: The other brokers are asked once the heartbeat response is overdue for this long, and have this long to respond.
+#: The first round then ends before `OVERDUE_MS`.
+COMPARE_AFTER_MS: Final = 250
+COMPARE_TIMEOUT_MS: Final = 1000
 #: How long a client that comes back is served before its connection is closed again.
 STAY_MS: Final = 1000
 #: A connection that is used this soon after the isolation began is closed as soon as it is `STAY_MS` old.
@@ -62,6 +65,8 @@ class Redirects:
         self._due_ms: dict[str, int] = {}
         #: The connections that have got NOT_LEADER_OR_FOLLOWER for a fetch.
         self._refused: set[str] = set()
+        #: The timers that close the connections which have got a refusal for another request.
+        self._closings: dict[str, Timer] = {}
 
     def wrap(self, api: Api, handle: Handle) -> Handle:
         """Return the handler that applies the row of `api`."""
@@ -82,8 +87,19 @@ class Redirects:
 
     async def run(self) -> None:
         while True:
-            await self._clock.sleep_ms(CHECK_MS)
+            await self._clock.sleep_ms(TICK_MS)
             self.check()
+
+    async def compare_metadata(self, is_current: Callable[[int], Awaitable[bool]]) -> None:
+        """Ask the other brokers while the controllers are silent. See `BrokerPings.is_current`."""
+        while True:
+            await self._clock.sleep_ms(TICK_MS)
+            if self._heartbeat_overdue_ms() >= COMPARE_AFTER_MS:
+                began_ms = self._clock.now_ms()
+                is_confirmed = await is_current(COMPARE_TIMEOUT_MS)
+                # A round that outlasts its timeout may have failed because this process was stalled.
+                if is_confirmed or self._clock.now_ms() - began_ms <= COMPARE_TIMEOUT_MS + TICK_MS:
+                    self._isolation.is_confirmed_by_brokers = is_confirmed
 
     def check(self) -> None:
         """Update the isolated partitions, and start or stop sending clients away."""
@@ -100,11 +116,13 @@ class Redirects:
             )
             self._began_ms = self._clock.now_ms()
         elif isolation.is_cut_off and not was_cut_off:
-            log.warning("%s: it sends clients that ask for metadata to other brokers", _DOUBT)
+            log.warning("%s: it sends the clients that it cannot serve to other brokers", _DOUBT)
         elif was_cut_off and not isolation.is_cut_off:
             log.info("this broker is no longer isolated")
             self._due_ms.clear()
             self._refused.clear()
+            while self._closings:
+                self._closings.popitem()[1].cancel()
 
     def _note_opening(self, handle: Handle, request: Any, context: RequestContext) -> HandlerResult[Any]:
         """A client takes a connection that is closed at its first request for a port that requires a login."""
@@ -116,24 +134,20 @@ class Redirects:
     def _answer(self, answer: Answer, handle: Handle, request: Any, context: RequestContext) -> HandlerResult[Any]:
         if answer is Answer.RECORDS:
             return self._fetch(partial(self._fetch_without_final_errors, handle), request, context)
-        if self._sends_away(answer, request) and self._is_due(context):
-            raise CloseConnection(_REASON)
+        if answer is Answer.WRITE:
+            if self._writes_to_isolated(request) and self._is_due(context):
+                raise CloseConnection(_REASON)
+            return handle(request, context)
         result = handle(request, context)
         if answer is Answer.WITHOUT_WAITING and self._isolation.is_cut_off and isinstance(result, Coroutine):
-            return self._respond_soon(result)
-        if answer in RETRY_CODES:
-            replace = partial(self._replace_final_errors, RETRY_CODES[answer])
-            return map_response_in_steps(result, replace, request, context.api_version)
-        return result
+            result = self._respond_soon(result)
+        review = partial(self._review, RETRY_CODES.get(answer), context)
+        return map_response_in_steps(result, review, request, context.api_version)
 
-    def _sends_away(self, answer: Answer, request: Request[Any]) -> bool:
-        if isinstance(request, ProduceRequest):
-            topics = request.topic_data
-            keys = ((each.name or each.topic_id, data.index) for each in topics for data in each.partition_data)
-            return not self._isolated.isdisjoint(keys)
-        if answer in (Answer.FROM_REPLICA, Answer.FROM_COORDINATOR):
-            return bool(self._isolated)
-        return self._isolation.is_cut_off
+    def _writes_to_isolated(self, request: ProduceRequest) -> bool:
+        topics = request.topic_data
+        keys = ((each.name or each.topic_id, data.index) for each in topics for data in each.partition_data)
+        return not self._isolated.isdisjoint(keys)
 
     async def _respond_soon(self, response: Coroutine[Any, Any, Any]) -> Any:
         """Return the response, or close the connection if the response takes longer than the client may stay."""
@@ -152,16 +166,32 @@ class Redirects:
             raise CloseConnection(_REASON)
         return task.result()
 
-    def _replace_final_errors(self, retry_code: ErrorCode, response: Struct) -> Steps[None]:
+    def _review(self, retry_code: ErrorCode | None, context: RequestContext, response: Struct) -> Steps[None]:
+        """Replace final errors by `retry_code`, and send the client away if the response refuses anything."""
         # The controllers may have come back while the request waited, and then the error is theirs.
         if retry_code is ErrorCode.NOT_CONTROLLER and self._heartbeat_overdue_ms() < OVERDUE_MS:
             return
         budget = Budget()
         for part in _parts(response):
-            if _is_final(part):
+            if retry_code is not None and _is_final(part):
                 _set_error(part, retry_code)
+            if self._isolation.is_cut_off and _is_refusal(part):
+                self._close_later(context)
             if budget.spend():
                 yield
+
+    def _close_later(self, context: RequestContext) -> None:
+        """Close the connection between two requests, so that none of them fails."""
+        address, close = context.client_address, context.close
+        if address in self._closings or close is None or context.close_callbacks is None:
+            return
+
+        def send_away() -> None:
+            del self._closings[address]
+            close()
+
+        self._closings[address] = self._clock.call_later_ms(STAY_MS, send_away)
+        context.close_callbacks[self] = partial(self._forget, address)
 
     def _fetch(self, handle: Handle, request: FetchRequest, context: RequestContext) -> HandlerResult[Any]:
         if not self._isolated:
@@ -236,6 +266,8 @@ class Redirects:
         self._opened_ms.pop(address, None)
         self._due_ms.pop(address, None)
         self._refused.discard(address)
+        if (timer := self._closings.pop(address, None)) is not None:
+            timer.cancel()
 
 
 def _parts(struct: Struct) -> Iterator[Struct]:
@@ -246,6 +278,10 @@ def _parts(struct: Struct) -> Iterator[Struct]:
         if isinstance(value, list | tuple) and value and isinstance(value[0], Struct):
             for element in value:
                 yield from _parts(element)
+
+
+def _is_refusal(part: Struct) -> bool:
+    return any(name.endswith("error_code") and getattr(part, name) in REFUSALS for name in part.rows)
 
 
 def _is_final(part: Struct) -> bool:

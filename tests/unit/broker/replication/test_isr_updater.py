@@ -95,3 +95,17 @@ def test_slow_ticks_run_less_often():
     with pytest.raises(TimeoutError):
         run(updater.run_timers)
     assert active_leaderships.ticks == [50, 1050, 2050, 3050]
+
+
+def test_after_a_stall_the_followers_get_time_before_they_are_judged():
+    class StallingClock(ManualClock):
+        async def sleep_ms(self, delay_ms):
+            if ticks:
+                raise TimeoutError
+            self.time_ms += delay_ms if self.time_ms else 60_000
+
+    ticks = []
+    replicas = SimpleNamespace(active_leaderships=SimpleNamespace(tick=ticks.append))
+    with pytest.raises(TimeoutError):
+        run(IsrUpdater(broker_id=1, replicas=replicas, controller=None, clock=StallingClock(time_ms=0)).run_timers)
+    assert ticks == [60_000 + isr_updater.STALL_MS]

@@ -1,22 +1,24 @@
 """What every API answers on a broker that has lost the controllers."""
 
+import asyncio
 from dataclasses import replace
 
 import pytest
 
-from broker.api.discovery.isolated_answers import ISOLATED_ANSWERS, STANDING_CODES, Answer
-from broker.api.discovery.redirects import FIRST_ROUND_MS, STAY_MS, Redirects
+from broker.api.discovery.isolated_answers import ISOLATED_ANSWERS, REFUSALS, STANDING_CODES, Answer
+from broker.api.discovery.redirects import COMPARE_TIMEOUT_MS, FIRST_ROUND_MS, STAY_MS, Redirects
 from broker.api.guards.table import GUARDS
 from broker.replication.isolation import CUT_OFF_MS, OVERDUE_MS, Isolation
 from broker.requests.responses import CloseConnection, DeferredResponse, RequestContext
 from broker.requests.turns import as_future
 from cluster.errors import ErrorCode
-from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.groups import FindCoordinatorRequest
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from cluster.wire.messages.offsets import OffsetFetchRequest
-from cluster.wire.messages.transactions import InitProducerIdRequest
+from cluster.wire.messages.transactions import WRITE_TXN_MARKERS, InitProducerIdRequest
 from cluster.wire.schema import Api
+from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.guards.guarded import GuardedBroker
 from tests.unit.broker.api.guards.requests import SECRET, TOPIC, sample_requests
 from tests.unit.broker.api.guards.test_guards import codes
@@ -31,8 +33,10 @@ class StaleBroker(GuardedBroker):
         super().__init__(directory, topics, {"auto.create.topics.enable": "false"})
         self.led = [self.partition, *(self.replicas.partition(name, 0) for name in topics)]
         self.overdue_ms = 0
+        self.isolation = Isolation(lambda: self.led)
+        self.closed = set()
         self.redirects = Redirects(
-            isolation=Isolation(lambda: self.led),
+            isolation=self.isolation,
             replicas=self.replicas,
             heartbeat_overdue_ms=lambda: self.overdue_ms,
             clock=self.clock,
@@ -50,20 +54,28 @@ class StaleBroker(GuardedBroker):
         return self
 
     def call_as(self, who, request, version):
-        context = RequestContext(version, "test", "PLAINTEXT", who, close_callbacks={})
+        context = RequestContext(
+            version, "test", "PLAINTEXT", who, close_callbacks={}, close=lambda: self.closed.add(who)
+        )
         return self.table[request.api.key].handle(request, context)
 
-    async def closed_apis(self):
-        """Send the sample of every API on one connection, and return the APIs that close it."""
-        closed = set()
-        for sample in sample_requests(topic_id(TOPIC)):
+    async def answer_samples(self):
+        """Send the sample of every API on a connection of its own. Return the APIs that were refused, and closed."""
+        refused, names = set(), {}
+        for number, sample in enumerate(sample_requests(topic_id(TOPIC))):
+            who, api = f"client {number}", sample.request.api
+            names[who] = api
+            if api is WRITE_TXN_MARKERS and self.isolation.partitions:
+                # It waits for the followers until its timeout.
+                continue
             try:
-                # ApiVersions would show that the connection is new.
-                who = "new" if sample.request.api is API_VERSIONS else "old"
-                await self.answer(who, sample.request, sample.version)
+                if not REFUSALS.isdisjoint(codes(await self.answer(who, sample.request, sample.version))):
+                    refused.add(api)
             except CloseConnection:
-                closed.add(sample.request.api)
-        return closed
+                refused.add(api)
+                self.closed.add(who)
+        self.clock.advance(STAY_MS)
+        return refused, {names[who] for who in self.closed}
 
 
 def apis_with(*answers):
@@ -77,26 +89,57 @@ def test_every_api_has_a_row_and_one_without_is_refused(tmp_path):
         redirects.wrap(Api(999, "New", versions="0", flexible="0"), print)
 
 
+@pytest.mark.parametrize("topics", [(TOPIC, SECRET), ()])
+@pytest.mark.parametrize("followers_too", [True, False])
 @on_loop
-async def test_an_isolated_broker_sends_the_clients_of_every_api_away_unless_it_describes_itself(tmp_path):
-    broker = await StaleBroker(tmp_path).lose_controllers()
-    assert await broker.closed_apis() | apis_with(Answer.AS_ALWAYS, Answer.RECORDS) == GUARDS.keys()
+async def test_a_broker_that_is_cut_off_sends_away_exactly_the_clients_that_it_refuses(tmp_path, topics, followers_too):
+    broker = await StaleBroker(tmp_path, topics).lose_controllers(CUT_OFF_MS, followers_too=followers_too)
+    refused, closed = await broker.answer_samples()
+    assert closed <= refused
+    assert refused - closed <= apis_with(Answer.AS_ALWAYS, Answer.WRITE, Answer.RECORDS)
+    assert (MetadataRequest.api in closed) == (not topics)
+    assert (OffsetFetchRequest.api in closed) == followers_too
 
 
 @on_loop
 async def test_an_election_of_the_controllers_closes_no_connection(tmp_path):
-    broker = await StaleBroker(tmp_path).lose_controllers(CUT_OFF_MS - 1, followers_too=False)
-    await broker.closed_apis()
-    broker.clock.advance(STAY_MS)
-    assert await broker.closed_apis() == set()
+    broker = await StaleBroker(tmp_path, topics=()).lose_controllers(CUT_OFF_MS - 1, followers_too=False)
+    refused, closed = await broker.answer_samples()
+    assert refused
+    assert not closed
 
 
 @on_loop
-async def test_a_broker_whose_partitions_work_sends_away_only_the_clients_that_need_metadata(tmp_path):
-    broker = await StaleBroker(tmp_path).lose_controllers(CUT_OFF_MS, followers_too=False)
-    assert await broker.closed_apis() == set()
+async def test_a_broker_whose_metadata_all_others_confirm_answers_as_always(tmp_path):
+    healthy = await StaleBroker(tmp_path / "healthy", topics=()).lose_controllers(0, followers_too=False)
+    broker = StaleBroker(tmp_path / "confirmed", topics=())
+    broker.isolation.is_confirmed_by_brokers = True
+    await broker.lose_controllers(CUT_OFF_MS, followers_too=False)
+    for sample in sample_requests(topic_id(TOPIC)):
+        responses = [await each.answer("new", sample.request, sample.version) for each in (healthy, broker)]
+        assert list(codes(responses[0])) == list(codes(responses[1]))
     broker.clock.advance(STAY_MS)
-    assert await broker.closed_apis() == apis_with(Answer.FROM_METADATA, Answer.WITHOUT_WAITING, Answer.BY_CONTROLLERS)
+    assert not broker.closed
+
+
+@pytest.mark.parametrize(("round_ms", "is_confirmed"), [(COMPARE_TIMEOUT_MS, False), (3 * COMPARE_TIMEOUT_MS, True)])
+def test_a_comparison_that_fails_counts_unless_this_broker_was_stalled(round_ms, is_confirmed):
+    async def main():
+        clock, isolation, results = LoopClock(), Isolation(list), [True]
+        redirects = Redirects(isolation=isolation, replicas=None, heartbeat_overdue_ms=lambda: OVERDUE_MS, clock=clock)
+
+        async def is_current(_timeout_ms):
+            await clock.sleep_ms(0 if results else round_ms)
+            return bool(results) and results.pop()
+
+        comparing = asyncio.ensure_future(redirects.compare_metadata(is_current))
+        await clock.sleep_ms(COMPARE_TIMEOUT_MS)
+        assert isolation.is_confirmed_by_brokers
+        await clock.sleep_ms(10 * COMPARE_TIMEOUT_MS)
+        assert isolation.is_confirmed_by_brokers == is_confirmed
+        comparing.cancel()
+
+    run(main)
 
 
 @on_loop
@@ -110,15 +153,16 @@ async def test_no_api_gives_a_final_error_for_a_topic_that_was_created_after_the
             assert set(codes(response)) <= STANDING_CODES, response
 
 
+@pytest.mark.parametrize("are_back", [False, True])
 @on_loop
-async def test_a_missing_topic_is_reported_again_when_the_controllers_are_back(tmp_path):
-    broker = await StaleBroker(tmp_path).lose_controllers(followers_too=False)
+async def test_a_missing_topic_is_unknown_and_its_client_is_sent_away_unless_the_controllers_return(tmp_path, are_back):
+    broker = await StaleBroker(tmp_path).lose_controllers(CUT_OFF_MS, followers_too=False)
     request = MetadataRequest(topics=[MetadataRequestTopic(name="missing")])
-    assert (await broker.answer("new", request, 9)).topics[0].error_code == ErrorCode.LEADER_NOT_AVAILABLE
-    broker.overdue_ms = 0
-    broker.clock.advance(CUT_OFF_MS)
-    broker.redirects.check()
     assert (await broker.answer("new", request, 9)).topics[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    broker.overdue_ms = 0 if are_back else CUT_OFF_MS
+    broker.redirects.check()
+    broker.clock.advance(STAY_MS)
+    assert bool(broker.closed) != are_back
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from broker.api.fetch.list_offsets import OffsetsApi
 from broker.api.fetch.sessions import FetchSessions
 from broker.api.produce.handler import ProduceApi
 from broker.api.slicings import slice_all
-from broker.replication.isolation import CATCH_UP_MS, OVERDUE_MS, Isolation
+from broker.replication.isolation import CATCH_UP_MS, OVERDUE_MS, TICK_MS, Isolation
 from broker.replication.leadership import ACKS_ALL
 from broker.requests.registry import ApiTable
 from broker.requests.responses import CloseConnection, RequestContext
@@ -81,7 +81,12 @@ class Leader:
         return self
 
     def wait(self, duration_ms):
-        self.clock.advance(duration_ms)
+        for step_ms in (*[TICK_MS] * (duration_ms // TICK_MS), duration_ms % TICK_MS):
+            self.clock.advance(step_ms)
+            self.redirects.check()
+
+    def stall(self, duration_ms):
+        self.clock.advance(TICK_MS + duration_ms)
         self.redirects.check()
 
     def send(self, request, version, client):
@@ -228,6 +233,29 @@ def test_writes_resume_only_once_the_metadata_had_time_to_arrive(tmp_path):
     assert leader.partition.is_isolated
     leader.wait(1)
     assert (leader.write(), leader.read(1).error_code) == (ErrorCode.NONE, ErrorCode.NONE)
+
+
+def test_a_stall_of_the_leader_is_no_silence_of_the_others(tmp_path):
+    leader, stall_ms = Leader(tmp_path), 3 * OVERDUE_MS
+    leader.wait(0)
+    leader.overdue_ms = stall_ms
+    leader.stall(stall_ms)
+    for _ in range(OVERDUE_MS // TICK_MS):
+        assert leader.write() == ErrorCode.NONE
+        leader.overdue_ms += TICK_MS
+        leader.wait(TICK_MS)
+    assert leader.partition.is_isolated
+
+
+def test_a_stall_neither_ends_an_isolation_nor_delays_the_next(tmp_path):
+    leader = Leader(tmp_path).lose_controllers()
+    leader.overdue_ms += 60_000
+    leader.stall(60_000)
+    assert leader.partition.is_isolated
+    leader.overdue_ms = 0
+    leader.wait(CATCH_UP_MS)
+    assert not leader.partition.is_isolated
+    assert leader.lose_controllers().partition.is_isolated
 
 
 def test_a_session_does_not_hide_an_isolated_partition(tmp_path):
