@@ -96,6 +96,17 @@ class RenewableCertificates:
         #: When the changed files were last refused; None if they are in use.
         self._refused_at: datetime | None = None
         self._retry_delay = _RETRY_DELAY_MIN
+        self._reloading: asyncio.Future[NodeCertificates] | None = None
+
+    @property
+    def in_use(self) -> NodeCertificates:
+        """The certificates that were last loaded. This does not look at the files."""
+        return self._current
+
+    async def renewed(self) -> NodeCertificates:
+        """Like `current`, but changed files are loaded in a thread, because decrypting a store can take seconds."""
+        reloading = self._reload_in_thread()
+        return self._current if reloading is None else await asyncio.shield(reloading)
 
     def current(self) -> NodeCertificates:
         """Return the certificates, reloading changed files. Unusable files are logged once, and tried again later."""
@@ -106,16 +117,33 @@ class RenewableCertificates:
                 self._retry_delay = _RETRY_DELAY_MIN
                 if (refusal := self._reload()) is not None:
                     log.error("the changed certificates cannot be used, so the previous ones stay in use: %s", refusal)
-            elif self._refused_at is not None and abs(self._now() - self._refused_at) >= self._retry_delay:
+            elif self._is_retry_due():
                 self._retry_delay = min(2 * self._retry_delay, _RETRY_DELAY_MAX)
                 self._reload()
             self._warn_of_expiry()
             return self._current
 
     def expiries(self) -> list[CertificateExpiry]:
-        """Return when the certificates of the current chain and its CAs expire."""
-        self.current()
+        """Return when the certificates in use and their CAs expire. On an event loop, this only starts a reload."""
+        try:
+            asyncio.get_running_loop()
+        except RuntimeError:
+            self.current()
+        else:
+            self._reload_in_thread()
         return self._expiries
+
+    def _reload_in_thread(self) -> "asyncio.Future[NodeCertificates] | None":
+        """Return the reload that is running or due, if there is one."""
+        if self._reloading is None or self._reloading.done():
+            if self._state() == self._last_state and not self._is_retry_due():
+                self._warn_of_expiry()
+                return None
+            self._reloading = asyncio.get_running_loop().run_in_executor(None, self.current)
+        return self._reloading
+
+    def _is_retry_due(self) -> bool:
+        return self._refused_at is not None and abs(self._now() - self._refused_at) >= self._retry_delay
 
     def _state(self) -> list[tuple[int, int, int] | None]:
         """Return a fingerprint that changes whenever one of the files changes."""
@@ -182,7 +210,13 @@ class RenewableContext:
 
     def current(self) -> ssl.SSLContext:
         """Return the context for a new connection. If OpenSSL rejects renewed certificates, keep the old context."""
-        certificates = self._source.current()
+        return self._context_for(self._source.current())
+
+    async def renewed(self) -> ssl.SSLContext:
+        """Like `current`, but the event loop goes on while changed files are loaded."""
+        return self._context_for(await self._source.renewed())
+
+    def _context_for(self, certificates: NodeCertificates) -> ssl.SSLContext:
         if certificates is not self._certificates:
             self._certificates = certificates
             try:
@@ -197,7 +231,7 @@ async def watch_expiry(source: CertificateSource) -> None:
     if source.problem is not None:
         log.warning("%s", source.problem)
     while True:
-        source.current()
+        await source.renewed()
         await asyncio.sleep(_WATCH_S)
 
 

@@ -42,13 +42,13 @@ class Dialer:
         self._idle_timers: dict[asyncio.Task[Http2Connection], asyncio.TimerHandle] = {}
 
     async def shared(
-        self, peer: Endpoint, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
+        self, peer: Endpoint, tls: Callable[[], Awaitable[ssl.SSLContext]] | None, prepare: Prepare
     ) -> Http2Connection:
         """Return the connection that all calls to `peer` share. Raises OSError."""
         return await await_shared(self._attempt((peer, ""), tls, prepare))
 
     async def exclusive(
-        self, peer: Endpoint, method: str, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
+        self, peer: Endpoint, method: str, tls: Callable[[], Awaitable[ssl.SSLContext]] | None, prepare: Prepare
     ) -> Http2Connection:
         """Return a dedicated connection for one stream. The caller must close it. Raises OSError."""
         key = (peer, method)
@@ -69,7 +69,7 @@ class Dialer:
             attempt.cancel()
 
     def _attempt(
-        self, key: _Key, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
+        self, key: _Key, tls: Callable[[], Awaitable[ssl.SSLContext]] | None, prepare: Prepare
     ) -> "asyncio.Task[Http2Connection]":
         attempt = self._attempts.get(key)
         if attempt is None or (attempt.done() and (_has_failed(attempt) or not attempt.result().can_open_streams)):
@@ -100,7 +100,7 @@ class Dialer:
             del self._attempts[key]
 
     async def _connect(
-        self, peer: Endpoint, tls: Callable[[], ssl.SSLContext] | None, prepare: Prepare
+        self, peer: Endpoint, tls: Callable[[], Awaitable[ssl.SSLContext]] | None, prepare: Prepare
     ) -> Http2Connection:
         connected = await _connect_socket(peer)
         connection = self._new_connection()
@@ -109,7 +109,7 @@ class Dialer:
                 await asyncio.get_running_loop().create_connection(
                     lambda: connection,
                     sock=connected,
-                    ssl=None if tls is None else tls(),
+                    ssl=None if tls is None else await tls(),
                     server_hostname=None if tls is None else peer.host,
                 )
                 await prepare(connection)

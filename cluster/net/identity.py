@@ -59,6 +59,10 @@ class CertificateSource(Protocol):
         """Return the current certificates, which stay the same object until they are renewed. Thread-safe."""
         ...
 
+    async def renewed(self) -> NodeCertificates:
+        """Like `current`, without blocking the event loop."""
+        ...
+
 
 def node_name(node_id: int) -> str:
     """Return the DNS name that identifies a node in its certificate."""

@@ -29,7 +29,7 @@ class LoginFailed(Exception):
 class Credentials:
     """The credentials that this node presents to one peer."""
 
-    tls: Callable[[], ssl.SSLContext] | None = None
+    tls: Callable[[], Awaitable[ssl.SSLContext]] | None = None
     #: Authenticates over the stream. Raises LoginFailed and StreamBroken.
     log_in: Callable[[Stream], Awaitable[None]] | None = None
     key: str | None = field(default=None, repr=False)

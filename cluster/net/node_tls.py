@@ -44,12 +44,12 @@ class NodeTls:
         self._server = RenewableContext(self.source, self._server_context, "this node")
         self._client = RenewableContext(self.source, self._client_context, "this node")
 
-    def client_context(self) -> ssl.SSLContext:
-        return self._client.current()
+    async def client_context(self) -> ssl.SSLContext:
+        return await self._client.renewed()
 
     async def accept(self, connection: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
         """See `accept_tls`."""
-        return await accept_tls(connection, connect, self._server.current(), warn)
+        return await accept_tls(connection, connect, await self._server.renewed(), warn)
 
     def port(self, name: str, nodes: NodeServer) -> Port:
         """Create the TLS port that serves `nodes`.
@@ -83,7 +83,7 @@ class NodeTls:
         return CertificateNames(principal, dns_names(certificate), host_names(certificate))
 
     def _own_certificate(self) -> x509.Certificate:
-        return x509.load_pem_x509_certificates(self.source.current().chain)[0]
+        return x509.load_pem_x509_certificates(self.source.in_use.chain)[0]
 
     def _try_handshake(self, certificates: NodeCertificates) -> str | None:
         client = self._client_context(certificates)

@@ -86,6 +86,7 @@ class TlsPort(Port):
     async def _connect_client(self, client: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
         is_tls = False
         try:
+            context = await self._context.renewed()
             async with asyncio.timeout(HANDSHAKE_S):
                 first = await peek(client)
             is_tls = first.startswith(TLS_HANDSHAKE)
@@ -103,4 +104,4 @@ class TlsPort(Port):
         finally:
             if not is_tls:
                 client.close()
-        return is_tls and await accept_tls(client, connect, self._context.current(), warn)
+        return is_tls and await accept_tls(client, connect, context, warn)

@@ -259,11 +259,11 @@ def _open_bucket(config: NodeConfig) -> Bucket | None:
         raise StartRefused(f"{URL_KEY}: {error}") from None
 
 
-def _read_stores(stores: CertificateStores) -> None:
+async def _read_stores(stores: CertificateStores) -> None:
     # Imported late because nodes without TLS do not need the library.
     from cluster.net.certificates import read_stores
 
-    read_stores(stores)
+    await asyncio.to_thread(read_stores, stores)
 
 
 def _build_net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[LoopNet, NodeAuth]:

@@ -168,7 +168,7 @@ class ConfigsApi:
 
     @serves(ALTER_CONFIGS, "0-2")
     async def alter_configs(self, request: AlterConfigsRequest, context: RequestContext) -> AlterConfigsResponse:
-        renewal_errors = self._extract_renewals(request.resources)
+        renewal_errors = await self._extract_renewals(request.resources)
         local_results = self._validate(
             (item, dict.fromkeys(self._stored(item)) | {config.name: config.value for config in item.configs})
             for item in request.resources
@@ -193,7 +193,7 @@ class ConfigsApi:
     async def incremental_alter_configs(
         self, request: IncrementalAlterConfigsRequest, context: RequestContext
     ) -> IncrementalAlterConfigsResponse:
-        renewal_errors = self._extract_renewals(request.resources)
+        renewal_errors = await self._extract_renewals(request.resources)
         local_results = self._validate(
             (
                 item,
@@ -260,7 +260,7 @@ class ConfigsApi:
                 local_results[_resource_key(item)] = (error.code, error.message)
         return local_results
 
-    def _extract_renewals(
+    async def _extract_renewals(
         self, resources: Iterable[AlterConfigsResource | IncrementalAlterConfigsResource]
     ) -> "LocalResults":
         """Remove the keys that announce a certificate renewal. Returns the errors for unusable files."""
@@ -269,7 +269,7 @@ class ConfigsApi:
             if self._read_stores is None or _resource_key(item) != (ResourceType.BROKER, str(self._broker_id)):
                 continue
             try:
-                keys = renewal_keys(
+                keys = await renewal_keys(
                     self._properties, {each.name: each.value for each in item.configs}, self._read_stores
                 )
             except KafkaError as error:

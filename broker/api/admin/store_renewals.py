@@ -5,7 +5,7 @@ usable. Nothing is forwarded to the controllers, whose log would keep the passwo
 """
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, TypeAlias
 
 from cluster.config.properties import BrokerProperties
@@ -14,14 +14,16 @@ from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 
 #: Reads the files of the stores. Raises ConfigError when they cannot be used.
-StoreReader: TypeAlias = Callable[[CertificateStores], object]
+StoreReader: TypeAlias = Callable[[CertificateStores], Awaitable[object]]
 
 _STORE_KEY: Final = re.compile(
     r"listener\.name\.(?P<listener>[^.]+)\.(?P<key>ssl\.(?:(?:key|trust)store\.(?:location|password|type)|key\.password))"
 )
 
 
-def renewal_keys(properties: BrokerProperties, values: Mapping[str, str | None], read_stores: StoreReader) -> set[str]:
+async def renewal_keys(
+    properties: BrokerProperties, values: Mapping[str, str | None], read_stores: StoreReader
+) -> set[str]:
     """Return the keys of `values` that set a store to its current value. Raises KafkaError if a store is unusable."""
     listeners: dict[str, str] = {}
     for name, value in values.items():
@@ -35,7 +37,7 @@ def renewal_keys(properties: BrokerProperties, values: Mapping[str, str | None],
         try:
             stores = certificate_stores(properties.for_listener(listener))
             if stores is not None:
-                read_stores(stores)
+                await read_stores(stores)
         except ConfigError as error:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"the previous certificates stay in use: {error}") from None
     return set(listeners)

@@ -338,7 +338,7 @@ class Broker:
             extra_handlers=(ProducerIdsApi(producer_ids=self.producer_ids(), transactions=Nobody()),),
             txn_verifier=self.txn_verifier,
             client_quotas=self.client_quotas,
-            read_stores=read_stores,
+            read_stores=lambda stores: asyncio.to_thread(read_stores, stores),
             is_disk_hung=lambda: self.is_disk_hung,
         )
 
