@@ -347,8 +347,9 @@ class PySyncObjQuorum:
     async def _wait_for_work(self) -> None:
         if self._voter.has_work:
             self._wake.set()
-        delay_ms = self._voter.wake_at_ms - self._clock.now_ms()
-        timer = self._clock.call_later_ms(max(delay_ms, 1), self._wake.set)
+        now_ms = self._clock.now_ms()
+        due_ms = max(self._voter.wake_at_ms, now_ms + 1)
+        timer = self._clock.call_later_ms(due_ms - now_ms, self._wake.set)
         try:
             await self._wake.wait()
         finally:
@@ -356,6 +357,9 @@ class PySyncObjQuorum:
         self._wake.clear()
         # Yield once, so that proposals made in this loop iteration share the next sync.
         await asyncio.sleep(0)
+        if self._clock.now_ms() - due_ms > self._settings.append_entries_period_ms:
+            # This process was stalled, from an unknown moment of the wait on.
+            self._voter.on_paused(self._clock.now_ms() - now_ms)
 
     def _publish_role(self, role: Role) -> None:
         before, self._role = self._role, role

@@ -288,8 +288,10 @@ class StreamTransport:
     # Incoming
 
     async def _serve(self, name: str, stream: Stream) -> None:
+        if not self._is_running:
+            return
         match = _NAME.fullmatch(name)
-        if match is None or (peer := int(match[1])) == self._node_id or peer >= 2**31 or not self._is_running:
+        if match is None or (peer := int(match[1])) == self._node_id or peer >= 2**31:
             log.warning("raft: rejecting %r, which is not a peer in this quorum", name)
             return
         try:

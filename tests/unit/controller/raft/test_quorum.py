@@ -123,6 +123,29 @@ def test_three_voters_elect_replicate_and_survive_their_leader() -> None:
     scenario(3, story)
 
 
+def test_a_stall_of_all_voters_causes_no_election():
+    async def story(cluster):
+        leader = await cluster.leader()
+        await asyncio.sleep(1)
+        roles = [list(process.roles) for process in cluster.processes.values()]
+        asyncio.get_running_loop()._now += 60
+        await asyncio.sleep(5)
+        assert [process.roles for process in cluster.processes.values()] == roles
+        await leader.propose(b"a", 1000)
+
+    scenario(3, story)
+
+
+def test_a_voter_that_has_stopped_refuses_its_peers_quietly(caplog):
+    async def story(cluster):
+        await cluster.leader()
+        await cluster.processes[1].quorum.stop()
+        await asyncio.sleep(5)
+        assert "not a peer" not in caplog.text
+
+    scenario(3, story)
+
+
 def test_a_voter_never_joins_a_quorum_that_was_bootstrapped_again_without_it(caplog):
     """Two of three voters lost their disks and bootstrapped again while the third was down.
 
