@@ -2,6 +2,8 @@
 
 Raft makes the commands equal, but not the records that each controller computes from them. A checksum covers the
 records of one command without their causes, whose wording may change with the release.
+
+Only the last commands have checksums, so a stopped controller leaves a file that makes its later starts fail.
 """
 
 import asyncio
@@ -17,18 +19,26 @@ from cluster.ids import Endpoint
 from cluster.metadata.messages import CHECKSUMS, ChecksumsRequest, ChecksumsResponse, DecisionChecksum
 from cluster.metadata.records import Cause, CausedRecord
 from cluster.metadata.serde import codec
-from cluster.seams import Clock, Net, Quorum, Unavailable
+from cluster.seams import Clock, Disk, Net, Quorum, Unavailable
+from cluster.storage import replace_file
 from cluster.structures.bounded_dicts import evict_oldest
 from controller.machine import RECENT_DECISIONS_MAX, RecentDecision
 from controller.raft.barrier import StorageCorrupt
 
 log = logging.getLogger(__name__)
 
+#: In the controller's directory. Only its presence counts; its text is for the operator.
+MARKER_FILE: Final = "wrong-metadata"
 INTERVAL_MS: Final = 1000
 _CALL_TIMEOUT_MS: Final = 1000
 #: How many records are encoded between two pauses.
 _STEP_RECORDS: Final = 200
 _NO_CAUSE: Final = Cause(event="", rule="")
+
+_CURE: Final = (
+    "Give it the release of the other controllers, delete its directory __cluster_metadata, and start it: it then "
+    "copies the metadata from them"
+)
 
 
 class DecisionsDiverged(StorageCorrupt):
@@ -37,8 +47,16 @@ class DecisionsDiverged(StorageCorrupt):
     def __init__(self, node_id: int, index: int, others: list[int]) -> None:
         super().__init__(
             f"controller {node_id} has decided command {index} differently from controllers "
-            f"{' and '.join(map(str, others))}, so its metadata is wrong, and it is stopping. Give it their release, "
-            "delete its directory __cluster_metadata, and start it: it then copies the metadata from them"
+            f"{' and '.join(map(str, others))}, so its metadata is wrong, and it is stopping. {_CURE}"
+        )
+
+
+def refuse_wrong_metadata(disk: Disk) -> None:
+    """Raise StorageCorrupt if the controller whose directory is `disk` was stopped for wrong metadata."""
+    if disk.exists(MARKER_FILE):
+        raise StorageCorrupt(
+            "this controller was stopped because it has decided a command differently from the others, so its metadata "
+            f"is wrong ({disk.full_path(MARKER_FILE)} has the details). {_CURE}"
         )
 
 
@@ -58,7 +76,8 @@ def find_differences(
 class DecisionChecksums:
     """Serves this controller's checksums, and compares them with its peers'. It takes its work from `decisions`."""
 
-    def __init__(self, quorum: Quorum, net: Net, clock: Clock, decisions: deque[RecentDecision]) -> None:
+    def __init__(self, quorum: Quorum, net: Net, disk: Disk, clock: Clock, decisions: deque[RecentDecision]) -> None:
+        self._disk = disk
         self._quorum = quorum
         self._net = net
         self._clock = clock
@@ -120,7 +139,9 @@ class DecisionChecksums:
         differing: set[int] = set()
         for checksum, peers in find_differences(self._own, responses).items():
             if len(peers) >= majority(len(quorum.voter_ids)):
-                raise DecisionsDiverged(quorum.node_id, checksum.index, peers)
+                error = DecisionsDiverged(quorum.node_id, checksum.index, peers)
+                self._leave_marker(error)
+                raise error
             differing.update(peers)
             for peer in sorted(set(peers) - self._reported):
                 self._reported.add(peer)
@@ -134,6 +155,16 @@ class DecisionChecksums:
         for peer in sorted(responses.keys() - differing):
             self._agreed_indexes[peer] = min(self._last_index, responses[peer].last_index)
             self._reported.discard(peer)
+
+    def _leave_marker(self, error: DecisionsDiverged) -> None:
+        """This blocks the event loop on purpose, because the controller must serve nothing more."""
+        try:
+            # An empty file needs no space, and so can be created on a full disk.
+            self._disk.open(MARKER_FILE, create=True).close()
+            self._disk.fsync_dir("")
+            replace_file(self._disk, MARKER_FILE, f"{error}\n".encode())
+        except OSError as failure:
+            log.error("%s cannot be written: %s", self._disk.full_path(MARKER_FILE), failure)
 
     async def _request(self, peer: int, address: Endpoint) -> ChecksumsResponse | None:
         request = codec(ChecksumsRequest).encode(ChecksumsRequest(after_index=self._agreed_indexes[peer]))

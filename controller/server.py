@@ -13,7 +13,7 @@ from cluster.seams import Clock, Disk, Net, Quorum, Rng, Spawner, StateMachine
 from cluster.security.initial_users import parse_initial_users
 from controller.balancing.leader_balancer import Rebalancer, RebalanceSettings
 from controller.balancing.replica_balancer import ReplicaBalancer
-from controller.decision_checksums import DecisionChecksums
+from controller.decision_checksums import DecisionChecksums, refuse_wrong_metadata
 from controller.history.service import HistoryService
 from controller.joining import Joining
 from controller.liveness import LivenessSettings
@@ -61,6 +61,7 @@ class ControllerServer:
         assert config.controller_bind is not None, "this node is not a controller"
         self._listen = config.controller_bind
         self._net = net
+        self._disk = disk
         self._spawner = spawner
         self._metadata_log = MetadataLog(clock)
         fan_out = MetadataFanOut(self._metadata_log)
@@ -86,7 +87,7 @@ class ControllerServer:
             net, clock, spawner, proposer, liveness_settings(config), lambda: known_controllers(self._quorum)
         )
         self._voter_changes = VoterChanges(self._quorum, clock, lambda: self.image, lambda: machine.rules_in_force)
-        self._checksums = DecisionChecksums(self._quorum, net, clock, machine.recent_decisions)
+        self._checksums = DecisionChecksums(self._quorum, net, disk, clock, machine.recent_decisions)
         auto_join = config.properties.boolean("controller.quorum.auto.join.enable")
         servers = config.bootstrap_servers or tuple(config.voters.values())
         self._joining = Joining(self._quorum, net, clock, servers, auto_join=auto_join)
@@ -142,6 +143,7 @@ class ControllerServer:
 
     async def start(self) -> None:
         """Start listening, recover from the disk and join the quorum. Raises OSError or the quorum's storage errors."""
+        refuse_wrong_metadata(self._disk)
         bound = await self._net.start(self._listen)
         await self._quorum.start()
         self._spawner.spawn(self._service.run(), "controller-role")

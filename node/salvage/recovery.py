@@ -22,6 +22,7 @@ from cluster.ids import ZERO_UUID, TopicPartition
 from cluster.seams import Disk
 from cluster.storage import read_file, read_optional_file, replace_file
 from cluster.structures.value_class import value_class
+from controller.decision_checksums import MARKER_FILE
 from controller.raft.barrier import StorageCorrupt, StorageDamaged
 from controller.raft.copy import copy_voter, read_founding_id, read_voter_identity, read_voters
 from node.runtime import node_lock
@@ -106,6 +107,11 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
     """
     if read_voter_identity(_metadata_disk(source)) is None:
         raise SalvageError("the first directory holds no metadata to copy")
+    if _metadata_disk(source).exists(MARKER_FILE):
+        raise SalvageError(
+            "the first directory is that of a controller that was stopped for wrong metadata: copy from another "
+            f"controller, or, if there is none, delete {_metadata_disk(source).full_path(MARKER_FILE)} first"
+        )
     owner = check_owner(target, cluster_id=None, node_id=node_id)
     if owner is not None and (owner.founding_id or ZERO_UUID) != read_founding_id(_metadata_disk(source)):
         reset_node(target)

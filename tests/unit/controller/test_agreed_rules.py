@@ -13,8 +13,9 @@ from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import ControllerSnapshot
 from cluster.rpc import controller_pb2
 from controller.agreed_rules import NOT_ANNOUNCED, agree_on_rules
-from controller.decision_checksums import DecisionsDiverged
+from controller.decision_checksums import MARKER_FILE, DecisionsDiverged
 from controller.machine import RulesUnknown
+from controller.raft.barrier import StorageCorrupt
 from tests.unit.controller.raft_controllers import scenario
 from tests.unit.controller.world import World
 
@@ -125,5 +126,26 @@ def test_the_controller_that_a_majority_contradicts_stops(is_leader, caplog):
         assert caplog.text.count("differently") == 2
         await controllers.start(absent)
         assert isinstance(controllers.failures.pop(odd), DecisionsDiverged)
+
+    scenario(story)
+
+
+def test_a_controller_that_was_stopped_rejoins_only_without_its_metadata():
+    async def story(controllers):
+        await controllers.start(1, 2, 3)
+        odd = min({1, 2, 3} - {controllers.leader})
+        machine = controllers.machines[odd]
+        machine._image = replace(machine.image, next_producer_id=9000)
+        await controllers.submit(ReserveProducerIds(next_producer_id=5000))
+        await asyncio.sleep(5)
+        assert isinstance(controllers.failures.pop(odd), DecisionsDiverged)
+        await controllers.kill(odd)
+        for _ in range(2):
+            with pytest.raises(StorageCorrupt, match=r"wrong-metadata.*delete its directory __cluster_metadata"):
+                await controllers.start(odd)
+        assert [each for each, disk in controllers.disks.items() if disk.exists(MARKER_FILE)] == [odd]
+        del controllers.disks[odd]
+        await controllers.start(odd)
+        assert controllers.machines[odd].image == controllers.machines[controllers.leader].image
 
     scenario(story)
