@@ -82,6 +82,14 @@ def test_a_lone_leader_that_nobody_reaches_is_replaced_from_the_elr():
     assert (state.leader, state.isr, state.elr) == (3, (3,), (1,))
 
 
+def test_a_successor_from_the_elr_must_bring_the_writes_back():
+    world = with_a_lone_leader()
+    links = TO_1 | FROM_1
+    assert choose_successors(world.image, links, 1) == {3: [KEY]}
+    world.fence(2)
+    assert choose_successors(world.image, links, 1) == {}
+
+
 def test_a_replica_that_has_crashed_or_is_fenced_is_no_successor():
     crashed, fenced = with_a_lone_leader(clean=False), with_a_lone_leader()
     fenced.fence(3)

@@ -1,6 +1,7 @@
 """A value reaches its record as the caller has written it."""
 
 import json
+from contextlib import suppress
 from decimal import Decimal
 
 import pytest
@@ -39,11 +40,16 @@ def test_any_value_is_stored_and_returned_unchanged_in_one_line(value, indent):
 
 @given(st.binary() | st.text('[]{}",:1.eE \\ntu').map(str.encode))
 def test_other_bytes_are_refused_with_a_value_error(data):
-    for read in (json_text.load, lambda each: list(json_text.load_all(each))):
-        try:
-            json_text.dump(read(data))
-        except ValueError:
-            continue
+    try:
+        expected = json.loads(data.decode("utf-8-sig"), parse_constant=int)
+    except ValueError:
+        with pytest.raises(ValueError):
+            json_text.load(data)
+        # As a sequence, such bytes may hold no value or several, but never one.
+        with suppress(ValueError):
+            assert len(list(json_text.load_all(data))) != 1
+    else:
+        assert json.loads(json_text.dump(json_text.load(data))) == expected
 
 
 @pytest.mark.parametrize("text", [b"NaN", b"[" * 100_000, b"\xff", b"1 2"], ids=lambda text: str(text[:4]))
