@@ -86,6 +86,9 @@ class Polling:
         controllers = {node_id: address for node_id, address in known.items() if node_id not in witnesses.own_node}
         responded = await asyncio.gather(*map(self._ask, brokers), *map(self._ask_controller, controllers.values()))
         witnesses.on_round(controllers)
+        if not self._is_prompt(began_ms):
+            # The calls may have timed out only because this process was paused.
+            return
         heard = {each.broker_id for each, has_responded in zip(brokers, responded, strict=False) if has_responded}
         silent = [each.broker_id for each in witnesses.askable() if not each.fenced and each.broker_id not in heard]
         self._silent_since_ms = {each: self._silent_since_ms.get(each, began_ms) for each in silent}

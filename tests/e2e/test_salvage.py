@@ -47,6 +47,11 @@ def test_a_node_with_more_metadata_than_the_quorum_refuses_to_join_and_keeps_its
 
     # Recover by giving the other nodes this node's metadata.
     blumfeld("down", "--dir", str(survivor.local.directory))
+    marker = survivor.node(3).directory / "data" / "__cluster_metadata" / "wrong-metadata"
+    marker.touch()
+    refused = blumfeld("salvage", "metadata", data(survivor, 3), data(survivor, 1), "--node", "1", check=False)
+    assert "stopped for wrong metadata" in " ".join(refused.stderr.split())
+    marker.unlink()
     for node_id in (1, 2):
         blumfeld("salvage", "metadata", data(survivor, 3), data(survivor, node_id), "--node", str(node_id))
     survivor.start(1, 2, 3)

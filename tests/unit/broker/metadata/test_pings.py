@@ -55,6 +55,19 @@ def test_the_result_is_the_newest_offset_of_the_other_brokers():
     run(main)
 
 
+@pytest.mark.parametrize(
+    ("offset", "fault", "is_current"),
+    [(0, None, True), (1, None, True), (2, None, False), (1, "dead", False), (1, "frozen", False)],
+)
+def test_the_metadata_is_current_if_all_brokers_respond_and_none_has_newer(offset, fault, is_current):
+    async def main():
+        first, second, _ = three_brokers()
+        second.image, second.fault = replace(second.image, offset=offset), fault
+        assert await first.pings.is_current(1000) == is_current
+
+    run(main)
+
+
 def test_a_fenced_broker_is_not_pinged():
     async def main():
         brokers = [broker_image(1), broker_image(2, fenced=True), broker_image(3, fenced=True)]
