@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Final
 
-from client.consumer.record_reader import ConsumerRecord, read_records
+from client.consumer.record_reader import ConsumerRecord, read_records_and_size
 from client.errors import ClientError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
@@ -26,6 +26,13 @@ from cluster.wire.messages.fetch import AbortedTransaction
 
 #: Byte offset of the length field in a batch header.
 _LENGTH_OFFSET: Final = 8
+
+
+class DecodingBudget:
+    """How many more bytes may be decoded, counted after decompression. The last batch may exceed the budget."""
+
+    def __init__(self, remaining_bytes: int) -> None:
+        self.remaining_bytes = remaining_bytes
 
 
 class FetchedBatches:
@@ -53,6 +60,8 @@ class FetchedBatches:
         #: The records of the current batch, and how many of them have been returned.
         self._records: list[ConsumerRecord] = []
         self._returned_count = 0
+        #: The size of the current batch after decompression, or 0 once all of its records have been returned.
+        self.decoded_bytes = 0
         #: The offset after the current batch.
         self._batch_end_offset = 0
         self._error: KafkaError | None = None
@@ -63,24 +72,31 @@ class FetchedBatches:
         self.next_offset = last.next_offset if last is not None else -1
         self.last_epoch = last.leader_epoch if last is not None else NO_LEADER_EPOCH
 
-    def take(self, position: int, records_max: int) -> tuple[list[ConsumerRecord], int]:
+    def take(
+        self, position: int, records_max: int, budget: DecodingBudget | None = None
+    ) -> tuple[list[ConsumerRecord], int]:
         """Return up to `records_max` records starting at offset `position`, and the new position.
 
-        Returns fewer if the data runs out or a batch is unreadable. An unreadable batch raises KafkaError once all
-        records before it have been returned.
+        Returns fewer if the data or the budget runs out, or a batch is unreadable. An unreadable batch raises
+        KafkaError once all records before it have been returned.
         """
         if self._error is not None:
             raise self._error
         taken: list[ConsumerRecord] = []
         while len(taken) < records_max and not self.is_empty:
-            try:
-                if self._returned_count == len(self._records) and not self._decode_next_batch(position):
-                    continue
-            except KafkaError as error:
-                if not taken:
-                    raise
-                self._error = error
-                break
+            if not self._records:
+                if budget is not None and budget.remaining_bytes <= 0:
+                    break
+                try:
+                    if not self._decode_next_batch(position):
+                        continue
+                except KafkaError as error:
+                    if not taken:
+                        raise
+                    self._error = error
+                    break
+                if budget is not None:
+                    budget.remaining_bytes -= self.decoded_bytes
             end = min(len(self._records), self._returned_count + records_max - len(taken))
             taken += self._records[self._returned_count : end]
             position = self._records[end - 1].offset + 1
@@ -88,7 +104,7 @@ class FetchedBatches:
             if end == len(self._records):
                 # Compaction may have removed the batch's last records. Skip their offsets too.
                 position = max(position, self._batch_end_offset)
-                self._records, self._returned_count = [], 0
+                self._records, self._returned_count, self.decoded_bytes = [], 0, 0
         return taken, max(position, self.next_offset) if self.is_empty else position
 
     @property
@@ -99,15 +115,16 @@ class FetchedBatches:
     def _decode_next_batch(self, position: int) -> bool:
         """Decode the next batch. Return False if it has no visible records."""
         start, header = self._batches[0]
-        records = self._read(start, header) if header.next_offset > position else []
+        records, size_bytes = self._read(start, header) if header.next_offset > position else ([], 0)
         self._batches.popleft()
         self.size_bytes -= header.size
         if records and records[0].offset < position:
             records = [record for record in records if record.offset >= position]
         self._records, self._returned_count, self._batch_end_offset = records, 0, header.next_offset
+        self.decoded_bytes = size_bytes if records else 0
         return bool(records)
 
-    def _read(self, start: int, header: BatchHeader) -> list[ConsumerRecord]:
+    def _read(self, start: int, header: BatchHeader) -> tuple[list[ConsumerRecord], int]:
         subject = f"{self._partition.topic}/{self._partition.partition} at offset {header.base_offset}"
         if self._check_crcs and not checksum_matches(self._data, header, start):
             raise ClientError(
@@ -126,7 +143,7 @@ class FetchedBatches:
                 advice=f"the producer wrote an invalid batch; to skip the batch, seek to {header.next_offset}",
             ) from error
 
-    def _visible_records(self, start: int, header: BatchHeader) -> list[ConsumerRecord]:
+    def _visible_records(self, start: int, header: BatchHeader) -> tuple[list[ConsumerRecord], int]:
         if self._aborted is not None:
             while self._aborted and self._aborted[0].first_offset <= header.last_offset:
                 self._aborted_producers.add(self._aborted.popleft().producer_id)
@@ -134,10 +151,10 @@ class FetchedBatches:
             marker = read_end_txn_marker(self._data, header, start) if self._aborted_producers else None
             if marker is not None and marker.control_type is ControlType.ABORT:
                 self._aborted_producers.discard(header.producer_id)
-            return []
+            return [], 0
         if header.is_transactional and header.producer_id in self._aborted_producers:
-            return []
-        return read_records(self._partition, self._data, header, start)
+            return [], 0
+        return read_records_and_size(self._partition, self._data, header, start)
 
 
 def _complete_batches(data: memoryview) -> list[tuple[int, BatchHeader]]:

@@ -12,8 +12,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from client.consumer.fetched import FetchedBatches
-from client.consumer.record_reader import ConsumerRecord
+from client.consumer.fetched import DecodingBudget, FetchedBatches
+from client.consumer.record_reader import DECODED_BYTES_MAX, ConsumerRecord
 from client.errors import ClientError, failure
 from client.network.metadata import Leader
 from client.network.retry import STALE_METADATA, TRANSIENT_OR_UNKNOWN_TOPIC
@@ -401,6 +401,8 @@ class Fetcher:
     def take(self, records_max: int) -> list[ConsumerRecord]:
         """Return up to `records_max` records, in order within each partition.
 
+        No batch is decompressed while the decoded ones have `DECODED_BYTES_MAX`, or fetch.max.bytes if that is less.
+
         Once a failed partition's buffered records have been returned, every call raises its KafkaError until the
         application seeks, pauses or unassigns it. No records of other partitions are returned meanwhile. A denial is
         raised once, and the next call lets the denied requests be sent again, as the permission may have been granted.
@@ -411,22 +413,29 @@ class Fetcher:
                 if state.error is not None and state.error.code in _DENIALS:
                     state.error = None
         taken: list[ConsumerRecord] = []
+        budget = DecodingBudget(max(1, min(DECODED_BYTES_MAX, self._settings.fetch_max_bytes)))
         for state in self._partitions.values():
-            if state.error is not None and not state.buffer and not state.paused:
+            if state.paused:
+                continue
+            if state.buffer:
+                budget.remaining_bytes -= state.buffer[0].decoded_bytes
+            elif state.error is not None:
                 self._has_raised_denial = state.error.code in _DENIALS
                 raise state.error
         for partition, state in list(self._partitions.items()):
             if state.buffer and not state.paused and len(taken) < records_max:
-                taken += self._take(partition, state, records_max - len(taken))
+                taken += self._take(partition, state, records_max - len(taken), budget)
         return taken
 
-    def _take(self, partition: TopicPartition, state: _Partition, records_max: int) -> list[ConsumerRecord]:
+    def _take(
+        self, partition: TopicPartition, state: _Partition, records_max: int, budget: DecodingBudget
+    ) -> list[ConsumerRecord]:
         taken: list[ConsumerRecord] = []
         while state.buffer and len(taken) < records_max:
             fetched = state.buffer[0]
             assert state.position is not None
             try:
-                records, state.position = fetched.take(state.position, records_max - len(taken))
+                records, state.position = fetched.take(state.position, records_max - len(taken), budget)
             except KafkaError as error:
                 state.error = error
                 state.buffer.clear()
@@ -437,6 +446,8 @@ class Fetcher:
             if fetched.is_empty:
                 state.last_epoch = fetched.last_epoch
                 state.buffer.popleft()
+            elif budget.remaining_bytes <= 0:
+                break
         if taken:
             self._partitions[partition] = self._partitions.pop(partition)
         return taken

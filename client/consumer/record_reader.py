@@ -17,6 +17,8 @@ from cluster.seams import Buffer
 if HAS_C_CODEC:
     from cluster.records._codec import read_payload
 
+#: About so many bytes of records are decoded ahead of the application. A fetch's limits count compressed bytes.
+DECODED_BYTES_MAX: Final = 8 * 2**20
 #: The varint of -1, which stands for null.
 _NULL: Final = 1
 _NO_HEADERS: Final[Headers] = ()
@@ -45,14 +47,21 @@ def read_records(partition: TopicPartition, buffer: Buffer, header: BatchHeader,
 
     Raises the same KafkaError as `decode_records`.
     """
+    return read_records_and_size(partition, buffer, header, position)[0]
+
+
+def read_records_and_size(
+    partition: TopicPartition, buffer: Buffer, header: BatchHeader, position: int
+) -> tuple[list[ConsumerRecord], int]:
+    """Like `read_records`, but also return the size of the records after decompression."""
     payload = records_payload(buffer, header, position, DECOMPRESSED_SIZE_MAX)
     try:
         records = (read_in_c if HAS_C_CODEC else read_in_python)(partition, payload, header)
     except (IndexError, KafkaError):
         records = None
     if records is None:
-        return _read_slowly(partition, buffer, header, position)
-    return records
+        records = _read_slowly(partition, buffer, header, position)
+    return records, len(payload)
 
 
 def read_in_c(partition: TopicPartition, payload: Buffer, header: BatchHeader) -> list[ConsumerRecord] | None:

@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
+from client.consumer.record_reader import DECODED_BYTES_MAX
 from client.share.record import ShareRecord
 from client.share.session import ShareSession
 from cluster.ids import TopicIdPartition
@@ -38,6 +39,8 @@ class RecordBuffer:
         self._records: deque[Buffered] = deque()
         #: How many records to ask each broker for: about as many as the application handles in a moment.
         self.fetch_size = 1
+        #: How many records of the latest size fit into `DECODED_BYTES_MAX`.
+        self._fitting_count = fetch_size_max
         #: The delivery count from which a record is at risk. 0 until a broker says that it can undo deliveries.
         self.at_risk_count = 0
         #: When the application took the first record of the buffer. None while it waits for records.
@@ -57,12 +60,18 @@ class RecordBuffer:
             else:
                 self._records.append(each)
 
+    def on_decoded(self, record_count: int, size_bytes: int) -> None:
+        """Keep fetches small while records are large. A broker counts only their compressed size."""
+        if size_bytes:
+            self._fitting_count = max(1, DECODED_BYTES_MAX * record_count // size_bytes)
+            self.fetch_size = min(self.fetch_size, self._fitting_count)
+
     def on_idle(self, now_ms: int) -> None:
         """The application has found the buffer empty, and waits for records."""
         self.is_reserved = False
         if self._busy_since_ms is not None:
             is_quick = now_ms - self._busy_since_ms < QUICK_MS
-            self.fetch_size = min(2 * self.fetch_size, self._fetch_size_max) if is_quick else 1
+            self.fetch_size = min(2 * self.fetch_size, self._fetch_size_max, self._fitting_count) if is_quick else 1
             self._busy_since_ms = None
 
     # Taking records.

@@ -305,6 +305,7 @@ class ShareFetchLoop:
         if self._from_threads is None:
             self._from_threads = Handoff(asyncio.get_running_loop(), self._queue)
         acknowledge = partial(self._from_any_thread, self._from_threads, threading.get_ident(), broker, session, key)
+        self.buffer.on_decoded(len(records), sum(len(each.key or b"") + len(each.value or b"") for each, _ in records))
         self.buffer.add(
             [
                 Buffered(ShareRecord(record, count, acknowledge, self._decoder), session, key, now_ms)

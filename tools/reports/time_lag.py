@@ -35,5 +35,5 @@ async def oldest_unread_ages(config: Mapping[str, Setting], lags: Sequence[Parti
                 partition = TopicPartition(record.topic, record.partition)
                 if partition not in ages and record.timestamp >= 0:
                     ages[partition] = max(0, clock.wall_ms() - record.timestamp)
-                    consumer.pause(partition)
+                    consumer.assign(consumer.assignment - {partition})
     return ages

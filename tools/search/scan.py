@@ -25,7 +25,7 @@ _RECORDS_MAX: Final = 2000
 
 
 class Scan:
-    """Takes over the consumer's assignment. Memory is bounded by the consumer's fetches. Methods raise KafkaError."""
+    """Takes over the consumer's assignment. Memory is bounded by the consumer's polls. Methods raise KafkaError."""
 
     def __init__(self, consumer: Consumer, starts: Offsets, ends: Offsets) -> None:
         self._consumer = consumer
@@ -75,6 +75,8 @@ class Scan:
             if self.cursor[partition] == self._ends[partition]:
                 self._unfinished.remove(partition)
                 self._consumer.pause(partition)
+                # The seek frees the rest of a decompressed batch.
+                self._consumer.seek(partition, self._ends[partition])
         return records
 
     async def batches(self, stall_timeout_ms: int) -> AsyncIterator[list[ConsumerRecord]]:

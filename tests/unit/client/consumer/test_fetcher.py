@@ -13,6 +13,7 @@ from client.offsets import EARLIEST, LATEST, READ_COMMITTED, READ_UNCOMMITTED, O
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.records.batch import seal, stamp
+from cluster.records.compression import CompressionType
 from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
 from cluster.wire.messages.fetch import (
     AbortedTransaction,
@@ -458,3 +459,25 @@ def test_a_response_from_before_a_revocation_is_dropped_after_the_partition_is_r
     )
     assert made.take(9) == []
     assert made.position(A) == 3
+
+
+@pytest.mark.parametrize("records_max", [1, 3, 10_000])
+@pytest.mark.parametrize("codec", [each for each in CompressionType if each is not CompressionType.NONE])
+def test_compressed_batches_are_decoded_only_as_far_as_the_budget_allows(codec, records_max) -> None:
+    """Twenty partitions have five batches of 40 kB each, and the budget is 100 kB."""
+    made, partitions = fetcher(), [TopicPartition("orders", number) for number in range(20)]
+    made.assign(partitions)
+    batches = [
+        build_batch([NewRecord(None, bytes(10_000), 7)] * 4, base_offset=4 * number, compression=codec)
+        for number in range(5)
+    ]
+    for partition in partitions:
+        made.seek(partition, 0)
+        made.on_response(made.fetch({partition: (Leader(1, 3), ORDERS_ID)}), answer(partition, *batches), 0)
+    offsets = {partition.partition: [] for partition in partitions}
+    while records := made.take(records_max):
+        for record in records:
+            offsets[record.partition].append(record.offset)
+        assert len(records) <= 12
+        assert sum(len(each) % 4 != 0 for each in offsets.values()) <= 3, "batches that are decoded and kept"
+    assert list(offsets.values()) == [list(range(20))] * 20

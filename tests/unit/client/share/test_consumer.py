@@ -211,3 +211,15 @@ async def test_stop_on_names_a_wrong_signal_and_installs_no_handler(wrong):
         with pytest.raises((TypeError, ValueError), match="each of signals"):
             worker.stop_on(signal.SIGTERM, wrong)
         assert signal.getsignal(signal.SIGTERM) == former
+
+
+@in_virtual_time
+async def test_fetches_stay_small_while_records_are_large():
+    queue, count = Queue([bytes(2**20)] * 60), 0
+    async with queue.worker() as worker:
+        while count < 60:
+            jobs = await worker.poll()
+            assert len(jobs) <= 8
+            count += len(jobs)
+            for job in jobs:
+                job.accept()
