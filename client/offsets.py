@@ -87,7 +87,11 @@ async def list_offsets(
             for partition, timestamp in wanted.items()
             if not isinstance(results.get(partition), OffsetAndTimestamp)
         }
-        results.update(await _query_leaders(cluster, remaining, isolation_level, deadline))
+        for partition, result in (await _query_leaders(cluster, remaining, isolation_level, deadline)).items():
+            # The last attempt has only the rest of the time, so its timeout says less than an earlier error.
+            is_timeout = isinstance(result, KafkaError) and result.code is ErrorCode.REQUEST_TIMED_OUT
+            if not (is_timeout and partition in results):
+                results[partition] = result
         for result in results.values():
             if isinstance(result, KafkaError) and result.code in _RETRIABLE:
                 raise result
