@@ -29,6 +29,11 @@ class SchemaRegistryError(Exception):
         self.status = status
         self.error_code = error_code or status
 
+    @property
+    def is_outage(self) -> bool:
+        """Whether the registry has failed, and has not refused the request."""
+        return not 400 <= self.status < 500
+
 
 class SchemaReference(NamedTuple):
     """A schema that another one imports. `name` is an Avro type's full name, a `.proto` file's path, or a `$ref`."""
@@ -200,7 +205,7 @@ class SchemaRegistry:
             try:
                 return self._request(instance, method, path, body, expected)
             except SchemaRegistryError as error:
-                if 400 <= error.status < 500:
+                if not error.is_outage:
                     raise
         return self._request(last, method, path, body, expected)
 

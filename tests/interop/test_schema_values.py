@@ -18,25 +18,29 @@ from client.schemas.registry import SchemaText
 from tests.interop.jvm import KAFKA, shared_jvm
 from tests.interop.programs import missing_folder, missing_program
 from tests.interop.runs import need
-from tests.unit.client.schemas.records.generated import avro_case, json_case, protobuf_case
+from tests.unit.client.schemas.records.generated import avro_case, avro_case_of_maps, json_case, protobuf_case
 
 
 def test_java_reads_the_avro_that_we_write_as_the_same_value_and_the_reverse():
     need(missing_program("java") or missing_folder(KAFKA / "classes" / "AvroValues.class"))
     cases, jobs = [], []
-    for seed in range(300):
-        text, values = avro_case(seed, odd=False)
+    for seed in range(400):
+        text, values = avro_case(seed, odd=False) if seed < 300 else avro_case_of_maps(seed)
         codec = codec_of(SchemaText("AVRO", text), {})
         for data in values:
-            cases.append((seed, codec, shown := codec.decode_json(data)))
+            cases.append((seed, text, codec, shown := codec.decode_json(data)))
             jobs.append({"schema": text, "data": base64.b64encode(codec.encode_json(shown.encode())).decode()})
     result = shared_jvm().run("AvroValues", stdin=json.dumps(jobs).encode(), variables={})
     assert result.code == 0, result.errors.decode()
-    for (seed, codec, shown), java in zip(cases, map(json.loads, result.output.splitlines()), strict=True):
+    for (seed, text, codec, shown), java in zip(cases, map(json.loads, result.output.splitlines()), strict=True):
         # Java reorders the keys of maps, so its bytes are compared with its own account of the value.
         data = base64.b64decode(java["data"])
         assert codec.encode_json(java["value"].encode()) == data, (seed, java["value"])
         assert json.loads(codec.decode_json(data)) == json.loads(shown), seed
+        standard = base64.b64decode(java["json"])
+        assert codec_of(SchemaText("AVRO", text), {}, uses_avro_encoding=True).encode_json(standard) == data, seed
+        # For people, a decimal is written with its digits.
+        assert '"decimal"' in text or codec.encode_json(standard) == data, (seed, standard)
 
 
 @pytest.fixture(scope="module")

@@ -51,6 +51,7 @@ class _Known:
     codec: Codec
     #: Whether a subject of the topic has the schema, or a record of the topic that cannot be a long.
     is_of_topic: bool
+    is_outdated: bool = False
 
 
 class JsonDecoder:
@@ -63,7 +64,9 @@ class JsonDecoder:
         warn: Callable[[str], None] = log_warning,
         *,
         uses_avro_encoding: bool = False,
+        protobuf_names: str = "schema",
     ) -> None:
+        self._protobuf_names = protobuf_names
         self._uses_avro_encoding = uses_avro_encoding
         self._registry = registry
         self._field = field
@@ -71,6 +74,14 @@ class JsonDecoder:
         self._known: dict[_Key, _Known] = {}
         #: (time, key, reason), oldest first. The key is None if the registry has failed as a whole.
         self._failures: deque[tuple[float, _Key | None, str]] = deque()
+        #: Whether the registry was down at its last failure as a whole, and did not refuse the login.
+        self._is_outage = False
+
+    def renew(self, registry: SchemaRegistry) -> None:
+        """Look each known schema up again at its next use. It stays in use while the registry is down."""
+        self._registry = registry
+        for known in self._known.values():
+            known.is_outdated = True
 
     def decode(
         self, data: bytes | None, headers: Headers, topic: str = "", *, is_certain: bool = False
@@ -87,7 +98,9 @@ class JsonDecoder:
             return None
         schema_id, payload = parts
         key = (topic and f"{topic}-{self._field}", schema_id)
-        known = self._known.get(key) or self._fetch(key, topic)
+        known = self._known.get(key)
+        if known is None or known.is_outdated:
+            known = self._fetch_or_keep(key, topic, known)
         subject, version, _, schema = known.entry
         try:
             text, message = known.codec.decode_json(payload), known.codec.message_name(payload)
@@ -102,6 +115,15 @@ class JsonDecoder:
             )
         return Decoded(text, schema_id, schema.schema_type, subject, version, message, known.codec.ambiguity(payload))
 
+    def _fetch_or_keep(self, key: _Key, topic: str, known: _Known | None) -> _Known:
+        try:
+            return self._fetch(key, topic)
+        except RegistryUnavailable:
+            if known is None or not self._is_outage:
+                raise
+            known.is_outdated = False
+            return known
+
     def _fetch(self, key: _Key, topic: str) -> _Known:
         subject, schema_id = key
         while self._failures and self._failures[0][0] < time.monotonic() - _RETRY_S:
@@ -114,9 +136,17 @@ class JsonDecoder:
         try:
             entry = self._registry.find(schema_id, subject)
             imports = self._registry.imports(entry.schema, entry.subject)
-            codec = codec_of(entry.schema, imports, warn=self._warn, uses_avro_encoding=self._uses_avro_encoding)
+            codec = codec_of(
+                entry.schema,
+                imports,
+                warn=self._warn,
+                uses_avro_encoding=self._uses_avro_encoding,
+                protobuf_names=self._protobuf_names,
+            )
         except (SchemaRegistryError, ValueError) as error:
-            is_general = isinstance(error, SchemaRegistryError) and error.status != 404
+            is_general = False
+            if isinstance(error, SchemaRegistryError) and error.status != 404:
+                is_general, self._is_outage = True, error.is_outage
             reason = str(error) if is_general else f"schema {schema_id}: {error}"
             self._failures.append((time.monotonic(), None if is_general else key, reason))
             raise (RegistryUnavailable if is_general else ValueError)(reason) from None

@@ -53,7 +53,14 @@ class Reader:
             value = convert(bare, judge)
             return value if value is None or judge.implies(wanted, branch, value) else named(branch.label, value)
 
-        return to_union if has_choice(wanted) else convert
+        def to_nullable(bare: Any, judge: Writer) -> Any:
+            value = convert(bare, judge)
+            is_misread = self._notation.may_be_plain(value) and judge.names_branch(wanted, value)
+            return named(branch.label, value) if is_misread else value
+
+        if has_choice(wanted):
+            return to_union
+        return to_nullable if wanted.kind == "union" and branch.kind in ("record", "map") else convert
 
     def _from_union(self, written: Type, wanted: Type) -> _Convert:
         branches = {

@@ -119,10 +119,15 @@ class Writer:
 
     def implies(self, union: Type, branch: Type, value: Any) -> bool:
         """Return whether a value without a name fits `branch` better than all other branches."""
-        if (named := self._named(union, value)) and isinstance(self._attempt(*named), _Choice):
+        if self.names_branch(union, value):
             return False
         choice = self._choice(union, value)
         return isinstance(choice, _Choice) and choice.branch is branch and choice.is_unique
+
+    def names_branch(self, union: Type, value: Any) -> bool:
+        """Return whether a value would be taken for the name of a branch with that branch's value."""
+        named = self._named(union, value)
+        return named is not None and isinstance(self._attempt(*named), _Choice)
 
     def _part(self, step: str | int, type: Type, value: Any) -> Any:
         try:
@@ -175,7 +180,7 @@ class Writer:
         by_name = self._attempt(*named)
         if isinstance(by_name, _Choice) and by_name.fit is not Fit.EXACT and self._notation.must_fit_exactly(*named):
             by_name = Misfit.expected(f"{describe(named[0])}, written with all its digits", named[1])
-        if not self._notation.may_be_plain(value) or (has_choice(union) and isinstance(by_name, _Choice)):
+        if not self._notation.may_be_plain(value) or isinstance(by_name, _Choice):
             return by_name
         plain = self._best(union, value)
         return plain if isinstance(plain, _Choice) else by_name

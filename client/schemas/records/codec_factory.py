@@ -14,15 +14,17 @@ def codec_of(
     warn: Callable[[str], None] = log_warning,
     *,
     uses_avro_encoding: bool = False,
+    protobuf_names: str = "schema",
 ) -> Codec:
     """`message` names the Protobuf message that `encode_json` writes; by default the first. Raises ValueError.
 
     With `uses_avro_encoding`, the JSON of an Avro value is that of Avro's specification, and not the one for people.
+    `protobuf_names` chooses the names of fields in decoded JSON: those of the "schema", their "json" names, or "both".
     """
     if schema.schema_type == "PROTOBUF":
         from client.schemas.records.protobuf_codec import ProtobufCodec
 
-        return ProtobufCodec(schema.text, imports, message)
+        return ProtobufCodec(schema.text, imports, message, protobuf_names)
     if message is not None:
         raise ValueError(f"only a Protobuf schema has messages, but this schema's type is {schema.schema_type}")
     if schema.schema_type == "AVRO":

@@ -21,7 +21,8 @@ _FIRST: Final = (0,)
 class ProtobufCodec:
     """See `Codec`. Values are messages. In JSON, `@type` names one that could be taken for the file's first."""
 
-    def __init__(self, text: str, imports: Mapping[str, str], message: str | None) -> None:
+    def __init__(self, text: str, imports: Mapping[str, str], message: str | None, names: str = "schema") -> None:
+        self._names = names
         self._file = parse(text, imports, strict=False).file_descriptor()
         self._messages = dict(_messages(self._file))
         self._paths = {each.full_name: write_path(path) for path, each in self._messages.items()}
@@ -59,7 +60,7 @@ class ProtobufCodec:
     def decode_json(self, data: bytes) -> str:
         message, first = self.decode(data), self._class_at(_FIRST)
         try:
-            value, name = to_json(message), message.DESCRIPTOR.full_name
+            value, name = to_json(message, self._names), message.DESCRIPTOR.full_name
             if name != first.DESCRIPTOR.full_name and self._names_messages:
                 with suppress(Misfit):
                     from_json(value, first())

@@ -1,4 +1,4 @@
-"""Protobuf's JSON mapping, with the schema's field names and with the fields that have default values. No I/O.
+"""Protobuf's JSON mapping, with the fields that have default values. No I/O.
 
 protobuf's `json_format` fails on a whole message for one field without a JSON form, drops unknown fields, and reads
 some integers through a float. So it converts only the well-known types here. Bytes without a JSON form go under the key
@@ -50,20 +50,32 @@ _BELOW_NANOSECONDS: Final = re.compile(r"\.\d{9}0*[1-9]")
 _FAILURES: Final = (json_format.Error, DecodeError, ValueError, TypeError, ArithmeticError)
 
 
-def to_json(message: Any) -> Any:
+def to_json(message: Any, names: str = "schema") -> Any:
+    """Fields have the `names` of the "schema", their "json" names, or "both"."""
+    if names == "both":
+        return _merged(to_json(message, "json"), to_json(message, "schema"))
     form = _FORMS.get(message.DESCRIPTOR.full_name)
     if form is None:
-        return _show_fields(message)
+        return _show_fields(message, names)
     if not len(UnknownFieldSet(message)):
         if form == "any":
-            return _show_any(message)
+            return _show_any(message, names)
         if form == "wrapper":
-            return _show(message.DESCRIPTOR.fields[0], message.value)
+            return _show(message.DESCRIPTOR.fields[0], message.value, names)
         with suppress(*_FAILURES):
             value = json_format.MessageToDict(message)
             if from_json(value, type(message)()) == message:
                 return value
-    return _show_fields(message) if form == "text" else {_BYTES_KEY: _base64(message.SerializePartialToString())}
+    if form == "text":
+        return _show_fields(message, names)
+    return {_BYTES_KEY: _base64(message.SerializePartialToString())}
+
+
+def _merged(first: Any, second: Any) -> Any:
+    """Join two forms of a value. What is below a field with two names is not joined, so the size at most doubles."""
+    if isinstance(first, dict) and isinstance(second, dict):
+        return first | {name: _merged(first[name], each) if name in first else each for name, each in second.items()}
+    return list(map(_merged, first, second)) if isinstance(first, list) and isinstance(second, list) else first
 
 
 def from_json(value: Any, message: Any) -> Any:
@@ -89,19 +101,22 @@ def from_json(value: Any, message: Any) -> Any:
     return message
 
 
-def _show_fields(message: Any) -> dict[str, Any]:
+def _show_fields(message: Any, names: str) -> dict[str, Any]:
     fields = dict(message.ListFields())
     unset = [each for each in message.DESCRIPTOR.fields if not each.has_presence and each not in fields]
     content: dict[str, Any] = {}
     for field, value in (*fields.items(), *((each, _value_of(message, each)) for each in unset)):
-        name = f"[{field.full_name}]" if field.is_extension else field.name
+        name = f"[{field.full_name}]" if field.is_extension else field.json_name if names == "json" else field.name
         if _is_map(field):
             member = field.message_type.fields_by_name["value"]
             content[name] = {
-                json.dumps(key) if isinstance(key, int) else _text(key): _show(member, value[key]) for key in value
+                json.dumps(key) if isinstance(key, int) else _text(key): _show(member, value[key], names)
+                for key in value
             }
         else:
-            content[name] = [_show(field, each) for each in value] if _is_repeated(field) else _show(field, value)
+            content[name] = (
+                [_show(field, each, names) for each in value] if _is_repeated(field) else _show(field, value, names)
+            )
     if len(UnknownFieldSet(message)):
         rest = type(message).FromString(message.SerializePartialToString())
         for field in fields:
@@ -110,10 +125,10 @@ def _show_fields(message: Any) -> dict[str, Any]:
     return content
 
 
-def _show(field: Any, value: Any) -> Any:
+def _show(field: Any, value: Any, names: str) -> Any:
     match field.cpp_type:
         case Field.CPPTYPE_MESSAGE:
-            return to_json(value)
+            return to_json(value, names)
         case Field.CPPTYPE_ENUM if value in field.enum_type.values_by_number:
             return None if field.enum_type.full_name == _NULL else field.enum_type.values_by_number[value].name
         case Field.CPPTYPE_STRING:
@@ -127,14 +142,14 @@ def _show(field: Any, value: Any) -> Any:
     return value
 
 
-def _show_any(message: Any) -> dict[str, Any]:
+def _show_any(message: Any, names: str) -> dict[str, Any]:
     if not message.ListFields():
         return {}
     try:
         inner = _class_in(message).FromString(message.value)
     except (KeyError, DecodeError):
         return {TYPE_KEY: message.type_url, _BYTES_KEY: _base64(message.value)}
-    content = to_json(inner)
+    content = to_json(inner, names)
     return {TYPE_KEY: message.type_url, **({"value": content} if inner.DESCRIPTOR.full_name in _FORMS else content)}
 
 
@@ -171,11 +186,19 @@ def _read_fields(content: dict[str, Any], message: Any) -> None:
         if value is None and (_is_repeated(field) or not takes_null):
             continue
         if (other := given.setdefault((field.containing_oneof or field).full_name, name)) != name:
+            if _field_named(message.DESCRIPTOR, other) == field and _are_equal(content, other, name, message):
+                continue
             raise Misfit(f"only one of {other} and {name} can have a value")
         try:
             _read_field(value, message, field)
         except Misfit as error:
             raise error.below(name) from None
+
+
+def _are_equal(content: dict[str, Any], first: str, second: str, message: Any) -> bool:
+    """Return whether both names of a field have the same value, as `to_json` writes them."""
+    both = [from_json({name: content[name]}, type(message)()) for name in (first, second)]
+    return len({each.SerializePartialToString(deterministic=True) for each in both}) == 1
 
 
 def _field_named(descriptor: Any, name: str) -> Any:

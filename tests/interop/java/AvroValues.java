@@ -19,7 +19,7 @@ import org.apache.avro.generic.GenericRecord;
 import org.apache.avro.io.DecoderFactory;
 import org.apache.avro.io.EncoderFactory;
 
-/** Reads a list of {schema, data} with Apache Avro. Prints for each {value, data}: what it means, and its bytes again. */
+/** Reads a list of {schema, data} with Apache Avro. Prints for each its meaning, its bytes again, and Avro's JSON. */
 public final class AvroValues {
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final GenericData LOGICAL = new GenericData();
@@ -36,11 +36,16 @@ public final class AvroValues {
             var out = new ByteArrayOutputStream();
             new GenericDatumWriter<>(schema).write(value, EncoderFactory.get().directBinaryEncoder(out, null));
             String meaning = JSON.writeValueAsString(meaning(schema, value));
-            System.out.println(JSON.writeValueAsString(Map.of("value", meaning, "data", out.toByteArray())));
+            var text = new ByteArrayOutputStream();
+            var encoder = EncoderFactory.get().jsonEncoder(schema, text);
+            new GenericDatumWriter<>(schema).write(value, encoder);
+            encoder.flush();
+            var result = Map.of("value", meaning, "data", out.toByteArray(), "json", text.toByteArray());
+            System.out.println(JSON.writeValueAsString(result));
         }
     }
 
-    /** Logical types are Java's texts, and each branch of a union with a choice is named. */
+    /** Logical types are Java's texts, and a branch is named if it is an object or one of several. */
     private static Object meaning(Schema schema, Object value) {
         var conversion = LOGICAL.getConversionFor(schema.getLogicalType());
         if (conversion != null) {
@@ -51,7 +56,9 @@ public final class AvroValues {
         switch (schema.getType()) {
             case UNION:
                 Schema branch = schema.getTypes().get(GenericData.get().resolveUnion(schema, value));
-                boolean isNamed = value != null && schema.getTypes().size() > (schema.isNullable() ? 2 : 1);
+                boolean hasChoice = schema.getTypes().size() > (schema.isNullable() ? 2 : 1);
+                boolean isObject = value instanceof Map || value instanceof GenericRecord;
+                boolean isNamed = value != null && (hasChoice || isObject);
                 return isNamed ? Map.of(branch.getFullName(), meaning(branch, value)) : meaning(branch, value);
             case RECORD:
                 for (var field : schema.getFields()) {

@@ -115,6 +115,34 @@ def avro_case(seed, *, odd):
     return json.dumps(schema), [make() for _ in range(5)]
 
 
+def avro_case_of_maps(seed):
+    """Like `avro_case`, for nullable maps and records whose keys are the names of branches, and that have defaults."""
+    rng, names = Random(seed), (f"T{number}" for number in count())
+
+    def nested(depth):
+        if not depth:
+            return ["null", "long"], lambda: rng.choice([varint(0), varint(1) + varint(7)])
+        inner, make_inner = nested(depth - 1)
+        if rng.random() < 0.4:
+            name = next(names)
+            default = {"default": None} if isinstance(inner, list) else {}
+            schema = {"type": "record", "name": name, "fields": [{"name": name, "type": inner, **default}]}
+            make = make_inner
+        else:
+            schema = {"type": "map", "values": inner}
+
+            def make():
+                key = rng.choice([None, b"map", b"map", b"long", b"T0"])
+                return (b"" if key is None else varint(1) + sized(key) + make_inner()) + b"\0"
+
+        if rng.random() < 0.3:
+            return schema, make
+        return ["null", schema], lambda: varint(0) if rng.random() < 0.2 else varint(1) + make()
+
+    schema, make = nested(rng.randint(1, 4))
+    return json.dumps(schema), [make() for _ in range(10)]
+
+
 SCALARS = {
     **dict.fromkeys((Field.TYPE_INT32, Field.TYPE_SINT32), INTS),
     **dict.fromkeys((Field.TYPE_INT64, Field.TYPE_SFIXED64), LONGS),
