@@ -21,6 +21,13 @@ from client.schemas.format import LEVELS
     help="The level of subjects for which none is configured.  [default: BACKWARD]",
 )
 @click.option("--key-store", metavar="FILE", help="Serve HTTPS with the key and certificate in this PEM file.")
+@click.option(
+    "--allow-host",
+    "hosts",
+    multiple=True,
+    metavar="NAME",
+    help="Serve browsers also under this host name. May be repeated.",
+)
 @click.option("--allow-anonymous", is_flag=True, help="Ask for no login, although the cluster has users.")
 @click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
 @target_options
@@ -30,6 +37,7 @@ def registry(
     topic: str,
     compatibility: str,
     key_store: str | None,
+    hosts: tuple[str, ...],
     allow_anonymous: bool,
     descriptor: int | None,
     target: Target,
@@ -47,18 +55,21 @@ def registry(
     from node.registry.server import serve, tls_context
     from node.registry.settings import RegistrySettings
     from node.runtime.logs import set_up_logging
+    from node.runtime.processes import raise_open_file_limit
     from testkit.local.on_demand import listen
+    from tools.http.web_pages import WebPageGuard
 
     store = Store(key="--key-store", path=key_store)
     certificate = CertificateStores(key_store=store, trust_store=None) if key_store else None
-    settings = RegistrySettings(
-        target=target,
-        topic=topic,
-        compatibility=compatibility,
-        certificate=certificate,
-        allows_anonymous=allow_anonymous,
-    )
     with reporting_errors("the registry cannot start"):
+        settings = RegistrySettings(
+            target=target,
+            topic=topic,
+            compatibility=compatibility,
+            certificate=certificate,
+            guard=WebPageGuard(hosts, own_hosts=[host]),
+            allows_anonymous=allow_anonymous,
+        )
         settings.needs_login(host)
         if certificate:
             tls_context(certificate)
@@ -66,4 +77,5 @@ def registry(
     address = f"{f'[{host}]' if ':' in host else host}:{listener.getsockname()[1]}"
     click.echo(f"schema registry: {'https' if key_store else 'http'}://{address}")
     set_up_logging("registry")
+    raise_open_file_limit()
     failures.run(serve(listener, settings))

@@ -22,6 +22,20 @@ from tools.registry_target import RegistryTarget
     metavar="URL",
     help="Serve the web pages of this origin, such as https://app.example.com. May be repeated.",
 )
+@click.option(
+    "--allow-host",
+    "hosts",
+    multiple=True,
+    metavar="NAME",
+    help="Serve browsers also under this host name. May be repeated.",
+)
+@click.option(
+    "--protobuf-names",
+    type=click.Choice(["both", "json", "schema"]),
+    default="both",
+    show_default=True,
+    help="Whether a read names a Protobuf field orderId (json), order_id (schema), or in both ways.",
+)
 @click.option("--allow-anonymous", is_flag=True, help="Ask for no login, and use that of the client settings.")
 @click.option("--registry-logins", is_flag=True, help="Log in to an HTTPS registry as the caller, as to the cluster.")
 @click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
@@ -32,6 +46,8 @@ def rest_proxy(
     port: int,
     key_store: str | None,
     origins: tuple[str, ...],
+    hosts: tuple[str, ...],
+    protobuf_names: str,
     allow_anonymous: bool,
     registry_logins: bool,
     descriptor: int | None,
@@ -49,22 +65,26 @@ def rest_proxy(
     from cli import failures
     from cluster.config.tls import CertificateStores, Store
     from node.runtime.logs import set_up_logging
+    from node.runtime.processes import raise_open_file_limit
     from testkit.local.on_demand import listen
+    from tools.http.web_pages import WebPageGuard
     from tools.rest.server import certificate_of, serve
     from tools.rest.settings import RestSettings
 
     store = Store(key="--key-store", path=key_store)
-    settings = RestSettings(
-        registry=replace(registry, takes_cluster_login=registry_logins),
-        certificate=CertificateStores(key_store=store, trust_store=None) if key_store else None,
-        allowed_origins=frozenset(origins),
-        allows_anonymous=allow_anonymous,
-    )
     with reporting_errors("the REST proxy cannot start"):
+        settings = RestSettings(
+            registry=replace(registry, takes_cluster_login=registry_logins),
+            certificate=CertificateStores(key_store=store, trust_store=None) if key_store else None,
+            guard=WebPageGuard(hosts, origins, own_hosts=[host], origin_option="--allow-origin"),
+            protobuf_names=protobuf_names,
+            allows_anonymous=allow_anonymous,
+        )
         settings.check(host)
         certificate_of(settings)
         listener = listen(host, port, port) if descriptor is None else socket.socket(fileno=descriptor)
     address = f"{f'[{host}]' if ':' in host else host}:{listener.getsockname()[1]}"
     click.echo(f"REST proxy: {'https' if key_store else 'http'}://{address}")
     set_up_logging("rest-proxy")
+    raise_open_file_limit()
     failures.run(serve(listener, settings))

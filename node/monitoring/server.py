@@ -15,6 +15,7 @@ from cluster.config.node import NodeConfig
 from node.monitoring.channel import Channel
 from node.monitoring.endpoints import Endpoints, text_page
 from tools.http.protocol import EvictingHttpProtocol
+from tools.http.web_pages import WebPageGuard
 
 log = logging.getLogger(__name__)
 
@@ -22,7 +23,9 @@ log = logging.getLogger(__name__)
 _CONNECTIONS_MAX: Final = 256
 
 
-def serve_metrics(config: NodeConfig, channels: Mapping[str, Channel], directories: Mapping[int, str]) -> None:
+def serve_metrics(
+    config: NodeConfig, channels: Mapping[str, Channel], directories: Mapping[int, str], guard: WebPageGuard
+) -> None:
     """Serve the metrics port until the process is killed. Raises OSError if the port cannot be bound."""
     bind = config.metrics_bind
     assert bind is not None, "the monitor runs only on a node with a metrics port"
@@ -34,7 +37,7 @@ def serve_metrics(config: NodeConfig, channels: Mapping[str, Channel], directori
     # Anyone who reaches the port could otherwise fill the log with warnings about invalid requests.
     logging.getLogger("uvicorn").setLevel(logging.ERROR)
     settings = uvicorn.Config(
-        partial(_respond, Endpoints(config, channels, directories)),
+        partial(_respond, Endpoints(config, channels, directories), guard),
         interface="asgi3",
         lifespan="off",
         http=EvictingHttpProtocol,
@@ -53,11 +56,18 @@ def serve_metrics(config: NodeConfig, channels: Mapping[str, Channel], directori
 
 
 async def _respond(
-    endpoints: Endpoints, scope: Mapping[str, Any], _receive: object, send: Callable[[Any], Awaitable[None]]
+    endpoints: Endpoints,
+    guard: WebPageGuard,
+    scope: Mapping[str, Any],
+    _receive: object,
+    send: Callable[[Any], Awaitable[None]],
 ) -> None:
     """The ASGI application."""
     headers = [(b"allow", b"GET, HEAD"), (b"x-content-type-options", b"nosniff")]
-    if scope["method"] in ("GET", "HEAD"):
+    given = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
+    if (refusal := guard.refusal(scope["method"], given)) is not None:
+        page = text_page(HTTPStatus.FORBIDDEN, f"the metrics port {refusal}")
+    elif scope["method"] in ("GET", "HEAD"):
         page = await endpoints.get(scope["path"])
     else:
         page = text_page(HTTPStatus.METHOD_NOT_ALLOWED, "use GET")

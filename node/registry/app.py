@@ -18,13 +18,12 @@ from node.registry.logins import Logins
 from node.registry.parsing import SchemaCache
 from node.registry.routes import Action, BareText, Call, Route, find_route
 from node.registry.store import Store
-from tools.http.access import is_from_web_page
+from tools.http.web_pages import WebPageGuard
 
 log = logging.getLogger(__name__)
 
 _BODY_BYTES_MAX: Final = 4_000_000
 _BODY_TIMEOUT_S: Final = 30
-_LOGIN_TIMEOUT_S: Final = 10
 _PROCESSOR_TIME_S_MAX: Final = 5
 _MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 _BODY_TYPES: Final = (
@@ -41,10 +40,13 @@ _Receive = Callable[[], Awaitable[Mapping[str, Any]]]
 class App:
     """Must run in the main thread, where a timer's signal can interrupt a route."""
 
-    def __init__(self, store: Store, logins: Logins | None, *, is_on_loopback: bool) -> None:
+    def __init__(
+        self, store: Store, logins: Logins | None, guard: WebPageGuard | None = None, *, is_on_loopback: bool = False
+    ) -> None:
+        """`is_on_loopback` has no effect, as the guard holds on every address."""
         self._store = store
         self._logins = logins
-        self._is_on_loopback = is_on_loopback
+        self._guard = guard or WebPageGuard()
         self._cache = SchemaCache()
         signal.signal(signal.SIGVTALRM, _interrupt)
 
@@ -69,11 +71,11 @@ class App:
 
     async def _respond(self, scope: Mapping[str, Any], receive: _Receive) -> Any:
         headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
-        self._refuse_web_pages(headers)
+        if (refusal := self._guard.refusal(scope["method"], headers)) is not None:
+            raise RegistryError(Code.FORBIDDEN, f"The registry {refusal}")
         credentials = headers.get("authorization", "")
         if self._logins is not None:
-            async with asyncio.timeout(_LOGIN_TIMEOUT_S):
-                await self._logins.check(credentials)
+            await self._logins.check(credentials)
         # A subject may contain slashes, so the path is split before it is decoded.
         segments = [unquote(segment) for segment in scope["raw_path"].split(b"/") if segment]
         route, context, path = find_route("GET" if scope["method"] == "HEAD" else scope["method"], segments)
@@ -113,13 +115,6 @@ class App:
             if self._logins is not None:
                 await self._logins.check(credentials, *_needed_right(route, call))
             return await store.change(lambda state: _run(route, replace(call, state=state)), deadline)
-
-    def _refuse_web_pages(self, headers: Mapping[str, str]) -> None:
-        """Any page can make a browser send requests to a loopback address, also under a DNS name of its own."""
-        if is_from_web_page(headers, is_on_loopback=self._is_on_loopback):
-            raise RegistryError(
-                Code.FORBIDDEN, "The registry does not serve web pages: send the request from a program"
-            )
 
 
 def _needed_right(route: Route, call: Call) -> tuple[AclOperation, str | None]:

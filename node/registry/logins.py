@@ -1,6 +1,5 @@
 """Checks HTTP Basic credentials and rights by logging in to the cluster as that user. The registry keeps no users."""
 
-import asyncio
 import hmac
 import re
 import secrets
@@ -11,8 +10,9 @@ from cluster.security.acls import AclOperation
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from node.registry import subjects
 from node.registry.errors import Code, RegistryError
-from tools.http.logins import CONCURRENT_LOGINS_MAX, NO_LOGIN, REMEMBERED_MS, WRONG_LOGIN, log_in, read_basic
+from tools.http.logins import NO_LOGIN, REMEMBERED_MS, WRONG_LOGIN, LoginQueue, log_in, read_basic
 
+_LOGIN_TIMEOUT_S: Final = 10
 _REMEMBERED_MAX: Final = 10_000
 _TOPIC_CHARS_MAX: Final = 249
 
@@ -23,7 +23,7 @@ def guarding_topic(subject: str) -> str:
 
 
 class Logins:
-    """The methods raise RegistryError for a refusal, and KafkaError if the cluster cannot be asked."""
+    """The methods raise RegistryError for a refusal, and KafkaError or TimeoutError if the cluster cannot be asked."""
 
     def __init__(self, cluster: Cluster, own_topic: str) -> None:
         self._cluster = cluster
@@ -31,7 +31,7 @@ class Logins:
         self._key = secrets.token_bytes(32)
         #: The expiry time of each recent success, by the hash of the credentials and the right that was asked for.
         self._granted: dict[tuple[bytes, str | None, AclOperation | None], int] = {}
-        self._logins = asyncio.Semaphore(CONCURRENT_LOGINS_MAX)
+        self._logins: LoginQueue[dict[str, int]] = LoginQueue()
 
     async def check(self, header: str, operation: AclOperation | None = None, scope: str | None = None) -> None:
         """Check the Authorization header, and the right to do `operation` on `scope`.
@@ -47,8 +47,13 @@ class Logins:
         user, password = credentials
         rights = {} if topic is None or operation is None else {topic: operation}
         rights[self._own_topic] = AclOperation.WRITE
-        async with self._logins:
-            allowed = await self._authorized_operations(user, password, list(rights))
+        allowed = await self._logins.run(
+            lambda: self._authorized_operations(user, password, list(rights)),
+            key,
+            user,
+            is_known=(key[0], None, None) in self._granted,
+            timeout_s=_LOGIN_TIMEOUT_S,
+        )
         if operation is not None and not any(allowed.get(name, 0) >> right & 1 for name, right in rights.items()):
             needed = " or ".join(f"{right.name} on the topic {name}" for name, right in rights.items())
             raise RegistryError(Code.FORBIDDEN, f"User {user[:100]} is denied this operation, which needs {needed}")

@@ -7,7 +7,6 @@ import ssl
 from typing import Final
 
 from client.network.client import Cluster
-from cluster.config.addresses import is_loopback
 from cluster.config.tls import CertificateStores
 from cluster.errors import KafkaError
 from cluster.ids import Endpoint
@@ -39,7 +38,7 @@ async def serve(listener: socket.socket, settings: RegistrySettings) -> None:
     logins = Logins(cluster, settings.topic) if settings.needs_login(address.host) else None
     access = "requests need a login" if logins else "anyone who reaches the port may read and change all schemas"
     log.info("the schema registry listens on %s %s TLS: %s", address, "with" if certificate else "without", access)
-    app = App(store, logins, is_on_loopback=is_loopback(address.host))
+    app = App(store, logins, settings.guard)
     try:
         await serve_api(app, listener, certificate, lambda: _refresh(store))
     finally:

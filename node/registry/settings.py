@@ -1,10 +1,11 @@
 """The settings of one registry, and the rule for when its requests need a login."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from client.config import ClientConfig, client_config
 from cluster.config.tls import CertificateStores
 from tools.http.logins import needs_login
+from tools.http.web_pages import WebPageGuard
 from tools.target import Target
 
 
@@ -15,6 +16,7 @@ class RegistrySettings:
     compatibility: str = "BACKWARD"
     #: With a certificate the registry serves HTTPS.
     certificate: CertificateStores | None = None
+    guard: WebPageGuard = field(default_factory=WebPageGuard)
     allows_anonymous: bool = False
     #: How the user of these settings would set `allows_anonymous`.
     anonymous_option: str = "--allow-anonymous"

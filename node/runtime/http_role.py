@@ -1,5 +1,6 @@
-"""The settings that a node gives its schema registry and its REST proxy. `server` is the middle part of their keys."""
+"""The settings that a node gives its HTTP servers. `server` is the middle part of their keys."""
 
+import socket
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -12,6 +13,7 @@ from cluster.ids import Endpoint
 
 if TYPE_CHECKING:
     from client.config import ClientConfig
+    from tools.http.web_pages import WebPageGuard
     from tools.target import Target
 
 _TIMEOUT_MS: Final = 10_000
@@ -26,6 +28,20 @@ def target_of(config: NodeConfig, server: str) -> "Target":
     local = Endpoint("127.0.0.1", own.port) if own.host in ANY_ADDRESS else own
     return Target(
         bootstrap_servers=client.pop("bootstrap.servers", str(local)), timeout_ms=_TIMEOUT_MS, settings=client
+    )
+
+
+def guard_of(config: NodeConfig, bind: Endpoint, origins_key: str = "") -> "WebPageGuard":
+    """Browsers may use the node's own names, and the listed ones. Raises ConfigError."""
+    from tools.http.web_pages import WebPageGuard
+
+    key = "blumfeld.http.allowed.hosts"
+    return WebPageGuard(
+        config.properties.list(key),
+        config.properties.list(origins_key) if origins_key else (),
+        own_hosts=(bind.host, socket.gethostname(), *(each.advertised.host for each in config.listeners)),
+        host_option=key,
+        origin_option=origins_key,
     )
 
 

@@ -43,10 +43,10 @@ def prepare_to_fork() -> None:
     forking.
     """
     gc.freeze()
-    _raise_open_file_limit()
+    raise_open_file_limit()
 
 
-def _raise_open_file_limit() -> None:
+def raise_open_file_limit() -> None:
     """Raise the open-file limit to the maximum. The usual 1,024 exists only for programs that use `select`."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     # macOS reports an unlimited hard limit but rejects values above 10,240.

@@ -4,7 +4,7 @@ import logging
 
 from cluster.config.node import NodeConfig
 from cluster.config.values import ConfigError
-from node.runtime.http_role import certificate_of, check_uses_logins, target_of
+from node.runtime.http_role import certificate_of, check_uses_logins, guard_of, target_of
 from node.runtime.logs import set_up_logging
 from node.runtime.processes import EXIT_REFUSED
 
@@ -23,6 +23,7 @@ def run_registry(config: NodeConfig) -> int:
         settings = RegistrySettings(
             target=target_of(config, "registry"),
             certificate=certificate_of(config, "registry"),
+            guard=guard_of(config, config.registry_bind),
             anonymous_option="a separate `blumfeld registry --allow-anonymous`",
         )
         check_uses_logins(config, "registry", settings.client())

@@ -6,7 +6,7 @@ from cluster.config.addresses import ANY_ADDRESS
 from cluster.config.node import NodeConfig
 from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
-from node.runtime.http_role import certificate_of, check_uses_logins, target_of, uses_tls
+from node.runtime.http_role import certificate_of, check_uses_logins, guard_of, target_of, uses_tls
 from node.runtime.logs import set_up_logging
 from node.runtime.processes import EXIT_REFUSED
 
@@ -30,7 +30,8 @@ def run_rest_proxy(config: NodeConfig) -> int:
                 target=target_of(config, "rest"), url=url or _own_registry_url(config), takes_cluster_login=not url
             ),
             certificate=certificate_of(config, "rest"),
-            allowed_origins=frozenset(config.properties.list("blumfeld.rest.allowed.origins")),
+            guard=guard_of(config, config.rest_proxy_bind, "blumfeld.rest.allowed.origins"),
+            protobuf_names=config.properties.string("blumfeld.rest.protobuf.names") or "both",
             anonymous_option="a separate `blumfeld rest-proxy --allow-anonymous`",
         )
         check_uses_logins(config, "rest", settings.client())

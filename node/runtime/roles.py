@@ -29,6 +29,7 @@ from cluster.config.further_brokers import readiness_files
 from cluster.config.node import BoundListener, NodeConfig
 from cluster.config.store import URL_KEY
 from cluster.config.tls import CertificateStores
+from cluster.config.values import ConfigError
 from cluster.host.clock import SystemClock
 from cluster.host.disk import HostDisk
 from cluster.host.rng import SystemRng
@@ -204,11 +205,13 @@ def run_monitor(config: NodeConfig, channels: Mapping[str, Channel], directories
     """Serve this node's metrics port until the process is killed. Return an exit code if that is not possible."""
     # Imported after the fork, so that no other process loads the HTTP server and prometheus_client.
     from node.monitoring.server import serve_metrics
+    from node.runtime.http_role import guard_of
 
     set_up_logging(f"monitor-{config.node_id}", config)
+    assert config.metrics_bind is not None, "the monitor runs only on a node with a metrics port"
     try:
-        serve_metrics(config, channels, directories)
-    except OSError as error:
+        serve_metrics(config, channels, directories, guard_of(config, config.metrics_bind))
+    except (ConfigError, OSError) as error:
         log.error("blumfeld.metrics.listener=%s cannot be served: %s", config.metrics_bind, error)
     return EXIT_REFUSED
 

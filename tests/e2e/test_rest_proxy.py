@@ -1,6 +1,7 @@
 """The REST proxy produces and consumes for real clusters, and loses no record silently."""
 
 import base64
+import gzip
 import json
 import os
 import re
@@ -13,7 +14,7 @@ import time
 import uuid
 from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
-from itertools import count, islice
+from itertools import count, groupby, islice
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -218,6 +219,7 @@ def test_wrong_requests_get_the_codes_of_confluent(proxy):
     assert proxy.post(topic, one, "xml").status_code == 415
     assert proxy.code("POST", f"/topics/{topic}/records", content=b"{") == 400
     assert proxy.code("POST", f"/topics/{topic}/records", content=b" " * 5 * 2**20) == 413
+    assert proxy.post(topic, [{"value": "no base64!"}], "binary").json()["error_code"] == 400
     assert proxy.code("GET", f"/topics/{topic}/partitions/1") == 40402
     assert proxy.code("POST", "/consumers/codes", {"name": "one"}) == 40902
     assert proxy.code("POST", "/consumers/codes", {"auto.offset.reset": "soon"}) == 42204
@@ -225,6 +227,132 @@ def test_wrong_requests_get_the_codes_of_confluent(proxy):
     assert proxy.code("GET", f"{uri}/records") == 40903
     assert proxy.code("GET", f"{uri}/records", headers={"accept": "application/vnd.kafka.avro.v2+json"}) == 40601
     assert proxy.code("PUT", "/topics") == 405
+
+
+ONE = {"records": [{"value": 1}]}
+AT = {"topic": "refusing", "partition": 0}
+
+
+@pytest.mark.parametrize(
+    ("path", "body"),
+    [
+        ("/topics/refusing", {**ONE, "key": "k"}),
+        ("/topics/refusing", {**ONE, "partition": 0}),
+        ("/topics/refusing", {**ONE, "value_schema": '"int"'}),
+        ("/topics/refusing", {"records": [{"value": 1, "headers": [{"key": "h", "vaule": "MQ=="}]}]}),
+        ("/topics/refusing?key=k", ONE),
+        ("/topics/refusing/partitions/0", {"records": [{"value": 1, "partition": 1}]}),
+        ("/topics/refusing/records?kye=k", 1),
+        ("/topics/refusing/records?headers=a:b", 1),
+        ("V3", {"value": {"id": 2}}),
+        ("V3", {"value": {"type": "JSON"}}),
+        ("V3", {"value": {"type": "JSON", "data": 1, "dta": 1}}),
+        ("V3", {"value": {"type": "JSON", "data": 1, "schema_id": 1}}),
+        ("V3", {"value": {"type": "AVRO", "data": 1, "schema": '"int"', "schema_version": 1}}),
+        ("/consumers/refusing", {"auto.commit.enabled": "false"}),
+        ("I/subscription", {"topics": ["refusing"], "pattern": "a.*"}),
+        ("I/assignments", {"partition": [AT]}),
+        ("I/assignments", {"partitions": [{**AT, "offset": 1}]}),
+        ("I/offsets", {"offset": [{**AT, "offset": 1}]}),
+        ("I/positions", {"offsets": [], "timestamp": []}),
+        ("I/positions/end", {"topics": ["refusing"]}),
+    ],
+    ids=str,
+)
+def test_what_the_proxy_does_not_understand_is_refused(proxy, path, body):
+    if "refusing" not in proxy.call("GET", "/topics"):
+        blumfeld("topic", "create", "refusing", "-p", "2", "--dir", str(proxy.directory))
+    if path == "V3":
+        path = f"{proxy.call('GET', '/v3/clusters')['data'][0]['topics']['related']}/refusing/records"
+    elif path.startswith("I"):
+        path = proxy.instance("refusing") + path[1:]
+    assert proxy.code("POST", path, body) // 100 == 422
+    assert proxy.stored("refusing") == []
+
+
+def test_a_body_is_not_stored_compressed_and_a_key_is_not_repaired(proxy):
+    path, text = f"/topics/{proxy.topic()}/records", {"content-type": "text/plain"}
+    assert proxy.code("POST", path, content=gzip.compress(b"a"), headers=text | {"content-encoding": "gzip"}) == 415
+    assert proxy.code("POST", f"{path}?key=%FF", 1) == 400
+    proxy.call("POST", f"{path}?token=of-the-sender", 1)
+
+
+def test_a_schema_must_be_one_of_the_topics_subject(proxy):
+    topic, other, one = proxy.topic(), proxy.topic(), [{"value": 1}]
+    own_id = proxy.post(topic, one, "avro", value_schema='"long"').json()["value_schema_id"]
+    other_id = proxy.post(other, one, "avro", value_schema='"int"').json()["value_schema_id"]
+    for format_name, fields in [
+        ("avro", {"value_schema": '"int"'}),
+        ("avro", {"value_schema_id": other_id}),
+        ("avro", {"value_schema_id": own_id, "value_schema": '"int"'}),
+        ("jsonschema", {"value_schema_id": own_id}),
+    ]:
+        assert proxy.post(topic, one, format_name, **fields).json()["error_code"] == 42207, fields
+    assert proxy.post(topic, one, "avro", value_schema_id=own_id, value_schema='"long"').status_code == 200
+
+
+def test_protobuf_fields_have_both_names(proxy):
+    topic, schema = proxy.topic(), 'syntax = "proto3"; message Order { int32 order_id = 1; }'
+    assert proxy.post(topic, [{"value": {"orderId": 7}}], "protobuf", value_schema=schema).status_code == 200
+    assert proxy.stored(topic, format="protobuf")[0]["value"] == {"orderId": 7, "order_id": 7}
+
+
+def test_a_chunk_of_fluent_bit_is_taken_and_records_without_keys_are_spread(proxy):
+    topic = proxy.topic("-p", "6")
+    line = {"value": {"@timestamp": 1767225600.123456, "log": "x" * 40}}
+    assert len(proxy.post(topic, [line] * 50_000).json()["offsets"]) == 50_000
+    offsets = proxy.post(topic, [{"value": "x" * 200}] * 700).json()["offsets"]
+    assert max(len(list(run)) for _, run in groupby(each["partition"] for each in offsets)) < 100
+
+
+def test_v3_describes_topics_partitions_and_replicas_by_its_links(proxy):
+    name = proxy.topic("-p", "2")
+    (cluster,) = proxy.call("GET", "/v3/clusters")["data"]
+    (topic,) = (each for each in proxy.call("GET", cluster["topics"]["related"])["data"] if each["topic_name"] == name)
+    assert (topic["partitions_count"], topic["replication_factor"], topic["is_internal"]) == (2, 1, False)
+    partition = proxy.call("GET", topic["partitions"]["related"])["data"][1]
+    leader = proxy.call("GET", partition["leader"]["related"])
+    assert (leader["partition_id"], leader["broker_id"], leader["is_leader"]) == (1, 1, True)
+    assert proxy.call("GET", partition["replicas"]["related"])["data"] == [leader]
+    for each in (cluster, topic, partition, leader):
+        assert proxy.call("GET", each["metadata"]["self"]) == each
+    assert proxy.code("GET", "/v3/clusters/other/topics") == 404
+
+
+def test_addresses_and_events_suit_a_reverse_proxy(proxy):
+    headers = {"host": "app.test", "x-forwarded-proto": "https", "x-forwarded-prefix": "/kafka/"}
+    created = proxy.call("POST", "/consumers/behind", {"name": "a"}, headers=headers)
+    assert created["base_uri"] == "https://app.test/kafka/consumers/behind/instances/a"
+    with proxy.http.stream("GET", f"/topics/{proxy.topic()}/events") as response:
+        assert response.headers["x-accel-buffering"] == "no"
+
+
+def test_an_instance_seeks_by_time_and_in_all_partitions(proxy):
+    topic = proxy.topic()
+    for second in range(3):
+        proxy.write(topic, [second], timestamp=1000 * second)
+    uri, partition = assigned(proxy, topic), {"topic": topic, "partition": 0}
+    proxy.call("POST", f"{uri}/positions", {"timestamps": [{**partition, "timestamp": "1970-01-01T00:00:01Z"}]})
+    assert proxy.read(uri, max_bytes=0) == [1, 2]
+    proxy.call("POST", f"{uri}/positions/beginning", {"partitions": []})
+    assert proxy.read(uri, count=1) == [0]
+    proxy.call("POST", f"{uri}/positions", {"timestamps": [{**partition, "timestamp": "2200-01-01T00:00:00Z"}]})
+    proxy.write(topic, [3])
+    assert proxy.read(uri) == [3]
+
+
+def test_readers_of_compressed_records_cost_bounded_memory(proxy):
+    topic = proxy.topic()
+    with Producer(bootstrap_servers=load(proxy.directory).bootstrap_servers, compression_type="zstd") as producer:
+        for _ in range(400):
+            producer.send(topic, bytes(500_000))
+    assert proxy.call("GET", f"/topics/{topic}/partitions/0/offsets")["end_offset"] == 400
+    before = resident_bytes(server_pid(proxy.directory))
+    uris = [assigned(proxy, topic, format="binary") for _ in range(5)]
+    assert all(proxy.read(uri, count=1) for uri in uris)
+    assert resident_bytes(server_pid(proxy.directory)) - before < 60 * 2**20
+    for uri in uris:
+        proxy.call("DELETE", uri)
 
 
 def test_the_cluster_and_all_routes_are_described(proxy):
@@ -323,7 +451,7 @@ def test_a_commit_leaves_out_the_records_of_a_read_for_which_it_has_waited(proxy
         committing.request("POST", f"{urlsplit(uri).path}/offsets")
         proxy.call("GET", "/brokers")
         proxy.write(topic, ["not handled"])
-        assert committing.getresponse().status == 204
+        assert committing.getresponse().status == 200
     assert proxy.committed(uri, topic) == [1]
 
 
@@ -442,6 +570,7 @@ def test_a_stream_that_is_not_read_costs_bounded_memory(proxy):
     [
         {"origin": "https://other.example"},
         {"sec-fetch-site": "cross-site"},
+        {"referer": "http://other.example/", "user-agent": "Mozilla/5.0"},
         {"host": "rebound.example:80", "user-agent": "Mozilla/5.0"},
     ],
     ids=str,

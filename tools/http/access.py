@@ -1,17 +1,17 @@
-"""Decides which requests our HTTP servers serve. No I/O.
+"""Decides which requests the console and the fault proxy serve. No I/O.
 
 Any web page can make a browser send requests to a loopback address, directly or through a DNS name that it points there
 (DNS rebinding). So the Host header must be one of ours, and API requests must come from our own page.
 """
 
 import hmac
-import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from cluster.config.addresses import is_loopback
+from tools.http.web_pages import is_ip_address
 
 READ_ONLY_REFUSAL: Final = (
     "this console is read-only for this cluster -> start it without --read-only, or without its --read-only-cluster"
@@ -69,19 +69,4 @@ class AccessPolicy:
         if not name or "@" in header or "/" in header:
             return False
         # An IP address cannot be rebound, and with a token the console may listen on any of them.
-        return is_loopback(name) or name in self.hosts or (self.token is not None and _is_ip_address(name))
-
-
-def is_from_web_page(headers: Mapping[str, str], *, is_on_loopback: bool) -> bool:
-    """Return whether a web page has sent the request, for a server that has no page of its own."""
-    host = headers.get("host", "").rpartition(":")[0].strip("[]")
-    is_rebound = is_on_loopback and "Mozilla" in headers.get("user-agent", "") and not is_loopback(host)
-    return "origin" in headers or is_rebound
-
-
-def _is_ip_address(host: str) -> bool:
-    try:
-        ipaddress.ip_address(host)
-    except ValueError:
-        return False
-    return True
+        return is_loopback(name) or name in self.hosts or (self.token is not None and is_ip_address(name))

@@ -1,8 +1,11 @@
 """HTTP Basic logins for the schema registry and the REST proxy, which keep no users and ask the cluster instead."""
 
+import asyncio
 import base64
+from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import replace
-from typing import Final, NamedTuple
+from typing import Final, Generic, NamedTuple, TypeVar
+from weakref import WeakValueDictionary
 
 from client.config import ClientConfig
 from client.errors import AuthenticationError
@@ -10,6 +13,7 @@ from client.network.client import Cluster
 from cluster.config.addresses import is_loopback
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
+from cluster.tasks.await_shared import await_shared
 from cluster.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 #: A changed password or a removed right takes effect after this time.
@@ -19,11 +23,43 @@ NO_LOGIN: Final = "Unauthorized: log in as a user of the cluster, with HTTP Basi
 WRONG_LOGIN: Final = "Unauthorized: the cluster has no user with this name and password"
 _MECHANISMS: Final = ("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN")
 
+ResultT = TypeVar("ResultT")
+
 
 class Login(NamedTuple):
     #: The SASL mechanism with which the cluster has accepted the password.
     mechanism: str
     response: MetadataResponse
+
+
+class LoginQueue(Generic[ResultT]):
+    """Limits the checks of passwords that run at once, so that no sender delays the checks of other users.
+
+    Equal requests share one check, a user has one check at a time, and the check of a password that has been accepted
+    before never waits for the others.
+    """
+
+    def __init__(self) -> None:
+        self._checks: dict[Hashable, asyncio.Task[ResultT]] = {}
+        self._users: WeakValueDictionary[tuple[str, bool], asyncio.Lock] = WeakValueDictionary()
+        self._places = {is_known: asyncio.Semaphore(CONCURRENT_LOGINS_MAX) for is_known in (False, True)}
+
+    async def run(
+        self, check: Callable[[], Awaitable[ResultT]], key: Hashable, user: str, *, is_known: bool, timeout_s: float
+    ) -> ResultT:
+        """`key` identifies equal requests. Raises TimeoutError, and what `check` raises."""
+
+        async def in_turn() -> ResultT:
+            turn = self._users.setdefault((user, is_known), asyncio.Lock())
+            try:
+                async with asyncio.timeout(timeout_s), turn, self._places[is_known]:
+                    return await check()
+            finally:
+                del self._checks[key]
+
+        if key not in self._checks:
+            self._checks[key] = asyncio.create_task(in_turn(), name="check of a password")
+        return await await_shared(self._checks[key])
 
 
 def needs_login(client: ClientConfig, host: str, *, has_certificate: bool, server: str, instead: str) -> bool:

@@ -9,6 +9,8 @@ from typing import Final
 
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
+from tools.http.send_queue import SendQueue
+
 _ARRIVALS: Final = count()
 
 
@@ -17,12 +19,13 @@ class EvictingHttpProtocol(H11Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         self._arrival = next(_ARRIVALS)
+        self.send_queue = SendQueue(transport)
         if self.limit_concurrency is not None and len(self.connections) + 1 >= self.limit_concurrency:
             waiting = [each for each in self.connections if isinstance(each, EvictingHttpProtocol) and each._is_waiting]
             if waiting:
                 oldest = min(waiting, key=lambda each: each._arrival)
                 self.connections.discard(oldest)
-                oldest.transport.abort()
+                oldest.send_queue.abort()
         super().connection_made(transport)
 
     @property

@@ -20,14 +20,14 @@ CONNECTIONS_MAX: Final = 512
 
 
 class _Protocol(EvictingHttpProtocol):
-    """Gives each request its connection as `scope["state"]["transport"]`."""
+    """Gives each request its connection as `scope["state"]["send_queue"]`."""
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         # A response is written in two parts, and the second must not wait for the client to acknowledge the first.
         with suppress(OSError):
             transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.app_state = {"transport": transport}
         super().connection_made(transport)
+        self.app_state = {"send_queue": self.send_queue}
 
 
 def listen_and_run(bind: Endpoint, serve: Callable[[socket.socket], Coroutine[Any, Any, None]]) -> None:

@@ -2,22 +2,26 @@
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import nullcontext
 from typing import Any, Final
 from urllib.parse import unquote
 
-from tools.http.access import is_from_web_page
 from tools.rest import json_text, openapi
 from tools.rest.call import RESPONDED, Call
 from tools.rest.callers import Callers
 from tools.rest.errors import Code, RestError, as_rest_error
-from tools.rest.exchange import BodyBudget, Exchange, Receive, Send
+from tools.rest.exchange import Exchange, Receive, Send, body_budget
+from tools.rest.fields import check_spelling
 from tools.rest.formats import V2_MEDIA_TYPE
 from tools.rest.instances import Instances
 from tools.rest.routes import find_route
 from tools.rest.settings import RestSettings
+from tools.rest.shares import Shares
 
 _IDLE_CHECK_S: Final = 5.0
 _STOP_S: Final = 2.0
+#: The requests of logged-in users that are in progress. With its reserve, this is below the limit of connections.
+_REQUESTS_MAX: Final = 400
 _PREFLIGHT_HEADERS: Final = [
     (b"access-control-allow-methods", b"GET, POST, DELETE"),
     (b"access-control-allow-headers", b"authorization, content-type, accept, last-event-id"),
@@ -26,12 +30,12 @@ _PREFLIGHT_HEADERS: Final = [
 
 
 class App:
-    def __init__(self, settings: RestSettings, *, needs_login: bool, is_on_loopback: bool) -> None:
-        self._origins = settings.allowed_origins
-        self._is_on_loopback = is_on_loopback
+    def __init__(self, settings: RestSettings, *, needs_login: bool) -> None:
+        self._guard = settings.guard
         self._callers = Callers(settings, needs_login=needs_login)
         self._instances = Instances()
-        self._budget = BodyBudget()
+        self._budget = body_budget()
+        self._shares = Shares(_REQUESTS_MAX, f"{_REQUESTS_MAX} requests are in progress -> try again later")
         self._requests: set[asyncio.Task[Any]] = set()
 
     async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
@@ -62,7 +66,7 @@ class App:
             self._requests.remove(task)
 
     async def _serve(self, exchange: Exchange, segments: list[str]) -> None:
-        if self._admit_web_page(exchange) and exchange.method == "OPTIONS":
+        if self._admit_web_page(exchange, segments) and exchange.method == "OPTIONS":
             exchange.response_headers += _PREFLIGHT_HEADERS
             await exchange.respond(204)
         elif exchange.method == "GET" and segments in ([], ["openapi.json"]):
@@ -71,28 +75,31 @@ class App:
         else:
             route, path = find_route(exchange.method, segments)
             caller = await self._callers.find(exchange.headers.get("authorization", ""))
-            with caller.in_use():
+            exchange.user = caller.user
+            # Confluent's proxy ignores unknown parameters on its routes.
+            if route.query and "instance" not in path:
+                check_spelling((name for name, _ in exchange.parameters), route.query.split())
+            with self._shares.one_for(caller.user) if caller.user else nullcontext(), caller.in_use():
                 result = await route.handle(Call(exchange, path, caller, self._callers, self._instances))
             if result is None:
                 await exchange.respond(204)
             elif result is not RESPONDED:
                 await _respond(exchange, 200, result)
 
-    def _admit_web_page(self, exchange: Exchange) -> bool:
+    def _admit_web_page(self, exchange: Exchange, segments: list[str]) -> bool:
         """Return whether a page of an allowed origin has sent the request. Raises RestError for any other page."""
         headers = exchange.headers
-        if (origin := headers.get("origin")) in self._origins:
+        if (origin := headers.get("origin")) in self._guard.origins:
             exchange.response_headers += [
                 (b"access-control-allow-origin", str(origin).encode()),
                 (b"access-control-allow-credentials", b"true"),
                 (b"vary", b"origin"),
             ]
             return True
-        # A page can send a GET without an origin, and reading moves an instance on.
-        is_foreign = headers.get("sec-fetch-site") in ("cross-site", "same-site")
-        if is_foreign or is_from_web_page(headers, is_on_loopback=self._is_on_loopback):
-            cure = "send the request from a program, or list the page's origin with --allow-origin"
-            raise RestError(Code.FORBIDDEN, f"the REST proxy does not serve this web page -> {cure}")
+        # A read moves an instance on.
+        refusal = self._guard.refusal(exchange.method, headers, changes_state=segments[:1] == ["consumers"])
+        if refusal is not None:
+            raise RestError(Code.FORBIDDEN, f"the REST proxy {refusal}")
         return False
 
     async def close_idle(self) -> None:
@@ -112,5 +119,5 @@ class App:
 
 
 async def _respond(exchange: Exchange, status: int, result: object) -> None:
-    accepts_plain = exchange.headers.get("accept", "").startswith("application/json")
-    await exchange.respond(status, json_text.dump(result), "application/json" if accepts_plain else V2_MEDIA_TYPE)
+    is_plain = exchange.is_v3 or exchange.headers.get("accept", "").startswith("application/json")
+    await exchange.respond(status, json_text.dump(result), "application/json" if is_plain else V2_MEDIA_TYPE)

@@ -45,8 +45,11 @@ class Call(NamedTuple):
     async def partition(self) -> TopicPartition:
         return existing_partition(await self.topic(), self.partition_number())
 
-    async def arguments(self) -> Arguments:
-        return Arguments(await self.exchange.json())
+    async def cluster_id(self) -> str:
+        """Return the id in the path, after checking it."""
+        if self.path["cluster"] != (cluster_id := await self.caller.limits.cluster_id()):
+            raise RestError(Code.NOT_FOUND, f"the id of this cluster is {cluster_id}")
+        return self.path["cluster"]
 
 
 def existing_partition(topic: TopicMetadata, number: int) -> TopicPartition:

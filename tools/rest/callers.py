@@ -10,12 +10,12 @@ from dataclasses import replace
 from typing import Final
 
 from client.admin.admin import Admin
-from client.config import Setting, client_config, consumer_config, producer_config
+from client.config import Setting, client_config, producer_config
 from client.consumer.consumer import Consumer
 from client.network.client import Cluster
 from client.producer.producer import Producer
 from cluster.wire.messages.metadata import MetadataRequest
-from tools.http.logins import CONCURRENT_LOGINS_MAX, NO_LOGIN, REMEMBERED_MS, WRONG_LOGIN, log_in, read_basic
+from tools.http.logins import NO_LOGIN, REMEMBERED_MS, WRONG_LOGIN, LoginQueue, log_in, read_basic
 from tools.registry_target import RegistryTarget
 from tools.rest.errors import Code, RestError
 from tools.rest.schemas import Schemas
@@ -31,26 +31,27 @@ LOGIN_TIMEOUT_S: Final = 30
 class Caller:
     """The clients of one login. `user` is "" on a proxy without logins."""
 
-    def __init__(self, user: str, registry: RegistryTarget) -> None:
+    def __init__(self, user: str, registry: RegistryTarget, protobuf_names: str) -> None:
         self.user = user
         self._target = target = registry.target
         cluster = Cluster(client_config(admin_settings(target)))
         self.admin = Admin(cluster=cluster)
         settings = producer_settings(target)
         self.producer: Producer = Producer(settings)
+        #: Whether the proxy chooses the partitions of records without a key, which the client settings may take over.
+        self.spreads_records = target.settings.keys().isdisjoint(("partitioner", "batch.size"))
         self.limits = TopicLimitsCache(cluster, producer_config(settings).max_request_size)
-        self.schemas = Schemas(registry)
+        self.schemas = Schemas(registry, protobuf_names)
         #: When the cluster has last accepted the password, and when the last request ended.
         self.checked_s = self.used_s = time.monotonic()
         self.requests = 0
 
-    def new_consumer(self, settings: dict[str, Setting], cluster: Cluster | None = None) -> Consumer:
-        """Raises ConfigError."""
-        return Consumer(consumer_settings(self._target) | settings, cluster=cluster)
+    def consumer_settings(self, own: dict[str, Setting]) -> dict[str, Setting]:
+        return consumer_settings(self._target) | own
 
-    def new_cluster(self) -> Cluster:
-        """Return the connections and the metadata for one consumer, which closes them."""
-        return Cluster(consumer_config(consumer_settings(self._target)))
+    def new_consumer(self, settings: dict[str, Setting]) -> Consumer:
+        """Raises ConfigError."""
+        return Consumer(self.consumer_settings(settings))
 
     @contextmanager
     def in_use(self) -> Iterator[None]:
@@ -70,22 +71,29 @@ class Callers:
         self._settings = settings
         self._needs_login = needs_login
         self._key = secrets.token_bytes(32)
-        #: By the hash of the Authorization header.
+        #: By the hash of the user and the password.
         self._callers: dict[bytes, Caller] = {}
-        self._logins = asyncio.Semaphore(CONCURRENT_LOGINS_MAX)
+        self._logins: LoginQueue[None] = LoginQueue()
 
     async def find(self, authorization: str) -> Caller:
         """Return the caller with this Authorization header. Raises RestError and KafkaError."""
         if not self._needs_login:
-            return self._callers.get(b"") or self._callers.setdefault(b"", Caller("", self._settings.registry))
-        key = hmac.digest(self._key, authorization.encode(), "sha256")
-        if not self._is_checked(key):
-            if (credentials := read_basic(authorization)) is None:
-                raise RestError(Code.NOT_LOGGED_IN, NO_LOGIN)
+            if not self._callers:
+                self._callers[b""] = Caller("", self._settings.registry, self._settings.protobuf_names)
+            return self._callers[b""]
+        if (credentials := read_basic(authorization)) is None:
+            raise RestError(Code.NOT_LOGGED_IN, NO_LOGIN)
+        key = hmac.digest(self._key, ":".join(credentials).encode(), "sha256")
+        # A caller without a request in progress may be closed between its check and this task's next turn.
+        while not self._is_checked(key):
             try:
-                async with asyncio.timeout(LOGIN_TIMEOUT_S), self._logins:
-                    if not self._is_checked(key):
-                        await self._log_in(key, *credentials)
+                await self._logins.run(
+                    lambda: self._log_in(key, *credentials),
+                    key,
+                    credentials[0],
+                    is_known=key in self._callers,
+                    timeout_s=LOGIN_TIMEOUT_S,
+                )
             except TimeoutError:
                 message = f"the cluster has not checked the password within {LOGIN_TIMEOUT_S} s -> try again later"
                 raise RestError(Code.KAFKA_RETRIABLE, message) from None
@@ -107,7 +115,8 @@ class Callers:
             registry = self._settings.registry
             own = {"sasl.mechanism": login.mechanism, "sasl.username": user, "sasl.password": password}
             settings = registry.target.settings | own | {"sasl.jaas.config": ""}
-            self._callers[key] = Caller(user, replace(registry, target=replace(registry.target, settings=settings)))
+            registry = replace(registry, target=replace(registry.target, settings=settings))
+            self._callers[key] = Caller(user, registry, self._settings.protobuf_names)
         self._callers[key].checked_s = time.monotonic()
 
     async def close_idle(self, idle_s: float = IDLE_S) -> None:

@@ -1,14 +1,16 @@
 """The routes of consumer instances, as in Confluent's v2."""
 
 import uuid
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import wraps
 from typing import Any, Final
 from urllib.parse import quote
 
 from client.arguments import INT64_MAX
-from client.config import Setting
+from client.config import Setting, consumer_config
+from client.consumer.consumer import Consumer
+from client.network.client import Cluster
 from client.offsets import OffsetAndMetadata
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
@@ -18,9 +20,11 @@ from cluster.metadata.topic_names import check_topic_name
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.rest.call import RESPONDED, Call, Json, existing_partition
 from tools.rest.errors import Code, RestError
-from tools.rest.formats import FORMATS, formats_in, media_type
-from tools.rest.instances import Instance, InstanceKey
-from tools.rest.reads import TIMEOUT_MS, TIMEOUT_MS_MAX, passes_undecodable, send_records, timeout_s_of
+from tools.rest.fields import check_fields, objects_of
+from tools.rest.formats import FORMATS, formats_in, from_instant, media_type
+from tools.rest.instance import Instance
+from tools.rest.instances import InstanceKey
+from tools.rest.reads import TIMEOUT_MS, TIMEOUT_MS_MAX, passes_undecodable, sender_of, signed_parameter, timeout_s_of
 from tools.rest.rendering import Rendering
 
 #: How long a request without a timeout of its own waits for the group's first assignment.
@@ -33,6 +37,19 @@ _PATTERN_CHARS_MAX: Final = 1000
 _RESET_POLICIES: Final = {"smallest": "earliest", "largest": "latest"}
 _CONSUMER_SETTINGS: Final = ("auto.offset.reset", "fetch.min.bytes", "isolation.level")
 _AUTOMATIC_COMMITS: Final = ("auto.commit.enable", "enable.auto.commit")
+_SETTINGS: Final = (
+    "name",
+    "id",
+    "format",
+    "key.format",
+    "consumer.request.timeout.ms",
+    *_CONSUMER_SETTINGS,
+    *_AUTOMATIC_COMMITS,
+    # Karapace's callers send this. It changes no data, and is ignored.
+    "topic.metadata.refresh.interval.ms",
+)
+_ALIASES: Final = {"requestWaitMs": "consumer.request.timeout.ms", "responseMinBytes": "fetch.min.bytes"}
+_PARTITION_FIELDS: Final = ("topic", "partition")
 
 
 def _key(call: Call, name: str | None = None) -> InstanceKey:
@@ -49,9 +66,10 @@ def _on_instance(handle: Callable[[Call, Instance], Awaitable[Any]]) -> Callable
 
 
 async def create_instance(call: Call) -> Json:
-    fields = await call.exchange.json()
+    fields = {_ALIASES.get(name, name): _as_text(value) for name, value in (await call.exchange.json()).items()}
     try:
-        given = Arguments({name: _as_text(value) for name, value in fields.items()})
+        check_fields(fields, _SETTINGS, "an instance")
+        given = Arguments(fields)
         key = _key(call, given.text("name", given.text("id", f"rest-consumer-{uuid.uuid4()}")))
         if max(len(key.group), len(key.name)) > _NAME_CHARS_MAX or key.name in (".", ".."):
             raise BadRequest(f"the names of the group and the instance may have {_NAME_CHARS_MAX} characters")
@@ -65,13 +83,17 @@ async def create_instance(call: Call) -> Json:
             settings["auto.offset.reset"] = _RESET_POLICIES.get(policy := given.text("auto.offset.reset"), policy)
         if settings.get("fetch.min.bytes") == "-1":
             del settings["fetch.min.bytes"]
-        call.instances.check_new(key)
-        cluster = call.caller.new_cluster()
-        consumer = call.caller.new_consumer(settings | {"group.id": key.group}, cluster)
+        settings = call.caller.consumer_settings(settings | {"group.id": key.group})
+        config = consumer_config(settings)
     except (BadRequest, ConfigError) as error:
         raise RestError(Code.INVALID_CONSUMER_SETTING, str(error)) from None
-    instance = Instance(consumer, cluster, rendering, commits_automatically=is_automatic, timeout_ms=timeout_ms)
-    call.instances.add(key, instance)
+
+    def create() -> Instance:
+        cluster = Cluster(config)
+        consumer: Consumer = Consumer(settings, cluster=cluster)
+        return Instance(consumer, cluster, config, rendering, commits_automatically=is_automatic, timeout_ms=timeout_ms)
+
+    call.instances.add(key, create)
     path = f"/consumers/{quote(key.group, safe='')}/instances/{quote(key.name, safe='')}"
     return {"instance_id": key.name, "base_uri": call.exchange.base_url + path}
 
@@ -90,6 +112,7 @@ async def delete_instance(call: Call, instance: Instance) -> None:
 @_on_instance
 async def subscribe(call: Call, instance: Instance) -> None:
     fields = await call.exchange.json()
+    check_fields(fields, ("topics", "topic_pattern"), "a subscription")
     topics, arguments = fields.get("topics"), Arguments(fields)
     if arguments.has("topic_pattern") and not topics:
         await instance.subscribe(_pattern(arguments.text("topic_pattern")), call.caller.admin)
@@ -122,7 +145,7 @@ async def unsubscribe(call: Call, instance: Instance) -> None:
 
 @_on_instance
 async def assign(call: Call, instance: Instance) -> None:
-    await instance.assign(await _existing(call, (await call.arguments()).objects("partitions")))
+    await instance.assign(await _listed_partitions(call))
 
 
 @_on_instance
@@ -138,37 +161,41 @@ async def read(call: Call, instance: Instance) -> object:
         cure = f"send Accept: {media_type(rendering.value_format)}"
         raise RestError(Code.WRONG_FORMAT, f"the instance has the format {rendering.value_format} -> {cure}")
     rendering = replace(rendering, passes_undecodable=passes_undecodable(exchange))
-    timeout_s = timeout_s_of(exchange, instance.timeout_ms)
+    # As in Confluent's proxy, 0 stands for the default.
+    has_timeout = signed_parameter(exchange, "timeout") > 0
+    timeout_s = timeout_s_of(exchange, 0) if has_timeout else instance.timeout_ms / 1000
+    send = sender_of(call, reader, rendering)
     if instance.topics is None and not instance.consumer.assignment:
         raise RestError(Code.WRONG_STATE, "the instance reads no partition -> POST its subscription or assignments")
     # The reads of a caller that gives up and tries again must not pile up.
     if exchange.is_connected:
+        instance.on_read()
         await instance.match_topics(call.caller.admin)
         await instance.commit_if_automatic(_COMMIT_WAIT_S)
-    if not exchange.query.has("timeout"):
+    if not has_timeout:
         await _wait_until_joined(call, instance)
-    await send_records(call, reader, rendering, timeout_s)
+    await reader.wait_until(lambda: instance.has_records or not exchange.is_connected, timeout_s)
+    await instance.hand_out(send)
     return RESPONDED
 
 
 async def _wait_until_joined(call: Call, instance: Instance) -> None:
-    reader = instance.reader
     if instance.topics:
-        await reader.wait_until(lambda: reader.has_joined or not call.exchange.is_connected, JOIN_TIMEOUT_S)
+        await instance.reader.wait_until(lambda: instance.has_joined or not call.exchange.is_connected, JOIN_TIMEOUT_S)
 
 
-async def commit(call: Call) -> None:
+async def commit(call: Call) -> list[Json]:
     # The request may have to wait for a read, whose records the caller cannot have handled.
     on_arrival = call.instances.find(_key(call)).reader.positions(counts_in_transit=True)
     async with call.instances.using(_key(call)) as instance:
         await _commit(call, instance, on_arrival)
+    return []
 
 
 async def _commit(call: Call, instance: Instance, on_arrival: dict[TopicPartition, int]) -> None:
     fields = await call.exchange.json()
-    if fields and "offsets" not in fields:
-        raise BadRequest('the body needs "offsets". Without a body, all records that were sent are committed')
-    if items := Arguments(fields).objects("offsets"):
+    check_fields(fields, ("offsets",), "a commit")
+    if items := objects_of(Arguments(fields), "offsets", (*_PARTITION_FIELDS, "offset", "metadata")):
         # As in Confluent's proxy, each offset is that of the last record that was handled.
         offsets = [
             OffsetAndMetadata(each.number("offset", high=INT64_MAX - 1) + 1, each.text("metadata", ""))
@@ -176,16 +203,14 @@ async def _commit(call: Call, instance: Instance, on_arrival: dict[TopicPartitio
         ]
         partitions = await _existing(call, items)
         await _wait_until_joined(call, instance)
-        await instance.cancel_automatic_commit()
-        await instance.consumer.commit(dict(zip(partitions, offsets, strict=True)))
+        await instance.commit(dict(zip(partitions, offsets, strict=True)))
     elif fields.get("offsets") is None:
-        await instance.cancel_automatic_commit()
         await instance.commit_sent(on_arrival)
 
 
 @_on_instance
 async def get_offsets(call: Call, instance: Instance) -> Json:
-    partitions = await _existing(call, (await call.arguments()).objects("partitions"))
+    partitions = await _listed_partitions(call)
     found = await instance.consumer.committed(partitions or instance.consumer.assignment)
     offsets = [
         {**partition._asdict(), "offset": each.offset, "metadata": each.metadata}
@@ -197,11 +222,21 @@ async def get_offsets(call: Call, instance: Instance) -> Json:
 
 @_on_instance
 async def seek(call: Call, instance: Instance) -> None:
-    items = (await call.arguments()).objects("offsets")
+    fields = await call.exchange.json()
+    check_fields(fields, ("offsets", "timestamps"), "the body")
+    if not fields:
+        raise BadRequest('the body needs "offsets" or "timestamps", a list of objects with "topic" and "partition"')
+    items = objects_of(Arguments(fields), "offsets", (*_PARTITION_FIELDS, "offset", "metadata"))
     offsets = {_partition(each): each.number("offset") for each in items}
-    await _before_seek(call, instance, offsets, "offsets")
-    for partition, offset in offsets.items():
-        instance.consumer.seek(partition, offset)
+    if items := objects_of(Arguments(fields), "timestamps", (*_PARTITION_FIELDS, "timestamp", "metadata")):
+        times_ms = [from_instant(each.text("timestamp")) for each in items]
+        partitions = await _existing(call, items)
+        # The ends come first, so that a record that is written meanwhile is not skipped.
+        offsets |= await instance.consumer.end_offsets(partitions)
+        found = await instance.consumer.offsets_for_times(dict(zip(partitions, times_ms, strict=True)))
+        offsets |= {partition: each.offset for partition, each in found.items() if each is not None}
+    await _wait_until_joined(call, instance)
+    instance.seek(offsets)
 
 
 @_on_instance
@@ -218,20 +253,17 @@ async def _seek_to(
     call: Call, instance: Instance, look_up: Callable[[list[TopicPartition]], Awaitable[dict[TopicPartition, int]]]
 ) -> None:
     """Look the offsets up now, so that a record that is written after the response lies after the end."""
-    partitions = await _existing(call, (await call.arguments()).objects("partitions"))
-    offsets = await look_up(partitions)
-    await _before_seek(call, instance, offsets, "partitions")
-    for partition, offset in offsets.items():
-        instance.consumer.seek(partition, offset)
-
-
-async def _before_seek(call: Call, instance: Instance, partitions: Collection[TopicPartition], field: str) -> None:
-    if not partitions:
-        raise BadRequest(f'the body needs "{field}", a list of objects with "topic" and "partition"')
+    partitions = await _listed_partitions(call, is_required=True)
     await _wait_until_joined(call, instance)
-    if others := sorted(set(partitions) - instance.consumer.assignment):
-        raise RestError(Code.WRONG_STATE, f"{others[0].topic}/{others[0].partition} is not assigned to the instance")
-    instance.reader.forget(partitions)
+    instance.seek(await look_up(partitions or sorted(instance.consumer.assignment)))
+
+
+async def _listed_partitions(call: Call, *, is_required: bool = False) -> list[TopicPartition]:
+    fields = await call.exchange.json()
+    check_fields(fields, ("partitions",), "the body")
+    if is_required and fields.get("partitions") is None:
+        raise BadRequest('the body needs "partitions", a list of objects with "topic" and "partition", or [] for all')
+    return await _existing(call, objects_of(Arguments(fields), "partitions", _PARTITION_FIELDS))
 
 
 def _partition(item: Arguments) -> TopicPartition:

@@ -35,7 +35,8 @@ class Code(IntEnum):
     INVALID_CONSUMER_SETTING = 42204
     INVALID_SCHEMA = 42205
     INVALID_PAYLOAD = 42206
-    UNDECODABLE = 42207
+    #: The registry refuses a schema, or a stored record cannot be decoded.
+    SERIALIZATION = 42207
     TOO_MANY = 429
     INTERNAL = 500
     KAFKA = 50002
@@ -91,7 +92,9 @@ def as_rest_error(error: Exception) -> RestError:
             )
         case SchemaRegistryError(status=401 | 403):
             return RestError(Code.FORBIDDEN, str(error))
+        case SchemaRegistryError(status=422):
+            return RestError(Code.INVALID_SCHEMA, str(error))
         case SchemaRegistryError():
-            return RestError(Code.INVALID_SCHEMA if 400 <= error.status < 500 else Code.KAFKA_RETRIABLE, str(error))
+            return RestError(Code.KAFKA_RETRIABLE if error.is_outage else Code.SERIALIZATION, str(error))
     log.error("a request has failed", exc_info=error)
     return RestError(Code.INTERNAL, "Internal Server Error: see the log of the REST proxy")

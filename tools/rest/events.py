@@ -25,9 +25,11 @@ async def follow(call: Call) -> object:
     from_end = exchange.query.choice("from", ("beginning", "end"), "end") == "end"
     last_id = exchange.headers.get("last-event-id") or exchange.query.text("last_event_id", "")
     topic = await call.topic()
-    async with call.instances.reading(call.caller.new_consumer(reader_settings(exchange))) as reader:
+    async with call.instances.reading(call.caller.user, call.caller.new_consumer(reader_settings(exchange))) as reader:
         stream = _Stream(call, reader, topic, _offsets_in(last_id, topic) if last_id else [])
         gaps = await stream.add_partitions(topic, from_end=from_end and not last_id)
+        # nginx would otherwise keep the events until its buffer is full.
+        exchange.response_headers.append((b"x-accel-buffering", b"no"))
         await exchange.begin(200, "text/event-stream")
         try:
             if await exchange.write(gaps + b"retry: 1000\nid: %b\n\n" % stream.event_id()):

@@ -3,8 +3,10 @@
 import base64
 import re
 from collections.abc import Callable, Mapping
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
+from tools.http.arguments import BadRequest
 from tools.rest import json_text
 
 #: The formats that need a schema registry, each with its type of schema.
@@ -12,6 +14,8 @@ SCHEMA_TYPES: Final = {"avro": "AVRO", "protobuf": "PROTOBUF", "jsonschema": "JS
 FORMATS: Final = ("json", "binary", "text", *SCHEMA_TYPES)
 V2_MEDIA_TYPE: Final = "application/vnd.kafka.v2+json"
 _MEDIA_TYPE: Final = re.compile(rf"application/vnd\.kafka\.({'|'.join(FORMATS)})\.v2\+json")
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_MILLISECOND: Final = timedelta(milliseconds=1)
 
 #: Turns the JSON value of a request into the bytes of a record. Raises ValueError.
 Encoder = Callable[[Any], bytes]
@@ -24,6 +28,21 @@ def media_type(format_name: str) -> str:
 def formats_in(header: str) -> list[str]:
     """Return the formats that a Content-Type or Accept header names."""
     return _MEDIA_TYPE.findall(header.lower())
+
+
+def from_instant(text: str) -> int:
+    """Return the milliseconds of a time in ISO 8601. Raises BadRequest."""
+    try:
+        milliseconds = (datetime.fromisoformat(text) - _EPOCH) // _MILLISECOND
+    except (ValueError, TypeError):
+        milliseconds = -1
+    if not 0 <= milliseconds < (datetime.max.replace(tzinfo=UTC) - _EPOCH) // _MILLISECOND:
+        raise BadRequest("timestamp must be a time since 1970 with its zone, such as 2026-01-31T12:00:00Z")
+    return milliseconds
+
+
+def to_instant(milliseconds: int) -> str:
+    return (_EPOCH + milliseconds * _MILLISECOND).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def from_base64(value: Any) -> bytes:

@@ -43,6 +43,7 @@ _PARTITION: Final = _object(
     partition=_NUMBER, leader=_INTEGER, replicas=_list(_object(broker=_NUMBER, leader=_BOOLEAN, in_sync=_BOOLEAN))
 )
 _FIELD_V3: Final = _object(
+    "data",
     type=_choice("BINARY", "JSON", "STRING", "AVRO", "JSONSCHEMA", "PROTOBUF"),
     data=_ANY,
     subject=_TEXT,
@@ -50,13 +51,31 @@ _FIELD_V3: Final = _object(
     schema_id=_NUMBER,
     schema_version=_NUMBER,
 )
+_RESOURCE_V3: Final = _object(
+    kind=_TEXT,
+    metadata=_object(self=_TEXT, resource_name=_TEXT),
+    cluster_id=_TEXT,
+    topic_name=_TEXT,
+    is_internal=_BOOLEAN,
+    replication_factor=_NUMBER,
+    partitions_count=_NUMBER,
+    partition_id=_NUMBER,
+    broker_id=_NUMBER,
+    is_leader=_BOOLEAN,
+    is_in_sync=_BOOLEAN,
+)
+_OFFSETS: Final = _list(
+    _object("topic", "partition", "offset", topic=_TEXT, partition=_NUMBER, offset=_NUMBER, metadata=_TEXT)
+)
+_INSTANT: Final = {"type": "string", "format": "date-time"}
 _SCHEMAS: Final = {
     "Any": _ANY,
     "Brokers": _object(brokers=_list(_NUMBER)),
-    "Clusters": _object(kind=_TEXT, data=_list(_object(kind=_TEXT, cluster_id=_TEXT))),
+    "Empty": _list(_ANY) | {"maxItems": 0},
     "Error": _object("error_code", "message", error_code=_NUMBER, message=_TEXT),
     "Events": _TEXT,
     "Instance": _object(instance_id=_TEXT, base_uri=_TEXT),
+    "ListV3": _object(kind=_TEXT, data=_list(_RESOURCE_V3)),
     "Names": _list(_TEXT),
     "NewInstance": _object(
         name=_TEXT,
@@ -81,11 +100,7 @@ _SCHEMAS: Final = {
     "Partition": _PARTITION,
     "PartitionList": _list(_PARTITION),
     "Partitions": _object(partitions=_list(_object("topic", "partition", topic=_TEXT, partition=_NUMBER))),
-    "Positions": _object(
-        offsets=_list(
-            _object("topic", "partition", "offset", topic=_TEXT, partition=_NUMBER, offset=_NUMBER, metadata=_TEXT)
-        )
-    ),
+    "Positions": _object(offsets=_OFFSETS),
     "RecordList": _list(
         _object(
             topic=_TEXT,
@@ -100,7 +115,7 @@ _SCHEMAS: Final = {
     ),
     "RecordV3": _object(
         partition_id=_NUMBER,
-        timestamp={"type": "string", "format": "date-time"},
+        timestamp=_INSTANT,
         headers=_list(_object("name", name=_TEXT, value=_BASE64)),
         key=_FIELD_V3,
         value=_FIELD_V3,
@@ -113,6 +128,13 @@ _SCHEMAS: Final = {
         key_schema_id=_NUMBER,
         value_schema=_TEXT,
         value_schema_id=_NUMBER,
+    ),
+    "ResourceV3": _RESOURCE_V3,
+    "Seek": _object(
+        offsets=_OFFSETS,
+        timestamps=_list(
+            _object("topic", "partition", "timestamp", topic=_TEXT, partition=_NUMBER, timestamp=_INSTANT)
+        ),
     ),
     "Subscription": _object(topics=_list(_TEXT), topic_pattern=_TEXT),
     "Topic": _object(name=_TEXT, configs={"type": "object"}, partitions=_list(_PARTITION)),
@@ -142,7 +164,7 @@ _MEDIA_TYPES: Final = {
     "Records": _WITH_FORMATS,
     "RecordList": _WITH_FORMATS,
     "Events": ("text/event-stream",),
-    **dict.fromkeys(("Any", "RecordV3", "WrittenV3"), ("application/json",)),
+    **dict.fromkeys(("Any", "ListV3", "RecordV3", "ResourceV3", "WrittenV3"), ("application/json",)),
 }
 
 

@@ -1,40 +1,71 @@
 """The routes that produce a list of records, as in Confluent's v2, and the one for a body that is one record."""
 
-from collections.abc import Mapping
-from typing import Any, Final
+import asyncio
+from collections.abc import Callable, Mapping
+from typing import Any, Final, TypeVar
 
 from client.arguments import INT64_MAX
-from client.schemas.registry import SchemaText
 from cluster.errors import KafkaError
 from cluster.records.record import NewRecord
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.rest import json_text
 from tools.rest.call import Call, Json
 from tools.rest.errors import Code, RestError, as_rest_error
+from tools.rest.exchange import RECORD_LIST_BYTES_MAX
+from tools.rest.fields import check_fields
 from tools.rest.formats import ENCODERS, SCHEMA_TYPES, V2_MEDIA_TYPE, Encoder, formats_in, media_type
 from tools.rest.schemas import SchemaChoice, Schemas
-from tools.rest.writing import Outcome, Outgoing, encode_field, failure_of, in_record, read_headers, wall_ms, write
+from tools.rest.writing import (
+    RECORDS_PER_TURN,
+    Outcome,
+    Outgoing,
+    encode_field,
+    failure_of,
+    in_record,
+    read_headers,
+    wall_ms,
+    write,
+)
 
-RECORDS_MAX: Final = 20_000
+ResultT = TypeVar("ResultT")
+
+RECORDS_MAX: Final = 100_000
 _FORMATS_OF_OTHER_TYPES: Final = {"application/json": "json", V2_MEDIA_TYPE: "binary"}
 #: A body of these types is stored without being read as JSON.
 _RAW_TYPES: Final = ("text/plain", "application/octet-stream")
 _RECORD_FIELDS: Final = frozenset(("key", "value", "partition", "headers", "timestamp"))
+_SCHEMA_FIELDS: Final = ("key_schema", "key_schema_id", "value_schema", "value_schema_id")
+#: The query parameters of the route for one record, which a list must have in its records.
+_RECORD_PARAMETERS: Final = ("key", "partition", "timestamp", "header")
 _NO_SCHEMA: Final = {"key": Code.NO_KEY_SCHEMA, "value": Code.NO_VALUE_SCHEMA}
 
 
 async def produce(call: Call) -> Json:
     topic, value_format = call.path["topic"], _format_of(call.exchange.headers.get("content-type", ""))
     partition = call.partition_number() if "partition" in call.path else None
-    request = _Request(await call.exchange.json(), topic, value_format, partition)
+    refuse_record_parameters(call)
+    request = _Request(await call.exchange.json(RECORD_LIST_BYTES_MAX), topic, value_format, partition)
     schemas = call.caller.schemas
     uses_schemas = not SCHEMA_TYPES.keys().isdisjoint(request.formats.values())
-    outgoing = await schemas.run(lambda: request.encode(schemas)) if uses_schemas else request.encode(schemas)
+    outgoing = await run_encoding(lambda: request.encode(schemas), len(request), schemas if uses_schemas else None)
     outcomes = await write(call.caller, topic, outgoing)
     response = {**request.schema_ids, "offsets": list(map(_offset, outcomes))}
     if (failure := failure_of(outcomes, **response)) is not None:
         raise failure
     return response
+
+
+def refuse_record_parameters(call: Call) -> None:
+    for name, _ in call.exchange.parameters:
+        if name in _RECORD_PARAMETERS:
+            raise BadRequest(f"this route has no parameter {name} -> give each record its {name} in the body")
+
+
+async def run_encoding(encode: Callable[[], ResultT], record_count: int, schemas: Schemas | None) -> ResultT:
+    """Run `encode` in a thread if it uses `schemas`, or takes long."""
+    if schemas is not None:
+        return await schemas.run(encode)
+    return await asyncio.to_thread(encode) if record_count > RECORDS_PER_TURN else encode()
 
 
 async def produce_body(call: Call) -> Json:
@@ -88,6 +119,7 @@ class _Request:
             raise BadRequest(f'the body needs "records", a list of objects such as {{"value": ...}} -> {cure}')
         if len(records) > RECORDS_MAX:
             raise RestError(Code.TOO_LARGE, f"a request may have {RECORDS_MAX:,} records -> send several requests")
+        check_fields(fields, ("records", "key_format", *_SCHEMA_FIELDS), "the body")
         self._records: list[dict[str, Any]] = records
         self._arguments = arguments = Arguments(fields)
         self._topic = topic
@@ -97,8 +129,15 @@ class _Request:
             "key_format", (*ENCODERS, *SCHEMA_TYPES), "text" if has_plain_key else value_format
         )
         self.formats = {"key": key_format, "value": value_format}
+        for name in _SCHEMA_FIELDS:
+            if arguments.has(name) and (format_name := self.formats[name.partition("_")[0]]) not in SCHEMA_TYPES:
+                cure = f"send Content-Type: {media_type('avro')}, or that of the schema's format"
+                raise BadRequest(f"the format {format_name} does not use {name} -> {cure}")
         self._key_code = Code.NO_KEY_SCHEMA if has_plain_key and key_format == "text" else _code_of(key_format)
         self.schema_ids: dict[str, int | None] = {"key_schema_id": None, "value_schema_id": None}
+
+    def __len__(self) -> int:
+        return len(self._records)
 
     def encode(self, schemas: Schemas) -> list[Outgoing]:
         """Blocks if a format has schemas."""
@@ -120,20 +159,21 @@ class _Request:
         if unknown := sorted(fields.keys() - _RECORD_FIELDS):
             raise BadRequest(f'a record has no field {unknown[0][:100]!r} -> put its content under "value"')
         arguments, partition = Arguments(fields), self._partition
-        if partition is None and arguments.has("partition"):
+        if arguments.has("partition"):
             partition = arguments.number("partition", high=INT32_MAX)
+            if self._partition not in (None, partition):
+                raise BadRequest(f"the record has partition {partition}, the path {self._partition} -> name only one")
         headers = () if fields.get("headers") is None else read_headers(fields["headers"], "key")
         return Outgoing(
             NewRecord(key, value, arguments.number("timestamp", now_ms, high=INT64_MAX - 1), headers), partition
         )
 
     def _choice(self, field: str, format_name: str) -> SchemaChoice | None:
-        arguments, subject = self._arguments, f"{self._topic}-{field}"
+        arguments, choice = self._arguments, SchemaChoice(f"{self._topic}-{field}", SCHEMA_TYPES[format_name])
+        text = arguments.text(f"{field}_schema") if arguments.has(f"{field}_schema") else None
         if arguments.has(f"{field}_schema_id"):
-            return SchemaChoice(subject, schema_id=arguments.number(f"{field}_schema_id", low=1, high=INT32_MAX))
-        if arguments.has(f"{field}_schema"):
-            return SchemaChoice(subject, SchemaText(SCHEMA_TYPES[format_name], arguments.text(f"{field}_schema")))
-        return None
+            return choice._replace(text=text, schema_id=arguments.number(f"{field}_schema_id", low=1, high=INT32_MAX))
+        return None if text is None else choice._replace(text=text)
 
     def _encoder(self, field: str, schemas: Schemas) -> Encoder:
         format_name = self.formats[field]
@@ -147,4 +187,4 @@ class _Request:
 
 
 def _code_of(format_name: str) -> Code:
-    return Code.MISFIT if format_name in SCHEMA_TYPES else Code.INVALID_PAYLOAD
+    return Code.MISFIT if format_name in SCHEMA_TYPES else Code.BAD_REQUEST

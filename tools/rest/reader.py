@@ -12,14 +12,13 @@ from typing import Final
 
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
-from client.consumer.subscription import RebalanceListener
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 
 log = logging.getLogger(__name__)
 
 _POLL_MS: Final = 1000
-#: No more is polled once so many records or bytes are pending.
+#: No more is polled once so many records or bytes are pending. A poll decompresses about fetch.max.bytes.
 _RECORDS_MAX: Final = 10_000
 _BYTES_MAX: Final = 2**20
 _RETRY_S: Final = 0.2
@@ -33,19 +32,16 @@ def _size(record: ConsumerRecord) -> int:
     return len(record.key or b"") + len(record.value or b"") + headers
 
 
-class Reader(RebalanceListener):
-    """Takes over `consumer`. `before_revocation` is awaited while the group's partitions are still assigned."""
+class Reader:
+    """Takes over `consumer`."""
 
-    def __init__(self, consumer: Consumer, before_revocation: Callable[[], Awaitable[None]] | None = None) -> None:
+    def __init__(self, consumer: Consumer) -> None:
         self.consumer = consumer
-        self._before_revocation = before_revocation
         #: Ordered within each partition.
         self.pending: list[ConsumerRecord] = []
         #: The pending records of the response that is being sent.
         self._in_transit: Sequence[ConsumerRecord] = ()
         self.is_full = False
-        #: Whether the group has made an assignment since the last subscription.
-        self.has_joined = False
         self._error: Exception | None = None
         self._changed = asyncio.Event()
         self._task = asyncio.create_task(self._poll(), name="poll of the REST proxy")
@@ -66,6 +62,10 @@ class Reader(RebalanceListener):
                 self._error = None
                 self._changed.set()
 
+    def notify(self) -> None:
+        """Let `wait_until` check its condition."""
+        self._changed.set()
+
     async def wait_until(self, is_done: Callable[[], object], timeout_s: float) -> None:
         """Return when `is_done`, or after the timeout. Raises what keeps the consumer from reading."""
         loop = asyncio.get_running_loop()
@@ -81,12 +81,13 @@ class Reader(RebalanceListener):
                 async with asyncio.timeout(min(remaining_s, _CHECK_S)):
                     await self._changed.wait()
 
-    async def send(self, records: Sequence[ConsumerRecord], sending: Awaitable[bool]) -> None:
-        """Await the response with these pending records, which says whether it has been sent."""
+    async def send(self, records: Sequence[ConsumerRecord], sending: Awaitable[bool]) -> bool:
+        """Await the response with these pending records, and return whether it has been sent."""
         self._in_transit = records
         try:
-            if await sending:
+            if is_sent := await sending:
                 self.on_sent(records)
+            return is_sent
         finally:
             self._in_transit = ()
 
@@ -116,21 +117,8 @@ class Reader(RebalanceListener):
         positions = {partition: each.offset for partition, each in self.consumer.consumed().items()}
         return positions | {TopicPartition(each.topic, each.partition): each.offset for each in unsent}
 
-    def on_partitions_assigned(self, partitions: list[TopicPartition]) -> None:
-        self.has_joined = True
-        self._changed.set()
-
-    async def on_partitions_revoked(self, partitions: list[TopicPartition]) -> None:
-        if self._before_revocation is not None:
-            await self._before_revocation()
-        self.forget(partitions)
-
-    def on_partitions_lost(self, partitions: list[TopicPartition]) -> None:
-        self.forget(partitions)
-
     async def close(self) -> None:
         """Leave the group without a commit."""
-        self._before_revocation = None
         self._task.cancel()
         await asyncio.wait([self._task])
         try:

@@ -1,8 +1,10 @@
 """Responds with a list of records, for an instance and for the read of a partition without one."""
 
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from client.config import Setting
+from client.consumer.record_reader import ConsumerRecord
 from tools.rest.call import RESPONDED, Call
 from tools.rest.errors import Code, RestError
 from tools.rest.exchange import Exchange
@@ -17,12 +19,14 @@ _FETCH_TIMEOUT_S: Final = 10.0
 
 
 def timeout_s_of(exchange: Exchange, default_ms: int) -> float:
-    return min(_limit(exchange, "timeout", default_ms), TIMEOUT_MS_MAX) / 1000
+    timeout_ms = signed_parameter(exchange, "timeout")
+    return min(default_ms if timeout_ms < 0 else timeout_ms, TIMEOUT_MS_MAX) / 1000
 
 
-def _limit(exchange: Exchange, name: str, default: int) -> int:
-    """Confluent's proxy takes -1 for its default."""
-    return default if exchange.query.text(name, "") == "-1" else exchange.query.number(name, default)
+def signed_parameter(exchange: Exchange, name: str) -> int:
+    """Return -1 for a parameter that is missing or negative, for which Confluent's proxy takes its default."""
+    text = exchange.query.text(name, "-1")
+    return -1 if text.startswith("-") and text[1:].isdigit() else exchange.query.number(name)
 
 
 def passes_undecodable(exchange: Exchange) -> bool:
@@ -43,22 +47,28 @@ def reader_settings(exchange: Exchange) -> dict[str, Setting]:
     return {"auto.offset.reset": "none", "isolation.level": level}
 
 
-async def send_records(call: Call, reader: Reader, rendering: Rendering, timeout_s: float) -> None:
-    """Wait for the first records, and respond with those that fit. They stay pending unless the response is sent."""
+def sender_of(
+    call: Call, reader: Reader, rendering: Rendering
+) -> Callable[[list[ConsumerRecord]], Awaitable[Sequence[ConsumerRecord]]]:
+    """Return a function that responds with the first pending records that fit, and returns those that were sent."""
     exchange = call.exchange
-    bytes_max = min(_limit(exchange, "max_bytes", RESPONSE_BYTES_MAX), RESPONSE_BYTES_MAX)
+    wanted_bytes = signed_parameter(exchange, "max_bytes")
+    bytes_max = wanted_bytes if 0 < wanted_bytes < RESPONSE_BYTES_MAX else RESPONSE_BYTES_MAX
     count_max = exchange.query.number("count", low=1) if exchange.query.has("count") else None
-    await reader.wait_until(lambda: reader.pending or not exchange.is_connected, timeout_s)
-    records = reader.pending[:count_max]
-    lines = await rendering.render(records, bytes_max, call.caller.schemas) if records else []
-    body = b"[%b]" % b",".join(lines)
-    await reader.send(records[: len(lines)], exchange.respond(200, body, media_type(rendering.value_format)))
+
+    async def send(pending: list[ConsumerRecord]) -> Sequence[ConsumerRecord]:
+        lines = await rendering.render(pending[:count_max], bytes_max, call.caller.schemas) if pending else []
+        records, body = pending[: len(lines)], b"[%b]" % b",".join(lines)
+        sending = exchange.respond(200, body, media_type(rendering.value_format), needs_acknowledgement=bool(lines))
+        return records if await reader.send(records, sending) else ()
+
+    return send
 
 
 async def read_partition(call: Call) -> object:
     exchange, partition = call.exchange, await call.partition()
     rendering, timeout_s = rendering_of(exchange), timeout_s_of(exchange, TIMEOUT_MS)
-    async with call.instances.reading(call.caller.new_consumer(reader_settings(exchange))) as reader:
+    async with call.instances.reading(call.caller.user, call.caller.new_consumer(reader_settings(exchange))) as reader:
         consumer = reader.consumer
         start_offset = (await consumer.beginning_offsets([partition]))[partition]
         end_offset = (await consumer.end_offsets([partition]))[partition]
@@ -78,5 +88,6 @@ async def read_partition(call: Call) -> object:
         if not reader.pending and not has_all():
             message = f"{partition.topic}/{partition.partition} has offsets below {end_offset} that cannot be read now"
             raise RestError(Code.KAFKA_RETRIABLE, message)
-        await send_records(call, reader, rendering, timeout_s)
+        await reader.wait_until(lambda: reader.pending or not exchange.is_connected, timeout_s)
+        await sender_of(call, reader, rendering)(reader.pending)
     return RESPONDED

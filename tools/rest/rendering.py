@@ -82,7 +82,7 @@ def _line(record: ConsumerRecord, key: bytes, value: bytes, further_fields: byte
 
 def _undecodable(record: ConsumerRecord, error: ValueError) -> RestError:
     return RestError(
-        Code.UNDECODABLE,
+        Code.SERIALIZATION,
         f"{record.topic}/{record.partition} at offset {record.offset}: {error} -> repeat the request with "
         "?undecodable=binary, which returns such a record in base64",
         topic=record.topic,

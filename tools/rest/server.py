@@ -3,7 +3,6 @@
 import logging
 import socket
 
-from cluster.config.addresses import is_loopback
 from cluster.ids import Endpoint
 from tools.http.service import ServerCertificate, serve_api
 from tools.rest.app import App
@@ -24,5 +23,5 @@ async def serve(listener: socket.socket, settings: RestSettings) -> None:
     certificate, needs_login = certificate_of(settings), settings.needs_login(address.host)
     access = "requests need a login" if needs_login else "anyone who reaches the port may read and write records"
     log.info("the REST proxy listens on %s %s TLS: %s", address, "with" if certificate else "without", access)
-    app = App(settings, needs_login=needs_login, is_on_loopback=is_loopback(address.host))
+    app = App(settings, needs_login=needs_login)
     await serve_api(app, listener, certificate, app.close_idle, on_stop=app.close)

@@ -1,9 +1,8 @@
 """The settings of one REST proxy."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
-from urllib.parse import urlsplit
 
 from client.config import (
     CLIENT_KEYS,
@@ -17,6 +16,7 @@ from client.config import (
 from cluster.config.tls import CertificateStores
 from cluster.config.values import ConfigError, Key
 from tools.http.logins import needs_login
+from tools.http.web_pages import WebPageGuard
 from tools.registry_target import RegistryTarget
 from tools.target import Target
 
@@ -34,8 +34,9 @@ class RestSettings:
     registry: RegistryTarget
     #: With a certificate the proxy serves HTTPS.
     certificate: CertificateStores | None = None
-    #: The origins, such as https://app.example.com, whose web pages may send requests.
-    allowed_origins: frozenset[str] = frozenset()
+    guard: WebPageGuard = field(default_factory=WebPageGuard)
+    #: How reads name the fields of Protobuf messages; see `codec_of`.
+    protobuf_names: str = "both"
     allows_anonymous: bool = False
     #: How the user of these settings would set `allows_anonymous`.
     anonymous_option: str = "--allow-anonymous"
@@ -46,14 +47,6 @@ class RestSettings:
         for name in target.settings:
             if name in _FIXED_KEYS or name not in PRODUCER_KEYS.keys() | CONSUMER_KEYS.keys():
                 raise ConfigError(f"the REST proxy does not take the client setting {name} -> remove that setting")
-        for origin in self.allowed_origins:
-            parts = urlsplit(origin)
-            if (
-                parts.scheme not in ("http", "https")
-                or not parts.netloc
-                or origin != f"{parts.scheme}://{parts.netloc}"
-            ):
-                raise ConfigError(f"{origin!r} is not an origin -> write it as https://app.example.com, without a path")
         producer_config(producer_settings(target))
         self.needs_login(host)
 

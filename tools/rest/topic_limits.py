@@ -11,6 +11,7 @@ from client.arguments import INT64_MAX
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.producer.accumulator import record_size
+from client.producer.partitioner import StickyPartition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.topic_names import check_topic_name
 from cluster.records.batch import HEADER_SIZE
@@ -23,6 +24,8 @@ _TOPICS_MAX: Final = 10_000
 #: How long the brokers get to create a topic. Apache Kafka's response does not say whether they do.
 _CREATION_S: Final = 1.0
 _RETRY_S: Final = 0.05
+#: Records without a key switch partitions as often as with Java's producer, although our batches are larger.
+_STICKY_BYTES: Final = 2**14
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +37,8 @@ class TopicLimits:
     #: By how much a timestamp may lie before and after the present.
     before_ms_max: int
     after_ms_max: int
+    #: Chooses the partitions of records without a key.
+    keyless: StickyPartition
 
     def check(self, record: NewRecord, partition: int | None, wall_ms: int) -> None:
         """Raises RestError."""
@@ -113,4 +118,5 @@ class TopicLimitsCache:
             "compact" in configs.get("cleanup.policy", ""),
             limit("message.timestamp.before.max.ms") if checks_timestamps else INT64_MAX,
             limit("message.timestamp.after.max.ms") if checks_timestamps else INT64_MAX,
+            StickyPartition(_STICKY_BYTES, self._cluster.rng),
         )

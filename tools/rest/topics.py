@@ -11,11 +11,6 @@ async def list_brokers(call: Call) -> Json:
     return {"brokers": [each.node_id for each in (await call.caller.admin.describe_cluster()).brokers]}
 
 
-async def list_clusters(call: Call) -> Json:
-    cluster_id = (await call.caller.admin.describe_cluster()).cluster_id
-    return {"kind": "KafkaClusterList", "data": [{"kind": "KafkaCluster", "cluster_id": cluster_id}]}
-
-
 async def list_topics(call: Call) -> list[str]:
     return [each.name for each in await call.caller.admin.list_topics()]
 

@@ -1,15 +1,21 @@
 """Writes the records of one request. None is sent until all have passed the checks of their topic."""
 
+import asyncio
 import time
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
+from client.producer.accumulator import record_size
 from client.producer.producer import Delivery, RecordMetadata
 from cluster.errors import KafkaError
 from cluster.records.record import Headers, NewRecord
 from tools.rest.callers import Caller
 from tools.rest.errors import Code, RestError, as_rest_error
+from tools.rest.fields import check_fields
 from tools.rest.formats import Encoder, from_base64
+
+#: Other requests get a turn after so many records. A request with more of them is encoded in a thread.
+RECORDS_PER_TURN: Final = 2000
 
 
 class Outgoing(NamedTuple):
@@ -24,7 +30,7 @@ def wall_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-def encode_field(encode: Encoder, value: Any, field: str, code: Code = Code.INVALID_PAYLOAD) -> bytes | None:
+def encode_field(encode: Encoder, value: Any, field: str, code: Code = Code.BAD_REQUEST) -> bytes | None:
     """Raises RestError with `code`."""
     try:
         return None if value is None else encode(value)
@@ -33,15 +39,18 @@ def encode_field(encode: Encoder, value: Any, field: str, code: Code = Code.INVA
 
 
 def read_headers(items: Any, name_field: str) -> Headers:
-    """Read a list of objects with a name and a value in base64. Raises RestError."""
+    """Read a list of objects with a name and a value in base64. Raises RestError and BadRequest."""
     if not isinstance(items, list) or not all(isinstance(each, dict) for each in items):
         raise RestError(Code.INVALID_PAYLOAD, f'headers must be a list of {{"{name_field}": NAME, "value": BASE64}}')
     headers = []
     for each in items:
+        check_fields(each, (name_field, "value"), "a header")
         name = each.get(name_field)
         if not isinstance(name, str) or name.encode(errors="replace").decode() != name:
             raise RestError(Code.INVALID_PAYLOAD, f'each header needs its name as "{name_field}"')
-        headers.append((name, encode_field(from_base64, each.get("value"), f"header {name[:100]}")))
+        headers.append(
+            (name, encode_field(from_base64, each.get("value"), f"header {name[:100]}", Code.INVALID_PAYLOAD))
+        )
     return tuple(headers)
 
 
@@ -60,14 +69,26 @@ async def write(caller: Caller, topic: str, outgoing: Sequence[Outgoing]) -> lis
             limits.check(record, partition, now_ms)
         except RestError as error:
             raise in_record(error, number) from None
+        if number % RECORDS_PER_TURN == RECORDS_PER_TURN - 1:
+            await asyncio.sleep(0)
     send = caller.producer.send
     deliveries: list[Delivery] = []
     unsent: list[Outcome] = []
     try:
-        for (key, value, timestamp_ms, headers), partition in outgoing:
+        with_leader: list[int] | None = None if caller.spreads_records else []
+        for record, partition in outgoing:
+            key, value, timestamp_ms, headers = record
+            if key is None and partition is None:
+                if with_leader is None:
+                    known = (await caller.producer.partitions_for(topic)).partitions
+                    with_leader = [number for number, each in known.items() if each.leader_id >= 0]
+                if with_leader:
+                    partition = limits.keyless.choose(with_leader, record_size(record))
             deliveries.append(
                 await send(topic, value, key=key, partition=partition, timestamp_ms=timestamp_ms, headers=headers)
             )
+            if len(deliveries) % RECORDS_PER_TURN == 0:
+                await asyncio.sleep(0)
     except KafkaError as error:
         unsent = [error] * (len(outgoing) - len(deliveries))
     outcomes: list[Outcome] = []

@@ -40,7 +40,7 @@ class MemoryStore:
 
 @pytest.fixture
 def call():
-    application = app.App(MemoryStore(), None, is_on_loopback=True)
+    application = app.App(MemoryStore(), None)
 
     def call(line, **body):
         """Return the response to a line such as `GET /subjects`, or the code of the error."""

@@ -1,0 +1,44 @@
+"""Limits that all users of a proxy share, and that one user cannot exhaust for the others. No I/O."""
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from tools.rest.errors import Code, RestError
+
+#: Beyond a limit, a quarter as much is reserved for the users who have at most a twentieth of the limit.
+_RESERVE_DIVISOR: Final = 4
+_SMALL_SHARE_DIVISOR: Final = 20
+
+
+class Shares:
+    """Counts how much each user has of something. `refusal` is the message for a user who may have no more."""
+
+    def __init__(self, limit: int, refusal: str) -> None:
+        self._limit = limit
+        self._refusal = refusal
+        self._used: Counter[str] = Counter()
+        self._total = 0
+
+    def take(self, user: str, amount: int = 1) -> None:
+        """Raises RestError, and then takes nothing."""
+        is_small = self._used[user] + amount <= self._limit // _SMALL_SHARE_DIVISOR
+        if self._total + amount > self._limit + is_small * self._limit // _RESERVE_DIVISOR:
+            raise RestError(Code.TOO_MANY, self._refusal)
+        self._used[user] += amount
+        self._total += amount
+
+    def give_back(self, user: str, amount: int = 1) -> None:
+        self._total -= amount
+        self._used[user] -= amount
+        if not self._used[user]:
+            del self._used[user]
+
+    @contextmanager
+    def one_for(self, user: str) -> Iterator[None]:
+        self.take(user)
+        try:
+            yield
+        finally:
+            self.give_back(user)
