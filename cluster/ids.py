@@ -57,3 +57,12 @@ class Endpoint:
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+
+def broker_name(broker_id: int) -> str:
+    """Return the name by which other nodes know a broker's process."""
+    return f"broker-{broker_id}"
+
+
+def controller_name(controller_id: int) -> str:
+    return f"controller-{controller_id}"

@@ -15,7 +15,7 @@ from typing import Final
 import crc32c
 
 from cluster.diagnostics.outage import majority
-from cluster.ids import Endpoint
+from cluster.ids import Endpoint, controller_name
 from cluster.metadata.messages import CHECKSUMS, ChecksumsRequest, ChecksumsResponse, DecisionChecksum
 from cluster.metadata.records import Cause, CausedRecord
 from cluster.metadata.serde import codec
@@ -169,6 +169,8 @@ class DecisionChecksums:
     async def _request(self, peer: int, address: Endpoint) -> ChecksumsResponse | None:
         request = codec(ChecksumsRequest).encode(ChecksumsRequest(after_index=self._agreed_indexes[peer]))
         try:
-            return codec(ChecksumsResponse).decode(await self._net.call(address, CHECKSUMS, request, _CALL_TIMEOUT_MS))
+            return codec(ChecksumsResponse).decode(
+                await self._net.call(address, CHECKSUMS, request, _CALL_TIMEOUT_MS, receiver=controller_name(peer))
+            )
         except (Unavailable, ValueError):
             return None

@@ -12,7 +12,7 @@ from typing import Final
 
 from cluster.diagnostics.outage import WarningSchedule
 from cluster.errors import ErrorCode
-from cluster.ids import Endpoint
+from cluster.ids import Endpoint, controller_name
 from cluster.metadata.controller_status import request_status
 from cluster.metadata.messages import CHANGE_VOTERS, ChangeVotersRequest, StatusResponse, SubmitResponse
 from cluster.metadata.results import AppliedCommand, CommandFailed
@@ -112,7 +112,11 @@ class Joining:
         request = ChangeVotersRequest(controller_id=self._quorum.node_id, is_addition=True)
         try:
             data = await self._net.call(
-                address, CHANGE_VOTERS, codec(ChangeVotersRequest).encode(request), _JOIN_TIMEOUT_MS
+                address,
+                CHANGE_VOTERS,
+                codec(ChangeVotersRequest).encode(request),
+                _JOIN_TIMEOUT_MS,
+                receiver=controller_name(leader_id),
             )
             outcome = codec(SubmitResponse).decode(data).outcome
         except (Unavailable, ValueError) as error:

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Protocol
 
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import Uuid
+from cluster.ids import Uuid, broker_name, controller_name
 from cluster.metadata.commands import (
     COMMAND_SIZE_BYTES_MAX,
     AllocateProducerIds,
@@ -237,7 +237,7 @@ class ControllerService:
             if len(data) > COMMAND_SIZE_BYTES_MAX:
                 raise ValueError(f"the command has {len(data)} bytes; at most {COMMAND_SIZE_BYTES_MAX} are allowed")
             request = _REQUEST.decode(data)
-            if isinstance(request.command, _OWN_BROKER_ONLY) and peer != f"broker-{request.command.broker_id}":
+            if isinstance(request.command, _OWN_BROKER_ONLY) and peer != broker_name(request.command.broker_id):
                 raise ValueError(f"only broker {request.command.broker_id} itself may send this command")
         except ValueError as error:
             log.warning("rejected a command from %s: %s", peer, error)
@@ -302,7 +302,7 @@ class ControllerService:
         return None if leader_id == self._quorum.node_id else leader_id
 
     async def _on_other_history(self, peer: str, _data: bytes) -> bytes:
-        if any(peer == f"controller-{each}" for each in self._quorum.addresses()):
+        if any(peer == controller_name(each) for each in self._quorum.addresses()):
             self._other_history_ms[peer] = self._clock.now_ms()
             log.error(
                 "%s has stopped, because it has another history of the metadata than this controller. Stop all nodes, "
@@ -313,7 +313,7 @@ class ControllerService:
 
     def _has_other_history(self, state: VoterState) -> bool:
         """Return whether the controller has reported another history, and has not responded since."""
-        name = f"controller-{state.voter_id}"
+        name = controller_name(state.voter_id)
         reported_ms = self._other_history_ms.get(name)
         heard_ms = None if state.silent_ms is None else self._clock.now_ms() - state.silent_ms
         if reported_ms is not None and heard_ms is not None and heard_ms > reported_ms:

@@ -7,6 +7,7 @@ import asyncio
 import logging
 import struct
 from collections.abc import Callable, Mapping
+from itertools import starmap
 from typing import Final
 
 from google.protobuf.message import DecodeError
@@ -84,7 +85,7 @@ class Polling:
         witnesses, began_ms = self._witnesses, self._clock.now_ms()
         brokers, known = witnesses.askable(), self._controllers() if witnesses.needs_controllers() else {}
         controllers = {node_id: address for node_id, address in known.items() if node_id not in witnesses.own_node}
-        responded = await asyncio.gather(*map(self._ask, brokers), *map(self._ask_controller, controllers.values()))
+        responded = await asyncio.gather(*map(self._ask, brokers), *starmap(self._ask_controller, controllers.items()))
         witnesses.on_round(controllers)
         if not self._is_prompt(began_ms):
             # The calls may have timed out only because this process was paused.
@@ -102,7 +103,7 @@ class Polling:
             view = await self._read_view(broker)
         except (Unavailable, DecodeError, struct.error):
             return False
-        # The address may have passed to another broker.
+        # A broker of 0.8.0 responds to a call for another.
         if view.broker_id != broker.broker_id:
             return False
         if self._is_prompt(began_ms):
@@ -113,15 +114,18 @@ class Polling:
         return True
 
     async def _read_view(self, broker: BrokerImage) -> BrokerView:
-        if broker.feature_level_max >= V0_8.level:
-            return BrokerView.FromString(await self._net.call(broker.node_endpoint, READ_VIEW, b"", TIMEOUT_MS))
-        (wall_ms,) = _WALL_TIME.unpack(await self._net.call(broker.node_endpoint, READ_CLOCK, b"", TIMEOUT_MS))
+        has_view = broker.feature_level_max >= V0_8.level
+        method = READ_VIEW if has_view else READ_CLOCK
+        response = await self._net.call(broker.node_endpoint, method, b"", TIMEOUT_MS, receiver=broker.name)
+        if has_view:
+            return BrokerView.FromString(response)
+        (wall_ms,) = _WALL_TIME.unpack(response)
         return BrokerView(broker_id=broker.broker_id, wall_ms=wall_ms)
 
-    async def _ask_controller(self, address: Endpoint) -> None:
+    async def _ask_controller(self, node_id: int, address: Endpoint) -> None:
         began_ms = self._clock.now_ms()
         try:
-            status = await request_status(self._net, address, TIMEOUT_MS)
+            status = await request_status(self._net, address, TIMEOUT_MS, node_id)
         except (Unavailable, ValueError):
             return
         if status.wall_ms is not None and self._is_prompt(began_ms):

@@ -11,7 +11,7 @@ from typing import Final
 from google.protobuf.message import DecodeError
 
 from broker.metadata.cluster_view import Images
-from cluster.ids import Endpoint
+from cluster.metadata.image import BrokerImage
 from cluster.rpc.broker_pb2 import PingResponse
 from cluster.seams import Clock, Net, Spawner, Unavailable
 
@@ -76,13 +76,14 @@ class BrokerPings:
     async def _round(self, timeout_ms: int) -> int | None:
         image = self._metadata.image
         others = (each for each in image.brokers.values() if each.broker_id != self._broker_id and not each.fenced)
-        offsets = await asyncio.gather(*(self._ping(each.node_endpoint, timeout_ms) for each in others))
+        offsets = await asyncio.gather(*(self._ping(each, timeout_ms) for each in others))
         received = [offset for offset in offsets if offset is not None]
         return None if len(received) < len(offsets) else max(received, default=image.offset)
 
-    async def _ping(self, broker: Endpoint, timeout_ms: int) -> int | None:
+    async def _ping(self, broker: BrokerImage, timeout_ms: int) -> int | None:
         try:
-            return PingResponse.FromString(await self._net.call(broker, PING, b"", timeout_ms)).metadata_offset
+            response = await self._net.call(broker.node_endpoint, PING, b"", timeout_ms, receiver=broker.name)
+            return PingResponse.FromString(response).metadata_offset
         except (Unavailable, DecodeError):
             return None
 

@@ -60,7 +60,9 @@ class OffsetReports:
         if broker.broker_id == self._broker_id:
             return await self._own_report()
         try:
-            data = await self._net.call(broker.node_endpoint, REPORT_OFFSETS, b"", _CALL_TIMEOUT_MS)
+            data = await self._net.call(
+                broker.node_endpoint, REPORT_OFFSETS, b"", _CALL_TIMEOUT_MS, receiver=broker.name
+            )
         except Unavailable as error:
             log.debug("broker %d did not report its offsets: %s", broker.broker_id, error)
             return None

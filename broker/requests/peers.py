@@ -11,6 +11,7 @@ from typing import Any, Final, TypeVar
 from broker.metadata.cluster_view import Images
 from broker.requests.registry import ApiTable, Route
 from broker.requests.responses import RequestContext, await_response
+from cluster.ids import broker_name
 from cluster.seams import Net, Unavailable
 from cluster.security.principals import node
 from cluster.wire.codec import decode_message, encode_message
@@ -66,13 +67,15 @@ class Peers:
         """Send a request to a broker, which may be this one, and return the response. Raises Unavailable."""
         api = request.api
         if broker_id == self._broker_id:
-            local_response: ResponseT = await self._handle(f"broker-{broker_id}", api, request, version)
+            local_response: ResponseT = await self._handle(broker_name(broker_id), api, request, version)
             return local_response
         broker = self._images.image.brokers.get(broker_id)
         if broker is None:
             raise Unavailable(f"broker {broker_id} is not registered")
         encoded_request = _HEADER.pack(api.key, version) + encode_message(request, version)
-        encoded_response = await self._net.call(broker.node_endpoint, ASK, encoded_request, timeout_ms)
+        encoded_response = await self._net.call(
+            broker.node_endpoint, ASK, encoded_request, timeout_ms, receiver=broker.name
+        )
         response: ResponseT = decode_message(api.response, version, encoded_response)  # type: ignore[assignment]
         return response
 

@@ -1,12 +1,15 @@
 """Request a controller's status, as brokers and other controllers do to find the quorum."""
 
-from cluster.ids import Endpoint
+from cluster.ids import Endpoint, controller_name
 from cluster.metadata.messages import STATUS, StatusRequest, StatusResponse
 from cluster.metadata.serde import codec
-from cluster.seams import Net
+from cluster.seams import ANY_RECEIVER, Net
 
 
-async def request_status(net: Net, controller: Endpoint, timeout_ms: int) -> StatusResponse:
-    """Raises Unavailable and ValueError."""
+async def request_status(
+    net: Net, controller: Endpoint, timeout_ms: int, controller_id: int | None = None
+) -> StatusResponse:
+    """Without `controller_id`, a controller of any id and cluster may respond. Raises Unavailable and ValueError."""
     request = codec(StatusRequest).encode(StatusRequest())
-    return codec(StatusResponse).decode(await net.call(controller, STATUS, request, timeout_ms))
+    receiver = ANY_RECEIVER if controller_id is None else controller_name(controller_id)
+    return codec(StatusResponse).decode(await net.call(controller, STATUS, request, timeout_ms, receiver=receiver))

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from typing import TypeVar, assert_never
 
-from cluster.ids import Endpoint, Uuid
+from cluster.ids import Endpoint, Uuid, broker_name
 from cluster.metadata.features import ADJUSTABLE_FEATURES, TRANSACTION_VERSION
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import (
@@ -71,6 +71,10 @@ class BrokerImage:
     machine_name: str | None = None
     #: Whether the broker refuses appends for lack of space. It then leads only where no other replica can.
     is_disk_full: bool = False
+
+    @property
+    def name(self) -> str:
+        return broker_name(self.broker_id)
 
     @property
     def machine(self) -> str:

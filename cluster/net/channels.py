@@ -1,10 +1,10 @@
-"""A pool of gRPC channels, one for each endpoint that the process connects to.
+"""A pool of gRPC channels, one for each receiver at each endpoint that the process connects to.
 
 Nodes may restart on different ports, so the pool is bounded: the least recently used idle channel is closed first.
 """
 
 import asyncio
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Callable
 from typing import Final
 
@@ -12,12 +12,15 @@ import grpc
 import grpc.aio
 
 from cluster.ids import Endpoint
+from cluster.net.receivers import UNNAMED_S
 
 #: At this many channels, idle ones are closed. Channels in use are never closed.
 CHANNELS_MAX: Final = 32
 #: A failed channel is replaced once it is this old. gRPC would retry by itself, but its backoff for an unresolvable
 #: host name grows to two minutes.
 FAILED_AGE_S: Final = 1.0
+
+_Key = tuple[Endpoint, str]
 
 
 class Channels:
@@ -27,63 +30,70 @@ class Channels:
         self._dial = dial
         self._capacity = capacity
         #: The least recently used first.
-        self._channels: OrderedDict[Endpoint, grpc.aio.Channel] = OrderedDict()
-        #: The creation time of each channel, on the event loop's clock.
-        self._created_s: dict[Endpoint, float] = {}
-        #: The number of active calls and streams per endpoint. Idle endpoints are omitted.
-        self._uses: dict[Endpoint, int] = {}
+        self._channels: OrderedDict[_Key, grpc.aio.Channel] = OrderedDict()
+        #: The key and the creation time, on the event loop's clock, of each channel in the pool.
+        self._pooled: dict[grpc.aio.Channel, tuple[_Key, float]] = {}
+        #: The number of active calls and streams of each channel that has any, also if it has left the pool.
+        self._uses: Counter[grpc.aio.Channel] = Counter()
         self._closing: set[asyncio.Task[None]] = set()
 
     def __len__(self) -> int:
         return len(self._channels)
 
-    def acquire(self, peer: Endpoint) -> grpc.aio.Channel:
-        """Acquire the channel to `peer` for one call or stream. The caller must call `release` afterwards."""
-        if self._has_failed(peer):
-            self._discard(peer)
-        channel = self._channels.get(peer)
+    def acquire(self, peer: Endpoint, receiver: str) -> grpc.aio.Channel:
+        """Acquire a channel for one call or stream. The caller must call `release` afterwards."""
+        key, loop = (peer, receiver), asyncio.get_running_loop()
+        channel = self._channels.get(key)
+        if channel is not None and self._has_failed(channel):
+            self.retire(channel)
+            channel = None
         if channel is None:
             self._evict_idle()
-            channel = self._channels[peer] = self._dial(str(peer))
-            self._created_s[peer] = asyncio.get_running_loop().time()
-        self._channels.move_to_end(peer)
-        self._uses[peer] = self._uses.get(peer, 0) + 1
+            channel = self._channels[key] = self._dial(str(peer))
+            self._pooled[channel] = key, loop.time()
+            if not receiver:
+                loop.call_later(UNNAMED_S, self.retire, channel)
+        self._channels.move_to_end(key)
+        self._uses[channel] += 1
         return channel
 
-    def release(self, peer: Endpoint) -> None:
-        remaining = self._uses[peer] - 1
-        if remaining:
-            self._uses[peer] = remaining
-        else:
-            del self._uses[peer]
+    def release(self, channel: grpc.aio.Channel) -> None:
+        self._uses[channel] -= 1
+        if not self._uses[channel]:
+            del self._uses[channel]
+            if channel not in self._pooled:
+                self._close_soon(channel)
+
+    def retire(self, channel: grpc.aio.Channel) -> None:
+        """Let the next caller resolve the name again, and close `channel` once it is idle."""
+        if channel in self._pooled:
+            del self._channels[self._pooled.pop(channel)[0]]
+            if channel not in self._uses:
+                self._close_soon(channel)
 
     async def close(self) -> None:
         """Close all channels, which cancels their calls and streams."""
-        channels = list(self._channels.values())
+        channels = list(dict.fromkeys((*self._pooled, *self._uses)))
         self._channels.clear()
+        self._pooled.clear()
         for channel in channels:
             await channel.close()
         await asyncio.gather(*self._closing)
 
-    def _has_failed(self, peer: Endpoint) -> bool:
-        channel = self._channels.get(peer)
+    def _has_failed(self, channel: grpc.aio.Channel) -> bool:
         return (
-            channel is not None
-            and peer not in self._uses
-            and asyncio.get_running_loop().time() - self._created_s[peer] >= FAILED_AGE_S
+            channel not in self._uses
+            and asyncio.get_running_loop().time() - self._pooled[channel][1] >= FAILED_AGE_S
             and channel.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE
         )
 
     def _evict_idle(self) -> None:
-        for peer in [peer for peer in self._channels if peer not in self._uses]:
+        for channel in [each for each in self._channels.values() if each not in self._uses]:
             if len(self._channels) < self._capacity:
                 return
-            self._discard(peer)
+            self.retire(channel)
 
-    def _discard(self, peer: Endpoint) -> None:
-        """Remove the idle channel to `peer` from the pool, and close it."""
-        channel = self._channels.pop(peer)
-        del self._created_s[peer]
+    def _close_soon(self, channel: grpc.aio.Channel) -> None:
         task = asyncio.ensure_future(channel.close())
         self._closing.add(task)
         task.add_done_callback(self._closing.discard)

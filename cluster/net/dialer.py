@@ -17,6 +17,8 @@ from typing import Final
 
 from cluster.ids import Endpoint
 from cluster.net.http2 import Http2Connection
+from cluster.net.receivers import UNNAMED_S
+from cluster.seams import ANY_RECEIVER
 from cluster.tasks.await_shared import await_shared
 
 #: Timeout for a TCP connection to one address. It allows for one retransmission of the SYN.
@@ -26,7 +28,7 @@ HANDSHAKE_S: Final = 10.0
 #: A connection is closed after being idle this long, because brokers may restart at other addresses.
 IDLE_S: Final = 60.0
 
-#: The peer and the stream method of a connection. The method is "" for the connection that all calls share.
+#: The peer of a connection, with the method of its stream or the receiver of its calls.
 _Key = tuple[Endpoint, str]
 #: Prepares a new connection for use, for example by authenticating. Raises OSError.
 Prepare = Callable[[Http2Connection], Awaitable[None]]
@@ -42,10 +44,10 @@ class Dialer:
         self._idle_timers: dict[asyncio.Task[Http2Connection], asyncio.TimerHandle] = {}
 
     async def shared(
-        self, peer: Endpoint, tls: Callable[[], Awaitable[ssl.SSLContext]] | None, prepare: Prepare
+        self, peer: Endpoint, receiver: str, tls: Callable[[], Awaitable[ssl.SSLContext]] | None, prepare: Prepare
     ) -> Http2Connection:
-        """Return the connection that all calls to `peer` share. Raises OSError."""
-        return await await_shared(self._attempt((peer, ""), tls, prepare))
+        """Return the connection that all calls to `receiver` at `peer` share. Raises OSError."""
+        return await await_shared(self._attempt((peer, receiver), tls, prepare))
 
     async def exclusive(
         self, peer: Endpoint, method: str, tls: Callable[[], Awaitable[ssl.SSLContext]] | None, prepare: Prepare
@@ -84,7 +86,9 @@ class Dialer:
             self._close_when_idle(key, attempt, -1)
 
     def _close_when_idle(self, key: _Key, attempt: "asyncio.Task[Http2Connection]", last_stream_id: int) -> None:
-        connection = attempt.result()
+        connection, is_named = attempt.result(), key[1] != ANY_RECEIVER
+        if not is_named and last_stream_id >= 0:
+            self._forget(key, attempt)
         if connection.last_stream_id == last_stream_id and not connection.has_streams:
             self._forget(key, attempt)
             del self._idle_timers[attempt]
@@ -92,7 +96,7 @@ class Dialer:
         else:
             call_later = asyncio.get_running_loop().call_later
             self._idle_timers[attempt] = call_later(
-                IDLE_S, self._close_when_idle, key, attempt, connection.last_stream_id
+                IDLE_S if is_named else UNNAMED_S, self._close_when_idle, key, attempt, connection.last_stream_id
             )
 
     def _forget(self, key: _Key, attempt: "asyncio.Task[Http2Connection]") -> None:

@@ -9,7 +9,7 @@ import logging
 import socket
 from collections.abc import Awaitable, Callable, Collection, Coroutine
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 from urllib.parse import quote
 
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
@@ -30,7 +30,8 @@ from cluster.net.node_security import (
     NoSecurity,
 )
 from cluster.net.port import Port
-from cluster.seams import CallHandler, Stream, StreamBroken, StreamHandler, Unavailable
+from cluster.net.receivers import CLUSTER_KEY, RECEIVER_KEY, mismatch
+from cluster.seams import ANY_RECEIVER, CallHandler, Stream, StreamBroken, StreamHandler, Unavailable
 
 log = logging.getLogger(__name__)
 
@@ -51,11 +52,18 @@ _RESPONSE_HEADERS: Final = ((":status", "200"), _CONTENT_TYPE)
 _OK_TRAILERS: Final = (("grpc-status", "0"),)
 #: gRPC's status codes.
 _UNKNOWN: Final = 2
+_FAILED_PRECONDITION: Final = 9
 _UNIMPLEMENTED: Final = 12
 _UNAUTHENTICATED: Final = 16
 
 #: Creates the protocol for a Kafka client that connects to a node port. Its argument logs a warning.
 KafkaClientProtocol = Callable[[Callable[[str], None]], asyncio.BaseProtocol]
+
+
+class _Target(NamedTuple):
+    peer: Endpoint
+    receiver: str
+    credentials: Credentials
 
 
 class _CloseWithWarning(asyncio.Protocol):
@@ -110,25 +118,32 @@ class LoopNet:
         self._handshakes: dict[asyncio.Task[Any], None] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
+    def set_cluster(self, cluster_id: Callable[[], str]) -> None:
+        """`cluster_id` returns the id of this process's cluster, or "" while that is unknown."""
+        self._grpc.cluster_id = cluster_id
+
     # Outgoing.
 
-    async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
+    async def call(
+        self, peer: Endpoint, method: str, request: bytes, timeout_ms: int, *, receiver: str = ANY_RECEIVER
+    ) -> bytes:
         credentials = self._security.credentials(peer)
         if credentials is None:
-            return await self._grpc.call(peer, method, request, timeout_ms)
-        return await _with_timeout(timeout_ms, f"{method} at {peer}", self._call(peer, method, request, credentials))
+            return await self._grpc.call(peer, method, request, timeout_ms, receiver=receiver)
+        work = self._call(_Target(peer, receiver, credentials), method, request)
+        return await _with_timeout(timeout_ms, f"{method} at {peer}", work)
 
-    async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> Stream:
+    async def open(self, peer: Endpoint, method: str, timeout_ms: int, *, receiver: str = ANY_RECEIVER) -> Stream:
         credentials = self._security.credentials(peer)
         if credentials is None and method not in self._methods:
-            return await self._grpc.open(peer, method, timeout_ms)
-        return await _with_timeout(
-            timeout_ms, f"{method} at {peer}", self._open(peer, method, credentials or Credentials())
-        )
+            return await self._grpc.open(peer, method, timeout_ms, receiver=receiver)
+        work = self._open(_Target(peer, receiver, credentials or Credentials()), method)
+        return await _with_timeout(timeout_ms, f"{method} at {peer}", work)
 
-    async def _call(self, peer: Endpoint, method: str, request: bytes, credentials: Credentials) -> bytes:
-        connection = await self._dialer.shared(peer, credentials.tls, partial(self._log_in, peer, credentials))
-        headers = self._request_headers(peer, method, credentials)
+    async def _call(self, target: _Target, method: str, request: bytes) -> bytes:
+        peer, receiver, credentials = target
+        connection = await self._dialer.shared(peer, receiver, credentials.tls, partial(self._log_in, target))
+        headers = self._request_headers(target, method)
         sent = connection.try_call(headers, request)
         stream = sent or connection.open(headers)
         try:
@@ -140,11 +155,11 @@ class LoopNet:
             stream.abort()
             raise
 
-    async def _open(self, peer: Endpoint, method: str, credentials: Credentials) -> Stream:
-        log_in = partial(self._log_in, peer, credentials)
-        connection = await self._dialer.exclusive(peer, method, credentials.tls, log_in)
+    async def _open(self, target: _Target, method: str) -> Stream:
+        log_in = partial(self._log_in, target)
+        connection = await self._dialer.exclusive(target.peer, method, target.credentials.tls, log_in)
         try:
-            stream = connection.open(self._request_headers(peer, method, credentials))
+            stream = connection.open(self._request_headers(target, method))
             stream.on_end = lambda: connection.close("the stream ended")
             # An empty message says that the stream is accepted.
             await stream.recv()
@@ -153,14 +168,15 @@ class LoopNet:
             raise
         return stream
 
-    async def _log_in(self, peer: Endpoint, credentials: Credentials, connection: Http2Connection) -> None:
-        if credentials.log_in is not None:
+    async def _log_in(self, target: _Target, connection: Http2Connection) -> None:
+        if (log_in := target.credentials.log_in) is not None:
             try:
-                await credentials.log_in(connection.open(self._request_headers(peer, LOGIN_METHOD, credentials)))
+                await log_in(connection.open(self._request_headers(target, LOGIN_METHOD)))
             except (LoginFailed, StreamBroken) as error:
                 raise OSError(f"the login failed: {error}") from None
 
-    def _request_headers(self, peer: Endpoint, method: str, credentials: Credentials) -> HeaderList:
+    def _request_headers(self, target: _Target, method: str) -> HeaderList:
+        peer, receiver, credentials = target
         return (
             (":method", "POST"),
             (":scheme", "http" if credentials.tls is None else "https"),
@@ -168,7 +184,7 @@ class LoopNet:
             (":authority", str(peer)),
             ("te", "trailers"),
             _CONTENT_TYPE,
-            (PEER_KEY, self._name),
+            *self._grpc.headers_for(receiver),
             *(() if credentials.key is None else ((KEY_HEADER, credentials.key),)),
         )
 
@@ -263,6 +279,12 @@ class LoopNet:
     def on_open(self, stream: Http2Stream, headers: Headers, incoming: "_Incoming") -> None:
         """Authorize a request and start its handler, or reject it."""
         method, peer = headers.get(":path", "").removeprefix("/"), headers.get(PEER_KEY, "")
+        receiver, cluster = headers.get(RECEIVER_KEY, ""), headers.get(CLUSTER_KEY, "")
+        if (reason := mismatch(receiver, cluster, self._name, self._grpc.cluster_id())) is not None:
+            self._warn(incoming.address, f"{method[:60]} as {peer[:40]}: {reason}")
+            stream.finish((*_RESPONSE_HEADERS, *_error_trailers(_FAILED_PRECONDITION, reason)))
+            incoming.connection.close(reason)
+            return
         if incoming.caller is None:
             transport = incoming.connection.transport if incoming.is_tls else None
             incoming.caller = self._security.caller(incoming.address.host, transport)

@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import partial
 
 from cluster.diagnostics.outage import WarningSchedule, describe_outage, majority
-from cluster.ids import Endpoint
+from cluster.ids import Endpoint, controller_name
 from cluster.metadata.messages import REPORT_OTHER_HISTORY
 from cluster.seams import (
     Clock,
@@ -280,7 +280,13 @@ class PySyncObjQuorum:
         """Tell the leader, if possible, so that the cluster's status can say why this node is down."""
         if (address := self.addresses().get(leader_id)) is not None:
             with suppress(Unavailable):
-                await self._net.call(address, REPORT_OTHER_HISTORY, b"", self._settings.dial_timeout_ms)
+                await self._net.call(
+                    address,
+                    REPORT_OTHER_HISTORY,
+                    b"",
+                    self._settings.dial_timeout_ms,
+                    receiver=controller_name(leader_id),
+                )
 
     async def _sync(self, barrier: Barrier) -> None:
         await _sync_each(self._announcing_waits(barrier))

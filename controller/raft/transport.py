@@ -19,7 +19,7 @@ from collections.abc import Callable, Mapping, Sequence
 from google.protobuf.message import DecodeError
 
 from cluster.diagnostics.outage import WarningSchedule, majority
-from cluster.ids import Endpoint
+from cluster.ids import Endpoint, controller_name
 from cluster.net.failures import cancel_and_wait
 from cluster.rpc.raft_pb2 import Frame, Greeting, Message
 from cluster.seams import Clock, Net, NetError, Rng, Spawner, Stream, Task, Unavailable
@@ -385,7 +385,7 @@ class StreamTransport:
                 if not candidates:
                     raise Unavailable("its address is unknown")
                 address, attempts = candidates[attempts % len(candidates)], attempts + 1
-                stream = await self._net.open(address, METHOD, settings.dial_timeout_ms)
+                stream = await self._net.open(address, METHOD, settings.dial_timeout_ms, receiver=controller_name(peer))
             except NetError as error:
                 link.last_error = str(error)
             else:

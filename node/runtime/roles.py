@@ -135,6 +135,7 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Cha
             is_new=data_owner is None,
         )
         auth.image = lambda: server.image
+        net.set_cluster(lambda: server.image.cluster_id)
         if data_owner is None and not config.is_broker:
             spawner.spawn(_claim_directory(config, server), "meta-properties")
         if channel is not None:
@@ -189,6 +190,7 @@ def run_broker(
             bucket=_open_bucket(config),
         )
         auth.image = lambda: server.image
+        net.set_cluster(lambda: server.image.cluster_id)
         status = _status("broker", config, server, server.disk_watchdog, stalls, expiries)
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
             others = readiness_files(config, broker_ids)

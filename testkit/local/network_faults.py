@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.ids import Endpoint
-from cluster.seams import CallHandler, Net, Stream, StreamHandler, Unavailable
+from cluster.seams import ANY_RECEIVER, CallHandler, Net, Stream, StreamHandler, Unavailable
 from node.runtime.role_process import NamedNetWrapper
 from testkit.local.cluster import CONTROLLER_PORT_OFFSET, HOST, LocalNode
 
@@ -65,19 +65,21 @@ class PartitionableNet:
             for stream in (*self._incoming, *self._outgoing.values()):
                 stream.abort()
 
-    async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
+    async def call(
+        self, peer: Endpoint, method: str, request: bytes, timeout_ms: int, *, receiver: str = ANY_RECEIVER
+    ) -> bytes:
         if peer == self._controller:
-            return await self._net.call(peer, method, request, timeout_ms)
+            return await self._net.call(peer, method, request, timeout_ms, receiver=receiver)
         await self._fail_if_partitioned(peer, timeout_ms)
-        response = await self._net.call(peer, method, request, timeout_ms)
+        response = await self._net.call(peer, method, request, timeout_ms, receiver=receiver)
         await self._fail_if_partitioned(peer, 0)
         return response
 
-    async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> Stream:
+    async def open(self, peer: Endpoint, method: str, timeout_ms: int, *, receiver: str = ANY_RECEIVER) -> Stream:
         if peer == self._controller:
-            return await self._net.open(peer, method, timeout_ms)
+            return await self._net.open(peer, method, timeout_ms, receiver=receiver)
         await self._fail_if_partitioned(peer, timeout_ms)
-        stream = await self._net.open(peer, method, timeout_ms)
+        stream = await self._net.open(peer, method, timeout_ms, receiver=receiver)
         self._outgoing[peer, method] = stream
         # The partition may have begun while the stream was being opened.
         self.abort_streams_if_partitioned()

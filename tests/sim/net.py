@@ -11,6 +11,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, ClassVar, Final
 
 from cluster.ids import Endpoint
+from cluster.net.receivers import mismatch
 from cluster.seams import CallHandler, NetError, Stream, StreamBroken, StreamHandler, Unavailable
 from tests.sim.loop import Process, SimLoop
 from tests.sim.wire import End, Listener, Network
@@ -116,8 +117,9 @@ class SimNet:
         self._streams: dict[str, StreamHandler] = {}
         self._open: dict[SimStream, None] = {}
         self._bound: Endpoint | None = None
+        self._connected: dict[tuple[Endpoint, str], Endpoint] = {}
 
-    async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
+    async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int, *, receiver: str = "") -> bytes:
         _check_size(request)
         response: asyncio.Future[bytes] = self._loop.create_future()
 
@@ -129,18 +131,22 @@ class SimNet:
             if not response.done():
                 response.set_result(message)
 
-        hello = ("call", method, self.name, request)
-        end = self._network.connect(self._process, peer, hello, len(request), keepalive=False)
+        hello = ("call", method, self.name, receiver, request)
+        end = self._network.connect(self._process, self._resolve(peer, receiver), hello, len(request), keepalive=False)
         end.on_data, end.on_broken = arrive, fail
         timer = self._loop.call_later(timeout_ms / 1000, fail, f"no answer in {timeout_ms} ms")
         try:
             return await response
+        except Unavailable:
+            self._connected.pop((peer, receiver), None)
+            raise
         finally:
             timer.cancel()
             end.close(in_order=True)
 
-    async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> SimStream:
-        end = self._network.connect(self._process, peer, ("open", method, self.name), 0, keepalive=True)
+    async def open(self, peer: Endpoint, method: str, timeout_ms: int, *, receiver: str = "") -> SimStream:
+        address, hello = self._network.resolve(self._process.machine, peer), ("open", method, self.name, receiver)
+        end = self._network.connect(self._process, address, hello, 0, keepalive=True)
         stream = SimStream(end, self._network)
         try:
             async with asyncio.timeout(timeout_ms / 1000):
@@ -155,6 +161,11 @@ class SimNet:
             raise
         self._track(stream)
         return stream
+
+    def _resolve(self, peer: Endpoint, receiver: str) -> Endpoint:
+        """The calls to one receiver share a connection, which keeps its address until a call fails."""
+        address = self._network.resolve(self._process.machine, peer)
+        return self._connected.setdefault((peer, receiver), address) if receiver else address
 
     def serve_call(self, method: str, handler: CallHandler) -> None:
         self._calls[method] = handler
@@ -178,8 +189,10 @@ class SimNet:
     # The server side. It runs outside any process until it starts a task of this one.
 
     def _accept(self, end: End, hello: tuple[Any, ...]) -> None:
-        kind, method, caller, *rest = hello
-        if kind == "call" and method in self._calls:
+        kind, method, caller, receiver, *rest = hello
+        if mismatch(receiver, "", self.name, "") is not None:
+            end.close(in_order=True)
+        elif kind == "call" and method in self._calls:
             self._serve(end, self._answer(end, method, caller, rest[0]), f"{method} for {caller}")
         elif kind == "open" and method in self._streams:
             stream = SimStream(end, self._network)

@@ -91,15 +91,13 @@ def test_a_hidden_leader_that_is_alone_in_sync_is_replaced_or_the_status_names_t
     run(story)
 
 
-def test_retention_that_waits_for_a_third_clock_says_so():
+def test_retention_goes_on_by_the_running_time_while_two_clocks_disagree():
     async def story(site):
         leader, follower, _ = await create(site, **{"retention.ms": "10000"})
         await write(site)
-        await asyncio.sleep(3)
         await site.down({follower: "stop"})
         site.shift_clock(leader, -DAY_MS)
-        await asyncio.sleep(90)
-        (warning,) = (await check_health(site.admin, 10_000)).warnings()
-        assert "because two clocks disagree" in warning
+        log = site.world.machines[leader].running["broker"].server._replicas.partition(*KEY).log
+        await site.until(lambda: log.log_start_offset == 1, 15)
 
     run(story)

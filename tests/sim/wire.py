@@ -168,6 +168,8 @@ class Network:
     def __init__(self, loop: SimLoop, seed: int, weather: Weather | None = None) -> None:
         self.weather = weather if weather is not None else Weather()
         self.listeners: dict[Endpoint, Listener] = {}
+        #: For a machine and a host name, the host whose address that machine's cache of names has instead.
+        self.stale_names: dict[tuple[str, str], str] = {}
         self.messages = 0
         self._loop = loop
         self._random = random.Random(seed)
@@ -227,6 +229,10 @@ class Network:
         return machine not in self._dark
 
     # Connections
+
+    def resolve(self, source: str, target: Endpoint) -> Endpoint:
+        host = self.stale_names.get((source, target.host))
+        return target if host is None else Endpoint(host, target.port)
 
     def listen(self, endpoint: Endpoint, listener: Listener) -> Endpoint:
         """Returns the endpoint with its port. Raises OSError when the port is taken."""

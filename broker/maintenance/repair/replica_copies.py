@@ -95,7 +95,9 @@ class ReplicaCopies:
         """Return the response, which is empty if there is none."""
         broker = self._image().brokers.get(broker_id)
         try:
-            return b"" if broker is None else await self._net.call(broker.node_endpoint, method, request, TIMEOUT_MS)
+            if broker is None:
+                return b""
+            return await self._net.call(broker.node_endpoint, method, request, TIMEOUT_MS, receiver=broker.name)
         except Unavailable:
             return b""
 

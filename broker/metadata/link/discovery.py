@@ -6,7 +6,7 @@ import logging
 from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import LinkContext, LinkSettings
 from cluster.diagnostics.outage import WarningSchedule
-from cluster.ids import Endpoint
+from cluster.ids import Endpoint, controller_name
 from cluster.metadata.controller_status import request_status
 from cluster.seams import Clock, Net, Stream, Unavailable
 
@@ -97,7 +97,8 @@ class ControllerDiscovery:
 
     async def open_stream(self, controller_id: int, method: str) -> Stream:
         """Open a stream that is closed when another controller becomes active. Raises Unavailable."""
-        stream = await self._context.net.open(self.address_of(controller_id), method, self._settings.open_timeout_ms)
+        address, name = self.address_of(controller_id), controller_name(controller_id)
+        stream = await self._context.net.open(address, method, self._settings.open_timeout_ms, receiver=name)
         self._streams[method] = (controller_id, stream)
         return stream
 

@@ -4,6 +4,7 @@ from typing import Final
 
 from broker.metadata.link.context import LinkContext
 from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import controller_name
 from cluster.metadata.history import QUERY_HISTORY, HistoryPage, HistoryQuery
 from cluster.metadata.serde import codec
 from cluster.seams import Unavailable
@@ -17,7 +18,9 @@ async def query_history(context: LinkContext, active_id: int | None, query: Hist
     failures = []
     for voter_id, address in sorted(context.controllers.voters().items(), key=lambda item: item[0] != active_id):
         try:
-            data = await context.net.call(address, QUERY_HISTORY, request, _TIMEOUT_PER_CONTROLLER_MS)
+            data = await context.net.call(
+                address, QUERY_HISTORY, request, _TIMEOUT_PER_CONTROLLER_MS, receiver=controller_name(voter_id)
+            )
             return codec(HistoryPage).decode(data)
         except (Unavailable, ValueError) as error:
             failures.append(f"controller {voter_id}: {error}")

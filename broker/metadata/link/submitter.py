@@ -11,6 +11,7 @@ from broker.metadata.link.context import LinkContext
 from broker.metadata.link.discovery import ControllerDiscovery
 from broker.metadata.link.watch import MetadataWatch
 from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import controller_name
 from cluster.metadata.commands import CLIENT_WINDOW, Command, CommandOf, result_type
 from cluster.metadata.controller_status import request_status
 from cluster.metadata.messages import (
@@ -76,7 +77,8 @@ class CommandSubmitter:
 
         async def attempt(controller_id: int, attempt_ms: int) -> StatusResponse | None:
             try:
-                status = await request_status(self._context.net, self._discovery.address_of(controller_id), attempt_ms)
+                address = self._discovery.address_of(controller_id)
+                status = await request_status(self._context.net, address, attempt_ms, controller_id)
             except (Unavailable, ValueError) as error:
                 log.info("controller %d did not return its status: %s", controller_id, error)
                 self._discovery.forget(controller_id)
@@ -173,7 +175,9 @@ class CommandSubmitter:
         """Send a request to one controller, and search for another if this one is not active."""
         try:
             address = self._discovery.address_of(controller_id)
-            response = await self._context.net.call(address, method, request, timeout_ms)
+            response = await self._context.net.call(
+                address, method, request, timeout_ms, receiver=controller_name(controller_id)
+            )
             outcome = codec(SubmitResponse).decode(response).outcome
         except (Unavailable, ValueError) as error:
             log.info("controller %d did not respond: %s", controller_id, error)

@@ -12,7 +12,7 @@ from broker.tiering.points.cut import PointFailed
 from broker.tiering.points.member import METHOD, PointMember
 from cluster.bucket import names, points
 from cluster.bucket.points import Point, PointLog
-from cluster.ids import TopicIdPartition
+from cluster.ids import TopicIdPartition, broker_name
 from cluster.metadata.image import TopicImage
 from cluster.metadata.releases import V0_7
 from cluster.metadata.remote_log import COPIED_TOPICS
@@ -202,7 +202,7 @@ class PointTaker:
 
     async def _call(self, broker_id: int, request: bytes, timeout_ms: int) -> bytes:
         if broker_id == self._broker_id:
-            return await self._member.serve(f"broker-{broker_id}", request)
+            return await self._member.serve(broker_name(broker_id), request)
         if (broker := self._images.image.brokers.get(broker_id)) is None:
             raise Unavailable(f"broker {broker_id} is not registered")
-        return await self._net.call(broker.node_endpoint, METHOD, request, timeout_ms)
+        return await self._net.call(broker.node_endpoint, METHOD, request, timeout_ms, receiver=broker.name)

@@ -118,7 +118,7 @@ class FakeNet:
         self.muted = False
         self.dead = False
 
-    async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
+    async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int, *, receiver: str = "") -> bytes:
         async def ask() -> bytes:
             await asyncio.sleep(LATENCY_MS / 1000)
             server = self._server(peer)
@@ -140,7 +140,7 @@ class FakeNet:
         except ValueError as error:
             raise Unavailable(str(error)) from None
 
-    async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> Stream:
+    async def open(self, peer: Endpoint, method: str, timeout_ms: int, *, receiver: str = "") -> Stream:
         await asyncio.sleep(LATENCY_MS / 1000)
         server = self._server(peer)
         if server.muted or self.muted:

@@ -54,7 +54,7 @@ class Calls:
     def serve_call(self, method, handler):
         self.handlers[method] = handler
 
-    async def call(self, peer, method, request, _timeout_ms):
+    async def call(self, peer, method, request, _timeout_ms, *, receiver):
         await asyncio.sleep(0.001)
         for broker in self._brokers:
             if broker.tasks and broker.image.brokers[broker.broker_id].node_endpoint == peer:

@@ -25,7 +25,7 @@ class Broker:
     def serve_call(self, method, handler):
         self.handler = handler
 
-    async def call(self, endpoint, method, request, timeout_ms):
+    async def call(self, endpoint, method, request, timeout_ms, *, receiver):
         peer = self.cluster[int(endpoint.host.removeprefix("host-"))]
         peer.pinged += 1
         await asyncio.sleep(ONE_WAY_S)

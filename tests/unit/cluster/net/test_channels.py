@@ -24,15 +24,14 @@ def test_only_idle_connections_over_the_limit_are_closed_oldest_first() -> None:
             return grpc.aio.insecure_channel(address)
 
         channels = Channels(dial, capacity=3)
-        used = channels.acquire(at(1))
+        used = channels.acquire(at(1), "broker-1")
         for port in (2, 3, 4, 5):
-            channels.acquire(at(port))
-            channels.release(at(port))
+            channels.release(channels.acquire(at(port), "broker-1"))
         assert len(channels) == 3
-        assert channels.acquire(at(1)) is used
-        channels.acquire(at(5))
-        channels.acquire(at(4))
-        channels.acquire(at(6))
+        assert channels.acquire(at(1), "broker-1") is used
+        channels.acquire(at(5), "broker-1")
+        channels.acquire(at(4), "broker-1")
+        channels.acquire(at(6), "broker-1")
         assert dialled == [f"127.0.0.1:{port}" for port in (1, 2, 3, 4, 5, 6)]
         assert len(channels) == 4
         await channels.close()
@@ -57,9 +56,9 @@ def test_a_connection_is_in_use_while_it_has_streams_or_calls() -> None:
         server.serve_call("s/C", echo)
         endpoint = await server.start(at(0))
         stream = await client.open(endpoint, "s/S", 5000)
-        assert client._channels._uses == {endpoint: 1}
+        assert list(client._channels._uses.values()) == [1]
         assert await client.call(endpoint, "s/C", b"x", 5000) == b"x"
-        assert client._channels._uses == {endpoint: 1}
+        assert list(client._channels._uses.values()) == [1]
         stream.abort()
         for _ in range(100):
             await asyncio.sleep(0)

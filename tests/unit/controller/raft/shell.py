@@ -60,7 +60,7 @@ class MemoryNet:
         self._streams: dict[str, StreamHandler] = {}
         self._handlers: list[asyncio.Future[None]] = []
 
-    async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int) -> bytes:
+    async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int, *, receiver: str = "") -> bytes:
         raise Unavailable("nobody answers calls")
 
     def serve_call(self, method: str, handler: CallHandler) -> None:
@@ -69,7 +69,7 @@ class MemoryNet:
     def serve_stream(self, method: str, handler: StreamHandler) -> None:
         self._streams[method] = handler
 
-    async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> Stream:
+    async def open(self, peer: Endpoint, method: str, timeout_ms: int, *, receiver: str = "") -> Stream:
         await asyncio.sleep(0.001)
         net = self._fabric.nets.get(peer)
         if net is None:

@@ -498,7 +498,7 @@ def test_a_returning_voter_is_reached_soon_despite_connection_backoff() -> None:
 
         sulks_until_ms = 0
 
-        async def open(self, peer: Endpoint, method: str, timeout_ms: int) -> Stream:
+        async def open(self, peer: Endpoint, method: str, timeout_ms: int, *, receiver: str = "") -> Stream:
             if LoopClock().now_ms() < self.sulks_until_ms:
                 raise Unavailable("as before")
             try:
