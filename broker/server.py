@@ -58,6 +58,7 @@ from broker.replication.leader_streams import LeaderStreams
 from broker.replication.manager import ReplicaManager
 from broker.replication.move_throttles import MoveThrottles
 from broker.replication.readiness import out_of_sync
+from broker.replication.stalled import stalled_followers
 from broker.replication.streamless import StreamlessBrokers
 from broker.replication.throttles import Throttles
 from broker.replication.topic_configs import TopicConfigs
@@ -431,6 +432,9 @@ class BrokerServer:
             logs=replicas.leaderless,
             is_short_of_space=lambda: maintenance.is_short_of_space,
             unreachable_brokers=lambda: polling.unreachable,
+            stalled_followers=lambda: stalled_followers(
+                replicas.active_leaderships.leaderships, replicas.image, clock.now_ms()
+            ),
         )
         full_disk = FullDisk(
             broker_id=config.node_id,

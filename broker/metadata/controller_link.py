@@ -45,6 +45,7 @@ class ControllerLink:
         logs: LogReports,
         is_short_of_space: Callable[[], bool],
         unreachable_brokers: Callable[[], tuple[int, ...]] = tuple,
+        stalled_followers: Callable[[], tuple[int, ...]] = tuple,
     ) -> None:
         self._spawner = spawner
         self._context = context = LinkContext(
@@ -54,7 +55,14 @@ class ControllerLink:
         self._watch = MetadataWatch(context, self._discovery, on_image)
         self._submitter = CommandSubmitter(context, self._discovery, self._watch)
         self._session = BrokerSession(
-            context, self._discovery, self._watch, self._submitter, logs, is_short_of_space, unreachable_brokers
+            context,
+            self._discovery,
+            self._watch,
+            self._submitter,
+            logs,
+            is_short_of_space,
+            unreachable_brokers,
+            stalled_followers,
         )
         self._tasks: list[Task] = []
 

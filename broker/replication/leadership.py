@@ -316,6 +316,19 @@ class Leadership:
             broker in role.isr.isr and 0 <= each.end_offset < end_offset for broker, each in role.followers.items()
         )
 
+    def followers_waiting_since(self, since_ms: int) -> set[int]:
+        """Return the followers that could lead, and that have been asking for records they lack since `since_ms`."""
+        role = self.role
+        return {
+            broker
+            for broker, each in role.followers.items()
+            if (broker in role.isr.isr or broker in self._image.elr)
+            and 0 <= each.end_offset < self.log.log_end_offset
+            and each.caught_up_ms <= since_ms
+            and (each.disconnected_since_ms is None or each.disconnected_since_ms > since_ms)
+            and not each.waits_for_leader
+        }
+
     @property
     def lowest_connected_offset(self) -> int:
         """The offset below which the records are committed, and on all connected followers."""

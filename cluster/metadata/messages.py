@@ -104,6 +104,8 @@ class Heartbeat:
     is_short_of_space: bool = False
     #: The unfenced brokers whose port this broker cannot reach, and which must therefore get no leadership back.
     unreachable_brokers: tuple[int, ...] = ()
+    #: The live followers that get no records from this broker, and without which it cannot commit.
+    stalled_followers: tuple[int, ...] = ()
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

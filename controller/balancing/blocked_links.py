@@ -1,8 +1,8 @@
 """Choose other leaders while brokers that are in service cannot reach each other. No I/O.
 
 A leader must be reached by its followers and by the coordinators of transactions. It must itself reach those
-coordinators, and a witness before it removes records. So one end of each blocked link is *relieved*: it leads only the
-partitions that no other replica can lead as well.
+coordinators. So one end of each blocked link is *relieved*: it leads only the partitions that no other replica can lead
+as well.
 
 Differs from Kafka, whose controller knows only its own links.
 """
@@ -18,7 +18,7 @@ from controller.decision import min_insync_replicas
 
 
 class Link(NamedTuple):
-    """Broker `source` cannot connect to broker `target`."""
+    """Broker `source` cannot connect to broker `target`, or gets no records from it."""
 
     source: int
     target: int
@@ -36,8 +36,10 @@ def brokers_to_relieve(links: Collection[Link]) -> set[int]:
     return chosen
 
 
-def choose_successors(image: MetadataImage, links: Set[Link], default_min_isr: int) -> dict[int, list[TopicPartition]]:
-    """Return the partitions that should get another leader, by that leader."""
+def choose_successors(
+    image: MetadataImage, links: Set[Link], default_min_isr: int, excluded: Collection[int] = ()
+) -> dict[int, list[TopicPartition]]:
+    """Return the partitions that should get another leader, by that leader, which is none of `excluded`."""
     relieved = brokers_to_relieve(links)
     active = {broker_id for broker_id, broker in image.brokers.items() if broker.active}
     moves: dict[int, list[TopicPartition]] = {}
@@ -53,6 +55,7 @@ def choose_successors(image: MetadataImage, links: Set[Link], default_min_isr: i
             if (
                 each in active
                 and each not in relieved
+                and each not in excluded
                 and _expected_isr_size(state, each, links, active) >= needed[each]
             ):
                 if len(partitions := moves.setdefault(each, [])) < MOVES_MAX:

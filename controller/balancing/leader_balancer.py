@@ -7,7 +7,8 @@ A process that loses its lease repeatedly gets its leaderships back later each t
 interrupts them for seconds. A restarted broker begins afresh, unless it keeps crashing soon after its start: its
 groups would never finish a rebalance. Only the active controller remembers the failures.
 A broker that another broker cannot reach gets no leaderships back while that lasts. If it lasts long, one end of each
-blocked link loses its leaderships, even if rebalancing is disabled: see `blocked_links.py`.
+blocked link loses its leaderships, even if rebalancing is disabled: see `blocked_links.py`. So does a leader whose
+followers are stalled. Only a leader can show that fault, so that broker then gets no leaderships for a fixed time.
 """
 
 import logging
@@ -47,6 +48,8 @@ class RebalanceSettings:
     short_lives_max: int = 8
     #: For how long a link must be reported as blocked before leaderships move away from one of its ends.
     blocked_link_ms: int = 10_000
+    #: For how long a leader that was replaced because of stalled followers gets no leaderships.
+    stalled_hold_ms: int = 600_000
 
 
 class Rebalancer:
@@ -66,8 +69,10 @@ class Rebalancer:
         self._short_lives: dict[int, int] = {}
         #: The time before which a broker gets no leaderships back.
         self._held_until_ms: dict[int, int] = {}
-        #: For each broker, the brokers that its last heartbeat has named as unreachable, each with the first such time.
-        self._unreachable: dict[int, dict[int, int]] = {}
+        #: For each broker, the blocked links that its last heartbeat has named, each with the first such time.
+        self._reported: dict[int, dict[Link, int]] = {}
+        #: The leaders that were replaced because of stalled followers, each with the end of its hold.
+        self._stalled_until_ms: dict[int, int] = {}
 
     def activate(self, image: MetadataImage) -> None:
         self._image = image
@@ -77,7 +82,7 @@ class Rebalancer:
 
     def deactivate(self) -> None:
         self._image = None
-        self._unreachable.clear()
+        self._reported.clear()
 
     def on_image(self, image: MetadataImage) -> None:
         if self._image is None:
@@ -102,18 +107,20 @@ class Rebalancer:
                 self._failures[broker_id] = self._clock.now_ms(), self._recent_failures(broker_id) + 1
 
     def on_heartbeat(self, heartbeat: Heartbeat) -> None:
-        since_ms, named = self._unreachable.get(heartbeat.broker_id, {}), heartbeat.unreachable_brokers
+        sender, since_ms = heartbeat.broker_id, self._reported.get(heartbeat.broker_id, {})
+        named = [Link(sender, each) for each in heartbeat.unreachable_brokers]
+        named += [Link(each, sender) for each in heartbeat.stalled_followers]
         if not since_ms.keys() <= set(named):
             self._quick_passes_left = self._settings.quick_passes
-        self._unreachable[heartbeat.broker_id] = {each: since_ms.get(each, self._clock.now_ms()) for each in named}
+        self._reported[sender] = {link: since_ms.get(link, self._clock.now_ms()) for link in named}
 
     def _blocked_links(self, image: MetadataImage, duration_ms: int) -> set[Link]:
-        """Return the links from active brokers that have been reported for at least `duration_ms`."""
+        """Return the links that active brokers have reported for at least `duration_ms`."""
         limit_ms = self._clock.now_ms() - duration_ms
         return {
-            Link(source, target)
-            for source, broker in image.brokers.items()
-            for target, since_ms in self._unreachable.get(source, {}).items()
+            link
+            for sender, broker in image.brokers.items()
+            for link, since_ms in self._reported.get(sender, {}).items()
             if broker.active and since_ms <= limit_ms
         }
 
@@ -136,21 +143,22 @@ class Rebalancer:
             self._held_until_ms[broker_id] = self._clock.now_ms() + backoff_ms
 
     def _end_backoffs(self) -> None:
-        for broker_id, until_ms in list(self._held_until_ms.items()):
-            if until_ms <= self._clock.now_ms():
-                del self._held_until_ms[broker_id]
-                self._quick_passes_left = self._settings.quick_passes
+        for holds in (self._held_until_ms, self._stalled_until_ms):
+            for broker_id, until_ms in list(holds.items()):
+                if until_ms <= self._clock.now_ms():
+                    del holds[broker_id]
+                    self._quick_passes_left = self._settings.quick_passes
 
     async def run(self) -> None:
         """Run the passes until the task is cancelled."""
         while True:
             await self._clock.sleep_ms(self._settings.quick_interval_ms)
+            self._end_backoffs()
             if self._image is not None:
                 await self._avoid_blocked_links(self._image)
             image = self._image
             if image is None or not self._settings.enabled:
                 continue
-            self._end_backoffs()
             if self._clock.now_ms() >= self._next_check_ms:
                 self._next_check_ms = self._clock.now_ms() + self._settings.check_interval_ms
                 await self._run_pass(image, self._settings.imbalance_percentage, "periodic leader balance check")
@@ -160,7 +168,8 @@ class Rebalancer:
 
     async def _run_pass(self, image: MetadataImage, percentage: int, trigger: str) -> None:
         links = self._blocked_links(image, 0)
-        held_back = {*self._held_until_ms, *(link.target for link in links), *brokers_to_relieve(links)}
+        held_back = {*self._held_until_ms, *self._stalled_until_ms, *brokers_to_relieve(links)}
+        held_back.update(link.target for link in links)
         partitions = partitions_to_move(image, percentage, held_back)
         if not partitions:
             return
@@ -177,8 +186,15 @@ class Rebalancer:
         # A link that has just been reported may belong to the same fault, and change which end is chosen.
         if not links or links != self._blocked_links(image, 0) or self._proposer.agreed_rules() < V0_8.rules:
             return
-        reason = "; ".join(f"broker {source} cannot reach broker {target}" for source, target in sorted(links)[:3])
-        for successor, partitions in choose_successors(image, links, self._proposer.min_insync_replicas).items():
+        stalled = {link for link in links if link in self._reported.get(link.target, {})}
+        for leader in brokers_to_relieve(links).intersection(link.target for link in stalled):
+            self._stalled_until_ms[leader] = self._clock.now_ms() + self._settings.stalled_hold_ms
+        reason = "; ".join(
+            f"broker {link.source} {'gets no records from' if link in stalled else 'cannot reach'} broker {link.target}"
+            for link in sorted(links)[:3]
+        )
+        moves = choose_successors(image, links, self._proposer.min_insync_replicas, self._stalled_until_ms)
+        for successor, partitions in moves.items():
             log.warning("moving the leadership of %d partitions to broker %d: %s", len(partitions), successor, reason)
             await self._propose(
                 ElectLeaders(

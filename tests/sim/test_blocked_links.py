@@ -1,12 +1,15 @@
 """A blocked link between brokers that are in service stops nothing that another leader could do."""
 
 import asyncio
+from contextlib import suppress
 
 import pytest
 
+from broker.replication.leadership import Leadership
 from client.admin.admin import NewTopic
 from client.admin.health import check_health
 from client.producer.producer import Producer
+from cluster.errors import KafkaError
 from cluster.ids import Endpoint, TopicPartition
 from tests.guarantees.rows import started
 from tests.sim.differing_inputs import DAY_MS
@@ -59,14 +62,8 @@ def test_retention_goes_on_although_the_leader_reaches_no_other_broker():
         for each in followers:
             block(site, leader, each)
         await asyncio.sleep(40)
-        assert state(site).leader != leader
-        assert (
-            site.world.machines[state(site).leader]
-            .running["broker"]
-            .server._replicas.partition(*KEY)
-            .log.log_start_offset
-            == 1
-        )
+        server = site.world.machines[state(site).leader].running["broker"].server
+        assert server._replicas.partition(*KEY).log.log_start_offset == 1
 
     run(story)
 
@@ -99,5 +96,62 @@ def test_retention_goes_on_by_the_running_time_while_two_clocks_disagree():
         site.shift_clock(leader, -DAY_MS)
         log = site.world.machines[leader].running["broker"].server._replicas.partition(*KEY).log
         await site.until(lambda: log.log_start_offset == 1, 15)
+
+    run(story)
+
+
+async def write_large(site, **settings):
+    async with site.client(Producer, **settings) as producer:
+        await producer.send_and_wait(KEY.topic, bytes(5000))
+
+
+def leaders(site):
+    return {each.leader for _, _, each in site.image.partitions()}
+
+
+@pytest.mark.parametrize("lag_ms", [2000, 30_000])
+@pytest.mark.parametrize("replicas", [[1, 2, 3], [2, 3, 1], [3, 1]], ids=str)
+def test_a_leader_whose_records_reach_no_follower_is_replaced_and_does_not_return_soon(replicas, lag_ms):
+    async def story(site):
+        await site.admin.create_topic(NewTopic(name=KEY.topic, assignments=[replicas]))
+        site.world.network.size_limits[f"node-{replicas[0]}"] = 4000
+        await write_large(site)
+        for _ in range(35):
+            assert replicas[0] not in leaders(site)
+            await asyncio.sleep(2)
+
+    settings = {"replica.lag.time.max.ms": str(lag_ms), "leader.imbalance.check.interval.seconds": "5"}
+    Site(seed=2, failing="brokers", settings=settings).run(story)
+
+
+def test_leaders_do_not_keep_changing_while_no_broker_can_replicate():
+    async def story(site):
+        await create(site)
+        site.world.network.size_limits |= {f"node-{each}": 4000 for each in (1, 2, 3)}
+        for _ in range(30):
+            with suppress(KafkaError):
+                await write_large(site, acks=1, enable_idempotence=False)
+            await asyncio.sleep(5)
+        assert state(site).leader_epoch <= 2
+
+    run(story)
+
+
+def test_a_leader_with_two_slow_followers_stays(monkeypatch):
+    """Each follower acknowledges one record in eight seconds, and gets eight in that time."""
+
+    async def story(site):
+        leader, *_ = await create(site)
+        acknowledge, loop = Leadership.on_follower_end_offset, site.world.loop
+        began_s = loop.time()
+
+        def slowly(self, broker_id, broker_epoch, end_offset, now_ms):
+            acknowledge(self, broker_id, broker_epoch, min(end_offset, int(loop.time() - began_s) // 8), now_ms)
+
+        monkeypatch.setattr(Leadership, "on_follower_end_offset", slowly)
+        for _ in range(70):
+            await write_large(site, acks=1, enable_idempotence=False)
+            await asyncio.sleep(1)
+        assert (state(site).leader, state(site).leader_epoch, state(site).isr) == (leader, 0, (leader,))
 
     run(story)

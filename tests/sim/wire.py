@@ -74,6 +74,10 @@ class End:
             return
         self.outstanding += size
         network = self._network
+        if size > network.size_limits.get(self.machine, size) and self.machine != self.peer.machine:
+            # All later payloads wait behind this one, until the keepalive ends the connection.
+            self._deaf = True
+            network.at(network.now_s() + 2 * KEEPALIVE_S, partial(self._reset, "keepalive: no answer"))
         if network.chance(network.weather.reset):
             self._travel(lambda: self._reset("reset by the network"), in_order=False)
         self._travel(lambda: self._deliver(payload, size))
@@ -170,6 +174,8 @@ class Network:
         self.listeners: dict[Endpoint, Listener] = {}
         #: For a machine and a host name, the host whose address that machine's cache of names has instead.
         self.stale_names: dict[tuple[str, str], str] = {}
+        #: The machines whose payloads of more bytes than this never arrive, as with a wrong MTU.
+        self.size_limits: dict[str, int] = {}
         self.messages = 0
         self._loop = loop
         self._random = random.Random(seed)

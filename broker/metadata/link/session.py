@@ -58,10 +58,12 @@ class BrokerSession:
         logs: LogReports,
         is_short_of_space: Callable[[], bool],
         unreachable_brokers: Callable[[], tuple[int, ...]],
+        stalled_followers: Callable[[], tuple[int, ...]],
     ) -> None:
         self._logs = logs
         self._is_short_of_space = is_short_of_space
         self._unreachable_brokers = unreachable_brokers
+        self._stalled_followers = stalled_followers
         self._context = context
         self._clock = context.clock
         self._settings = context.settings
@@ -162,6 +164,7 @@ class BrokerSession:
             wants_shutdown=self.wants_shutdown,
             is_short_of_space=self._is_short_of_space(),
             unreachable_brokers=self._unreachable_brokers(),
+            stalled_followers=self._stalled_followers(),
         )
 
     async def _wait_until_heartbeat_due(self, sent: Heartbeat, incoming: "asyncio.Task[bytes]") -> None:

@@ -20,7 +20,7 @@ from tests.unit.broker.api.rig import broker_image, cluster_image
 
 @pytest.mark.parametrize(("call_s", "unreachable"), [(1, (2,)), (20, ())], ids=["silent peer", "own stall"])
 def test_a_call_that_times_out_counts_unless_this_broker_was_stalled(call_s, unreachable):
-    async def time_out(*_):
+    async def time_out(*_, receiver):
         await asyncio.sleep(call_s)
         raise Unavailable("timed out")
 
