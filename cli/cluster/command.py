@@ -139,6 +139,7 @@ def unregister(broker: int, force: bool, target: Target) -> None:
 @click.option("--set", "changes", multiple=True, callback=parse_assignments, metavar="KEY=VALUE", help="Set a key.")
 @click.option("--unset", "removals", multiple=True, metavar="KEY", help="Revert to the broker's config file.")
 @click.option("--all", "everything", is_flag=True, help="Include keys with default values.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask before a change that removes records.")
 @target_options
 def config(
     words: tuple[str, ...],
@@ -147,8 +148,11 @@ def config(
     removals: tuple[str, ...],
     everything: bool,
     target: Target,
+    yes: bool = False,
 ) -> None:
     """Show the broker settings whose keys contain all WORDs, or change settings while the brokers run.
+
+    If a change would remove records at once, the command says how many, and asks first on a terminal.
 
     \b
       blumfeld cluster config
@@ -156,10 +160,14 @@ def config(
       blumfeld cluster config --set num.partitions=6
     """
     from cli.cluster import run
+    from cli.removals import confirm_removals
+    from client.admin.admin import ConfigResource, ResourceType
 
     if changes or removals:
         if words or everything:
             raise click.UsageError("--set and --unset cannot be combined with WORD or --all")
+        resource = ConfigResource(ResourceType.BROKER, "" if broker is None else str(broker))
+        confirm_removals(target, resource, dict(changes), removals, yes=yes)
         failures.run(run.alter(target, broker, dict(changes), removals))
     else:
         failures.run(run.show(target, broker, words, everything=everything))

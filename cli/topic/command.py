@@ -124,6 +124,7 @@ def describe(names: tuple[str, ...], style: str, target: Target) -> None:
 @click.option("--unset", "removals", multiple=True, metavar="KEY", help="Revert to the cluster's default.")
 @click.option("-r", "--replicas", type=click.IntRange(1, 2**15 - 1), help="Add or drop replicas to reach this number.")
 @throttle_option
+@click.option("-y", "--yes", is_flag=True, help="Do not ask before a change that removes records.")
 @target_options
 def alter(
     name: str,
@@ -132,17 +133,23 @@ def alter(
     replicas: int | None,
     throttle: int,
     target: Target,
+    yes: bool = False,
 ) -> None:
     """Change the configuration of a topic, key by key, or its number of replicas.
+
+    If the change would remove records at once, the command says how many, and asks first on a terminal.
 
     \b
       blumfeld topic alter orders --set retention.ms=3600000 --unset max.message.bytes
       blumfeld topic alter orders --replicas 3
     """
+    from cli.removals import confirm_removals
     from cli.topic import run
+    from client.admin.admin import ConfigResource, ResourceType
 
     if not configs and not removals and replicas is None:
         raise click.UsageError("nothing to change: give --set KEY=VALUE, --unset KEY or --replicas N")
+    confirm_removals(target, ConfigResource(ResourceType.TOPIC, name), dict(configs), removals, yes=yes)
     # The replicas change first, as a higher min.insync.replicas may depend on them.
     if replicas is not None:
         from cli.cluster import moves
@@ -183,7 +190,7 @@ def add_partitions(name: str, total: int, target: Target) -> None:
 @click.option("-y", "--yes", is_flag=True, help="Do not ask before deleting an internal topic or _schemas.")
 @target_options
 def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
-    """Delete topics and all their records.
+    """Delete topics and all their records. For a day, blumfeld salvage undo can usually get the records back.
 
     \b
       blumfeld topic delete orders payments
@@ -202,7 +209,7 @@ def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @target_options
 def clear(names: tuple[str, ...], target: Target) -> None:
-    """Delete all records of topics, also of compacted ones. Settings and offset numbering are kept.
+    """Delete all records of topics for good, also of compacted ones. Settings and offset numbering are kept.
 
     \b
       blumfeld topic clear orders payments
@@ -241,7 +248,7 @@ def compact(name: str, target: Target) -> None:
 )
 @target_options
 def delete_records(name: str, partitions: tuple[int, ...], before: str, target: Target) -> None:
-    """Delete the older records of a topic. The topic and its offset numbering are kept.
+    """Delete the older records of a topic for good. The topic and its offset numbering are kept.
 
     \b
       blumfeld topic delete-records orders --before end

@@ -125,11 +125,27 @@ def test_a_topic_is_created_and_written_by_keyboard_and_its_records_stay_text(la
 
     page.get_by_role("link", name="configuration").click()
     button(page, "Edit retention.ms").click()
+    page.get_by_label("Value").fill("0")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("dialog")).to_contain_text("Retention will remove up to")
+    page.get_by_label("Remove these records").check()
+    page.get_by_label("Value").fill("1")
+    with page.expect_request(lambda request: request.url.endswith("topic/configure")) as asked:
+        page.keyboard.press("Enter")
+    assert asked.value.post_data_json["dry_run"], "the confirmation was for another value"
+    expect(page.get_by_label("Remove these records")).not_to_be_checked()
     page.get_by_label("Value").fill("123456789")
     page.keyboard.press("Enter")
     expect(page.get_by_role("row", name="set for this topic 123456789")).to_be_visible()
     page.get_by_role("link", name="history").click()
     expect(page.locator(".timeline")).to_contain_text("123456789")
+    page.get_by_role("link", name="configuration").click()
+    button(page, "Edit cleanup.policy").click()
+    page.get_by_label("Value").fill("compact")
+    page.keyboard.press("Enter")
+    page.get_by_label("Remove these records").check()
+    button(page, "Save").click()
+    expect(page.get_by_role("row", name="cleanup.policy set for this topic compact")).to_be_visible()
 
 
 def test_the_newest_records_are_found_behind_transactions_and_typed_times_are_local(lab, browser):

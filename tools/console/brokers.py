@@ -40,12 +40,18 @@ async def settings(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def configure(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Set keys for one `broker`, or without it for all brokers. A null value removes what was set in this way."""
+    """Set keys for one `broker`, or without it for all brokers. A null value removes what was set in this way.
+
+    With `dry_run`, only return a warning about the records that the change would remove.
+    """
     broker = str(arguments.number("broker", high=INT32_MAX)) if arguments.has("broker") else ""
     changes = [
         ConfigChange(key, value, AlterOperation.DELETE if value is None else AlterOperation.SET)
         for key, value in without_units(arguments.texts("configs")).items()
     ]
+    resource = ConfigResource(ResourceType.BROKER, broker)
+    if arguments.flag("dry_run"):
+        return {"warning": await session.removal_admin.removal_warning(resource, changes)}
     with needing("AlterConfigs", "change the brokers' settings"):
-        await session.admin.alter_configs(ConfigResource(ResourceType.BROKER, broker), changes)
+        await session.admin.alter_configs(resource, changes)
     return {}

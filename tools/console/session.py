@@ -18,6 +18,7 @@ from tools.console.scans import Scans
 from tools.monitor.monitor import Monitor
 from tools.registry_target import RegistryTarget
 from tools.reports.errors import describe_error
+from tools.reports.removals import RemovalAdmin
 from tools.reports.setting_meanings import MeaningsAdmin
 from tools.search.decoding import RecordDecoding
 from tools.test_support.topics import TopicAdmin
@@ -74,6 +75,10 @@ class Session:
     @property
     def meanings_admin(self) -> MeaningsAdmin:
         return MeaningsAdmin(cluster=self._cluster)
+
+    @property
+    def removal_admin(self) -> RemovalAdmin:
+        return RemovalAdmin(cluster=self._cluster)
 
     @property
     def user_name(self) -> str | None:

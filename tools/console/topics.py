@@ -196,12 +196,18 @@ async def create(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def configure(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Set config keys of a topic. A null value resets a key to its default."""
+    """Set config keys of a topic. A null value resets a key to its default.
+
+    With `dry_run`, only return a warning about the records that the change would remove.
+    """
     changes = [
         ConfigChange(key, value, AlterOperation.DELETE if value is None else AlterOperation.SET)
         for key, value in without_units(arguments.texts("configs")).items()
     ]
-    await session.admin.alter_configs(ConfigResource(ResourceType.TOPIC, arguments.text("name")), changes)
+    resource = ConfigResource(ResourceType.TOPIC, arguments.text("name"))
+    if arguments.flag("dry_run"):
+        return {"warning": await session.removal_admin.removal_warning(resource, changes)}
+    await session.admin.alter_configs(resource, changes)
     session.monitor.hurry()
     return {}
 

@@ -8,8 +8,8 @@ unknown partition.
 DescribeLogDirs, versions 1-5. Version 3 adds a top-level error (KIP-784), version 4 the size of the disk (KIP-827),
 version 5 whether a directory is cordoned (KIP-1066), which it never is. From version 2, a client can request the stray
 logs, the damaged offsets, the log ends of leaderless partitions, whether the disk hangs, the state of tiered storage,
-the time, the expiry of certificates, differing settings and overdue work with a tagged field of ours. A partition's
-size is that of its local log.
+the time, the expiry of certificates, differing settings and overdue work with a tagged field of ours, and the
+sizes of the segments with another. A partition's size is that of its local log.
 A broker whose disk is full reports no usable bytes, because its reserve is not for records. A hung disk is reported
 without its size and its stray logs, because asking for them could block the event loop.
 """
@@ -47,6 +47,7 @@ from cluster.wire.messages.log_dirs import (
     DescribeLogDirsRequest,
     DescribeLogDirsResponse,
     DescribeLogDirsResult,
+    DescribeLogDirsSegment,
     DescribeLogDirsTiered,
     DescribeLogDirsTopic,
 )
@@ -154,7 +155,7 @@ class LogDirsApi:
         tiered, budget = [], Budget()
         for partition in self._replicas.partitions():
             if requested is None or (partition.topic, partition.partition) in requested:
-                by_topic.setdefault(partition.topic, []).append(_describe_partition(partition))
+                by_topic.setdefault(partition.topic, []).append(_describe_partition(partition, request))
                 if request.include_strays and (status := tier_status(partition, self._tiering)) is not None:
                     tiered.append(_describe_tiered(partition, status))
             if budget.spend():
@@ -220,12 +221,16 @@ def _remote_end_offset(state: PartitionImage | None) -> int:
     return 0 if state is None or state.remote is None else state.remote.end_offset
 
 
-def _describe_partition(partition: Partition) -> DescribeLogDirsPartition:
+def _describe_partition(partition: Partition, request: DescribeLogDirsRequest) -> DescribeLogDirsPartition:
     log = partition.log
     return DescribeLogDirsPartition(
         partition_index=partition.partition,
         partition_size=log.size_bytes,
         offset_lag=max(partition.high_watermark - log.log_end_offset, 0),
+        segments=[
+            DescribeLogDirsSegment(next_offset=each.next_offset, size=each.size)
+            for each in (log.segments if request.include_segments else ())
+        ],
     )
 
 

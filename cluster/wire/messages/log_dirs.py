@@ -48,6 +48,7 @@ DESCRIBE_LOG_DIRS = Api(35, "DescribeLogDirs", versions="1-5", flexible="2+")
 class DescribeLogDirsRequest(Request["DescribeLogDirsResponse"], api=DESCRIBE_LOG_DIRS):
     topics: Array[DescribableLogDirTopic] | None = field("0+", nullable="0+")
     include_strays: bool = field("2+", tag=PRIVATE_TAG)
+    include_segments: bool = field("2+", tag=PRIVATE_TAG + 1)
 
 
 class DescribableLogDirTopic(Struct):
@@ -142,3 +143,10 @@ class DescribeLogDirsPartition(Struct):
     partition_size: int64 = field("0+")
     offset_lag: int64 = field("0+")
     is_future_key: bool = field("0+")
+    #: Sent to clients that set `include_segments`, which then know what a retention.bytes would remove.
+    segments: Array[DescribeLogDirsSegment] = field("2+", tag=PRIVATE_TAG)
+
+
+class DescribeLogDirsSegment(Struct):
+    next_offset: int64 = field("2+")
+    size: int64 = field("2+")

@@ -1,8 +1,8 @@
 // The settings of each broker.
 
-import { get, poll, post } from "./api.js";
+import { get, poll } from "./api.js";
 import { h } from "./dom.js";
-import { settingsCard, valueFields } from "./settings.js";
+import { settingsCard, settingsSaver, valueFields } from "./settings.js";
 import { checkbox, dialog, field, heading, select, toast } from "./widgets.js";
 
 const ORIGINS = {
@@ -51,12 +51,12 @@ export function brokersPage({ show, guard, signal }, broker = "") {
       field("For", select("scope", scopes, scopeInUse)),
       isDynamic(entry) && checkbox(`Remove the value that is ${ORIGINS[entry.source]}`, { name: "reset" }),
     ];
-    dialog(entry.name, "Save", fields, async ({ value, scope, reset }) => {
+    const save = settingsSaver("broker/configure");
+    dialog(entry.name, "Save", fields, async ({ value, scope, reset, confirmed }) => {
       if (entry.is_sensitive && !value && !reset) throw new Error("Type the new value");
-      await post("broker/configure", {
-        broker: reset ? scopeInUse : scope,
-        configs: { [entry.name]: reset ? null : value },
-      });
+      const change = { broker: reset ? scopeInUse : scope, configs: { [entry.name]: reset ? null : value } };
+      const question = await save(change, confirmed);
+      if (question) return question;
       toast(`Saved ${entry.name}${scopeInUse && !scope && !reset ? `, but broker ${own} keeps its own value` : ""}`);
       // Apache Kafka applies a value a moment after its response.
       setTimeout(refresh, 500);

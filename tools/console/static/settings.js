@@ -1,8 +1,9 @@
 // The settings of a topic or a broker: their list, and the field for a new value.
 
+import { post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { card, empty, field, search, table } from "./widgets.js";
+import { card, checkbox, empty, field, notice, search, table } from "./widgets.js";
 
 const UNIT_HINTS = {
   ms: ", in milliseconds or with a unit: 30s, 10m, 12h, 7d",
@@ -40,6 +41,19 @@ export function settingsCard(title, entries, { filter, onchange, edit, originOf 
       ? table(["Key", "Value", "~Meaning", "#Change"], shown.map(row))
       : empty("No configuration", entries.length ? "Change the search." : "This user may not read it."),
   );
+}
+
+/** Return a function that saves a change. If that would remove records, it returns a question to show first. */
+export function settingsSaver(path) {
+  let warnedOf;
+  return async (change, isConfirmed) => {
+    if (!isConfirmed || warnedOf !== JSON.stringify(change)) {
+      const { warning } = await post(path, { ...change, dry_run: true });
+      warnedOf = JSON.stringify(change);
+      if (warning) return h("div", notice("bad", warning), checkbox("Remove these records", { name: "confirmed" }));
+    }
+    await post(path, change);
+  };
 }
 
 export const valueFields = (entry) => [

@@ -8,7 +8,7 @@ import { groupsCard } from "./groups.js";
 import { latestTab } from "./latest.js";
 import { recordsTab } from "./records.js";
 import { subjectsList } from "./schemas.js";
-import { settingsCard, valueFields } from "./settings.js";
+import { settingsCard, settingsSaver, valueFields } from "./settings.js";
 import {
   card,
   changeButton,
@@ -368,8 +368,10 @@ function configurationTab({ show, guard, signal }, name) {
       valueFields(entry),
       entry.overridden && checkbox("Reset to the cluster's default", { name: "reset" }),
     ];
-    dialog(entry.name, "Save", fields, async ({ value, reset }) => {
-      await post("topic/configure", { name, configs: { [entry.name]: reset ? null : value } });
+    const save = settingsSaver("topic/configure");
+    dialog(entry.name, "Save", fields, async ({ value, reset, confirmed }) => {
+      const question = await save({ name, configs: { [entry.name]: reset ? null : value } }, confirmed);
+      if (question) return question;
       toast(`Saved ${entry.name}`);
       refresh();
     });

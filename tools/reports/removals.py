@@ -1,0 +1,231 @@
+"""Tells how many records a change of settings would remove at once, on Blumfeld and on Apache Kafka.
+
+The numbers are upper bounds: they count offsets, and a segment expires only with its newest record.
+"""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+from math import ceil
+from typing import Final, NamedTuple
+
+from client.admin.admin import Admin, ConfigChange, ConfigResource, ConfigSource, ResourceType
+from client.group.protocol import by_topic
+from client.network.metadata import TopicMetadata
+from client.offsets import EARLIEST, LATEST
+from client.wording import count
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+from cluster.wire.messages.configs import DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult
+from cluster.wire.messages.log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsSegment
+from tools.reports.topics import OPTIONAL_TIMEOUT_MS
+
+#: The broker's key for each topic key that removes records.
+_BROKER_KEYS: Final = {
+    "cleanup.policy": "log.cleanup.policy",
+    "retention.ms": "log.retention.ms",
+    "retention.bytes": "log.retention.bytes",
+}
+_UNITS_MS: Final = {"log.retention.minutes": 60_000, "log.retention.hours": 3_600_000}
+#: What holds if no source has a value. Apache Kafka lists no synonym for the default of retention.ms.
+_DEFAULTS: Final = {"cleanup.policy": "delete", "retention.ms": str(7 * 86_400_000), "retention.bytes": "-1"}
+_PRECEDENCE: Final = (
+    ConfigSource.TOPIC,
+    ConfigSource.DYNAMIC_BROKER,
+    ConfigSource.DYNAMIC_DEFAULT_BROKER,
+    ConfigSource.STATIC_BROKER,
+    ConfigSource.DEFAULT,
+)
+_TOPICS_PER_REQUEST: Final = 500
+_TOPICS_NAMED_MAX: Final = 5
+
+
+class Policy(NamedTuple):
+    """What removes the records of a topic. A negative limit is none."""
+
+    retention_ms: int
+    retention_bytes: int
+    compacts: bool
+
+    def beyond(self, old: "Policy") -> "Policy":
+        """Return the parts of this policy that remove more than `old` does."""
+
+        def if_lower(limit: int, old_limit: int) -> int:
+            return limit if limit >= 0 and not 0 <= old_limit <= limit else -1
+
+        return Policy(
+            if_lower(self.retention_ms, old.retention_ms),
+            if_lower(self.retention_bytes, old.retention_bytes),
+            self.compacts and not old.compacts,
+        )
+
+
+_KEEPS_ALL: Final = Policy(-1, -1, compacts=False)
+
+
+class Removal(NamedTuple):
+    topic: str
+    records: int
+    #: The records past retention, and the remaining ones that compaction would begin to examine.
+    expired: int
+    compacted: int
+    #: The number of partitions that are left out, because their leaders have not told their offsets or sizes.
+    unknown_partitions: int
+
+
+class RemovalAdmin(Admin):
+    async def removal_warning(self, resource: ConfigResource, changes: Collection[ConfigChange]) -> str:
+        """Describe what `alter_configs` would remove at once, or return nothing. Raises KafkaError."""
+        is_topic = resource.type is ResourceType.TOPIC
+        given = {each.name: each.value for each in changes}
+        values = {key: given[name] for key in _BROKER_KEYS if (name := key if is_topic else _BROKER_KEYS[key]) in given}
+        if not values:
+            return ""
+        if is_topic:
+            described = (await self.describe_topics([resource.name]))[resource.name]
+            topics, source = [] if isinstance(described, KafkaError) else [described], ConfigSource.TOPIC
+        else:
+            topics = await self.list_topics()
+            source = ConfigSource.DYNAMIC_BROKER if resource.name else ConfigSource.DYNAMIC_DEFAULT_BROKER
+        node_id = int(resource.name) if source is ConfigSource.DYNAMIC_BROKER else None
+        policies = {}
+        for topic, entries in (await self._settings([each.name for each in topics], node_id)).items():
+            # The broker refuses a value that is no number.
+            with suppress(ValueError):
+                policies[topic] = _policy(entries, values, source).beyond(_policy(entries, {}, source))
+        affected = [each for each in topics if policies.get(each.name, _KEEPS_ALL) != _KEEPS_ALL]
+        return describe_removals(await self._removals(affected, policies)) if affected else ""
+
+    async def _settings(
+        self, topics: Sequence[str], node_id: int | None
+    ) -> dict[str, Sequence[DescribeConfigsResourceResult]]:
+        found: dict[str, Sequence[DescribeConfigsResourceResult]] = {}
+        for start in range(0, len(topics), _TOPICS_PER_REQUEST):
+            resources = [
+                DescribeConfigsResource(
+                    resource_type=ResourceType.TOPIC, resource_name=each, configuration_keys=list(_BROKER_KEYS)
+                )
+                for each in topics[start : start + _TOPICS_PER_REQUEST]
+            ]
+            request = DescribeConfigsRequest(resources=resources, include_synonyms=True)
+            response = await self._call(node_id, request, self._cluster.deadline())
+            found |= {each.resource_name: each.configs for each in response.results if not each.error_code}
+        return found
+
+    async def _removals(self, topics: Sequence[TopicMetadata], policies: Mapping[str, Policy]) -> list[Removal]:
+        leaders = {
+            TopicPartition(topic.name, number): state.leader_id
+            for topic in topics
+            for number, state in topic.partitions.items()
+        }
+        now_ms, limits = self._cluster.clock.wall_ms(), {key: policies[key.topic] for key in leaders}
+        starts = await self._offsets(dict.fromkeys(leaders, EARLIEST))
+        ends = await self._offsets(dict.fromkeys(starts, LATEST))
+        times = {key: max(now_ms - limits[key].retention_ms, 0) for key in ends if limits[key].retention_ms >= 0}
+        by_time = await self._offsets(times)
+        segments = await self._segments({key: leaders[key] for key in ends if limits[key].retention_bytes >= 0})
+        removals = {each.name: Removal(each.name, 0, 0, 0, 0) for each in topics}
+        for key, policy in limits.items():
+            topic, records, expired, compacted, unknown = removals[key.topic]
+            if (
+                key not in ends
+                or (key in times) != (key in by_time)
+                or (policy.retention_bytes >= 0) != (key in segments)
+            ):
+                unknown += 1
+            else:
+                offsets = range(starts[key], ends[key])
+                kept = by_time.get(key, offsets.start)
+                kept = offsets.stop if kept < 0 else kept
+                if key in segments:
+                    kept = max(kept, _start_within(segments[key], offsets, policy.retention_bytes))
+                records, expired = records + len(offsets), expired + len(offsets[: max(kept - offsets.start, 0)])
+                compacted += len(range(max(kept, offsets.start), offsets.stop)) if policy.compacts else 0
+            removals[topic] = Removal(topic, records, expired, compacted, unknown)
+        return list(removals.values())
+
+    async def _offsets(self, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
+        """Leave out the partitions that fail."""
+        with suppress(KafkaError):
+            found = await self.list_offsets(wanted, timeout_ms=OPTIONAL_TIMEOUT_MS) if wanted else {}
+            return {key: each.offset for key, each in found.items() if not isinstance(each, KafkaError)}
+        return {}
+
+    async def _segments(
+        self, leaders: Mapping[TopicPartition, int]
+    ) -> dict[TopicPartition, Sequence[DescribeLogDirsSegment] | int]:
+        """Return the segments of each leader, or the size of its log if those are not known. Leave out failures."""
+        found: dict[TopicPartition, Sequence[DescribeLogDirsSegment] | int] = {}
+        for node_id in set(leaders.values()):
+            led = [key for key, leader in leaders.items() if leader == node_id]
+            topics = [DescribableLogDirTopic(topic=topic, partitions=numbers) for topic, numbers in by_topic(led)]
+            request = DescribeLogDirsRequest(topics=topics, include_strays=True, include_segments=True)
+            with suppress(KafkaError):
+                for result in (await self._call(node_id, request, self._cluster.deadline(OPTIONAL_TIMEOUT_MS))).results:
+                    for topic in result.topics:
+                        for each in topic.partitions:
+                            found[TopicPartition(topic.name, each.partition_index)] = (
+                                each.segments or each.partition_size
+                            )
+                    for log in result.tiered:
+                        found[TopicPartition(log.topic, log.partition_index)] = log.remote_bytes + log.pending_bytes
+        return found
+
+
+def _policy(
+    entries: Iterable[DescribeConfigsResourceResult], changes: Mapping[str, str | None], source: ConfigSource
+) -> Policy:
+    """Return a topic's policy after `changes` of the values from `source`. Raises ValueError."""
+    values = dict(_DEFAULTS)
+    for entry in entries:
+        if entry.name in changes:
+            by_source = {
+                each.source: str(int(each.value) * _UNITS_MS[each.name]) if each.name in _UNITS_MS else each.value
+                for each in reversed(entry.synonyms)
+                if each.value is not None
+            }
+            by_source.pop(source, None)
+            by_source |= {} if (value := changes[entry.name]) is None else {source: value}
+            values[entry.name] = next(
+                (by_source[each] for each in _PRECEDENCE if each in by_source), values[entry.name]
+            )
+        elif entry.value is not None:
+            values[entry.name] = entry.value
+    policies = {each.strip() for each in values["cleanup.policy"].split(",")}
+    limits = (int(values["retention.ms"]), int(values["retention.bytes"])) if "delete" in policies else (-1, -1)
+    return Policy(*limits, compacts="compact" in policies)
+
+
+def _start_within(segments: Sequence[DescribeLogDirsSegment] | int, offsets: range, bytes_max: int) -> int:
+    """Return where retention.bytes would start a log. Given only its size, take all records to be equally large."""
+    if isinstance(segments, int):
+        return offsets.start + ceil(len(offsets) * max(segments - bytes_max, 0) / max(segments, 1))
+    start_offset, excess = offsets.start, sum(each.size for each in segments) - bytes_max
+    for segment in segments[:-1]:
+        if (excess := excess - segment.size) < 0:
+            break
+        start_offset = segment.next_offset
+    return start_offset
+
+
+def describe_removals(removals: Sequence[Removal]) -> str:
+    sentences = []
+    if expired := [each for each in removals if each.expired]:
+        records = count(sum(each.records for each in expired), "record")
+        total = sum(each.expired for each in expired)
+        sentences.append(f"retention will remove up to {total:,} of the {records} of {_names(expired)}")
+    if compacted := [each for each in removals if each.compacted]:
+        sentences.append(
+            f"compaction will remove for good those of {count(sum(each.compacted for each in compacted), 'record')} of "
+            f"{_names(compacted)} that are not the latest of their key"
+        )
+    if unknown := [each for each in removals if each.unknown_partitions]:
+        partitions = count(sum(each.unknown_partitions for each in unknown), "partition")
+        sentences.append(f"an unknown number of records may be removed from {partitions} of {_names(unknown)}")
+    return "; ".join(sentences)
+
+
+def _names(removals: Sequence[Removal]) -> str:
+    largest = sorted(removals, key=lambda each: (-each.expired - each.compacted, each.topic))
+    others = len(largest) - _TOPICS_NAMED_MAX
+    named = ", ".join(each.topic for each in largest[:_TOPICS_NAMED_MAX])
+    return f"{named} and {count(others, 'more topic')}" if others > 0 else named
